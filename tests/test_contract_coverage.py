@@ -63,7 +63,7 @@ def test_the_contract_is_read_whole():
     ids = statements(contract)
 
     groups = {letter: len([id for id in ids if id[0] == letter]) for letter in "SERNMLDCAP"}
-    assert groups == {"S": 8, "E": 12, "R": 10, "N": 9, "M": 16, "L": 5, "D": 6, "C": 5, "A": 6, "P": 2}
+    assert groups == {"S": 8, "E": 13, "R": 10, "N": 10, "M": 16, "L": 5, "D": 6, "C": 5, "A": 6, "P": 2}
     assert len(ids) == sum(groups.values())
 
 

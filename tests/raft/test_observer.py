@@ -199,7 +199,7 @@ def fail_to_take_a_snapshot(level):
         def snapshot(self):
             raise ValueError("none today")
 
-    member = watched(level, term=1, log=(1, 1, 1))
+    member = watched(level, term=1, log=(1, 1, 1), snapshot_entries=1)
     member.lead()
     member.acknowledge("bc")
     Saving(member.node, Broken(), None, Alone(None)).begin(member.now)
