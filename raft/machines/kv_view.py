@@ -10,13 +10,15 @@ from .kv_history import FIRST_REVISION
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterable, Iterator
     from typing import Any
 
     from .kv_ranges import Order
 
     # A key, its value, the revision of its last change, and its lease or 0.
     Item = tuple[bytes, bytes, int, int]
+    # Some keys, each with what the table has for it.
+    Block = Iterable[tuple[bytes, bytes]]
 
 
 UNCOUNTED = bytes(8)
@@ -51,27 +53,33 @@ class View:
 
     def pairs(self) -> "Iterator[tuple[bytes, bytes]]":
         """Return all keys and values, sorted by key. Call this, or `items`, once, before the store changes."""
-        return _one_by_one(self._begin(self._pairs_of))
+        # One by one, since the values of a block may be large.
+        return ((key, held[:-8]) for block in self._begin() for key, held in block)
 
     def items(self, leases: "dict[bytes, int]") -> "Iterator[Item]":
         """Return all keys with everything about them, sorted; `leases` has the leases of those that have one."""
-        return _one_by_one(self._begin(lambda keys: self._items_of(keys, leases)))
+        return (
+            (key, held[:-8], revision_in(held), leases.get(key, 0)) for block in self._begin() for key, held in block
+        )
 
-    def _begin(self, contents_of: "Callable[[list[bytes]], list[Any]]") -> "Iterator[list[Any]]":
-        contents = self._contents(contents_of)
-        next(contents)  # only a generator that has begun does its last step when it is dropped
-        return contents
+    def _begin(self) -> "Iterator[Block]":
+        blocks = self._blocks()
+        next(blocks)  # only a generator that has begun does its last step when it is dropped
+        return blocks
 
-    def _contents(self, contents_of: "Callable[[list[bytes]], list[Any]]") -> "Iterator[list[Any]]":
-        blocks = self._order.read(self._existing)
-        next(blocks)
+    def _blocks(self) -> "Iterator[Block]":
+        kept, values = self._kept, self._values
+        order = self._order.read(self._existing)
+        next(order)
         self._views.append(self)
         try:
-            yield []
-            for keys in blocks:
-                contents = contents_of(keys)
+            yield ()
+            for keys in order:
+                found: list[Any] = list(map(values.get, keys))
+                if kept:
+                    found = list(map(kept.pop, keys, found))
                 self._last_read = keys[-1]
-                yield contents
+                yield zip(keys, found)
         finally:
             self._views.remove(self)
 
@@ -80,24 +88,3 @@ class View:
         if not kept:
             return [key for key in keys if key in values]
         return [key for key in keys if (kept[key] is not None if key in kept else key in values)]
-
-    def _pairs_of(self, keys: "list[bytes]") -> "list[tuple[bytes, bytes]]":
-        values = self._values
-        if not self._kept:
-            return [(key, values[key][:-8]) for key in keys]
-        return [(key, value) for key, value, _, _ in self._items_of(keys, {})]
-
-    def _items_of(self, keys: "list[bytes]", leases: "dict[bytes, int]") -> "list[Item]":
-        items = []
-        kept, values = self._kept, self._values
-        for key in keys:
-            held = kept.pop(key, None)
-            if held is None:
-                held = values[key]
-            items.append((key, held[:-8], revision_in(held), leases.get(key, 0)))
-        return items
-
-
-def _one_by_one(contents: "Iterator[list[Any]]") -> "Iterator[Any]":
-    for part in contents:
-        yield from part

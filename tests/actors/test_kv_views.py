@@ -10,6 +10,7 @@ from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import delete, put
 from raft.machines.kv_ranges import between
 from raft.machines.kv_transactions import encode
+from tests.work import Work
 
 BEGIN = encode([], [], [])
 
@@ -99,6 +100,10 @@ class Looked(dict):
         self.looks += 1
         return super().__getitem__(key)
 
+    def get(self, key):
+        self.looks += 1
+        return super().get(key)
+
     def copy(self):
         raise AssertionError("a copy of all keys takes long")
 
@@ -117,6 +122,21 @@ def test_every_step_of_a_snapshot_is_short_however_many_keys_there_are():
         most = max(most, store._values.looks)
         store._values.looks = 0
     assert 0 < most < 5000
+
+
+@pytest.mark.contract("N10")
+@pytest.mark.parametrize("counts", [False, True])
+def test_a_snapshot_copies_large_values_one_by_one(counts):
+    store = KeyValue()
+    for number in range(100):
+        store.apply(put(b"%d" % number, bytes(100_000)))
+    if counts:
+        store.apply(BEGIN)
+
+    with Work() as work:
+        size_bytes = sum(map(len, store.snapshot()))
+
+    assert work.largest_bytes < size_bytes / 10
 
 
 @pytest.mark.contract("M16")
