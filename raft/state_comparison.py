@@ -108,6 +108,8 @@ class StateComparison:
         configuration = self._node.configuration
         full = [one for one in configuration.members if one not in configuration.witnesses]
         told = [self._reports[one] for one in full if one in self._reports]
+        if not told:
+            return  # only this leader has reported, and it is being removed
         usual = max(told, key=told.count)
         if 2 * told.count(usual) > len(full) and told.count(usual) < len(told):
             self._reports = {}
