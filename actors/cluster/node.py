@@ -8,6 +8,7 @@ in the mailbox, that it was refused.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
@@ -26,9 +27,9 @@ from raft.config import Config
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
-from raft.messages import HeartbeatEcho
 from raft.node import Node
 from raft.requests import Backup, ChangeMembership, Propose, Read, TransferLeadership
+from raft.routine import is_routine
 from raft.status import Status
 from raft.witness import WitnessMachine
 
@@ -112,7 +113,7 @@ class NodeActor(GeventActor):
         self._restorer = GeventRestorer(self.actor_ref.tell)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
         self._raft = RaftActor(self._node, *ports, self.is_late)
-        self.actor_inbox.may_wait = self._is_routine
+        self.actor_inbox.may_wait = partial(is_routine, self._node)
         self._metrics = metrics
         if metrics is not None:
             metrics.begin(self, self._node)
@@ -241,25 +242,6 @@ class NodeActor(GeventActor):
         """Go down at once, as in a power failure: the mailbox and unfinished writes are lost."""
         self._take_down(f"node {self.id} was killed")
         super().crash()
-
-    def _is_routine(self, message: Any) -> bool:
-        """Return whether a message only tells the leader that a follower is there, and has everything.
-
-        A leader looks at that when it sends the next heartbeat, so an idle one wakes once for each round, and not for
-        each follower, too.
-        """
-        leader = self._node.leading
-        if type(message) is not HeartbeatEcho or leader is None or leader.wait:
-            return False
-        progress = leader.progress.get(message.sender)
-        last_index = self._node.log.last_index
-        return (
-            progress is not None
-            and message.round == progress.echoed_round + 1 == leader.round
-            and message.commit == progress.match_index == last_index
-            and message.feature_level == progress.feature_level
-            and self._node.transfer is None
-        )
 
     def _take_down(self, reason: str) -> None:
         self._restorer.close()

@@ -11,6 +11,7 @@ from pykka._envelope import Envelope
 
 from actors.runtime.references import BareRef
 from raft.actor import RaftActor
+from raft.routine import is_routine
 
 from .scheduler import Scheduler
 
@@ -41,16 +42,18 @@ class SimFuture(Future[Any]):
 
 
 class SimInbox:
-    """An inbox that notifies its actor of every message."""
+    """An inbox that wakes its actor, unless a message may wait for the next one."""
 
     def __init__(self) -> None:
         self.waiting: deque[Any] = deque()
         self.wake: Callable[[], None] = lambda: None
+        self.may_wait: Callable[[Any], bool] = lambda item: False
 
     def put(self, item: Any, /) -> None:
         """Add an envelope or a bare message."""
         self.waiting.append(item)
-        self.wake()
+        if not self.may_wait(item):
+            self.wake()
 
     def get(self) -> Any:
         """Remove and return the oldest message; there must be one."""
@@ -90,6 +93,7 @@ class SimActor(Actor):
         self._failed = failed
         self._turn_is_due = False
         self.actor_inbox.wake = self._schedule_turn  # type: ignore[attr-defined]
+        self.actor_inbox.may_wait = lambda item: is_routine(behaviour.node, item)  # type: ignore[attr-defined]
 
     @staticmethod
     def _create_actor_inbox() -> SimInbox:
