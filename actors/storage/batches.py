@@ -97,9 +97,9 @@ class Batches:
             carry_out: carries out operations and returns those that must be done later.
 
         Returns:
-            Whether the write is durable; if not, `Persisted` follows.
+            Whether the write is as durable as the policy requires; if not, `Persisted` follows.
         """
-        operations, position = self._store.write([write])
+        operations, position = self._store.write([write], self._policy is ALWAYS)
         self._under_way += 1
         left = carry_out(operations)
         if left:

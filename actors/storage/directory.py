@@ -97,7 +97,7 @@ class DirectoryStorage:
         self._worker = Worker()
         self._latency = DiskLatency()
         self._latency_alone = DiskLatency(alone=True)
-        self._may_wait = may_wait and policy is ALWAYS  # other policies have many quick writes and a few slow ones
+        self._may_wait = may_wait
         self._mailbox: ActorRef[Any] | None = None
         self._has_failed = False
         self._is_closed = NativeEvent()  # tells the thread not to wait for space
@@ -231,6 +231,8 @@ class DirectoryStorage:
         """Carry out a small write while the event loop waits; return the operations that the thread must do."""
         if not is_small(operations):
             return operations
+        if self.policy is not ALWAYS and _syncs(operations):
+            return operations  # the quick writes before it say nothing about a sync
         left: Operations = self._unless_failed(lambda: self._carry_out_timed(operations))
         return left
 
@@ -241,7 +243,7 @@ class DirectoryStorage:
         took_s = time.perf_counter() - began_s
         self._latency.record(took_s)
         self._latency_alone.record(took_s)
-        if self.fsyncs is not None and any(operation[0] == SYNC for operation in operations):
+        if self.fsyncs is not None and _syncs(operations):
             self.fsyncs.observe(took_s)
         return left
 
@@ -389,3 +391,7 @@ class DirectoryStorage:
     def _tell(self, report: object) -> None:
         if self._mailbox is not None:
             self._mailbox.tell(report)
+
+
+def _syncs(operations: Operations) -> bool:
+    return SYNC in [operation[0] for operation in operations]

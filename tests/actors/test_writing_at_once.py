@@ -10,6 +10,7 @@ import pytest
 
 from actors.storage.directory import DirectoryStorage
 from actors.storage.disk_latency import MOST_QUICK_WRITES, QUICK_S, QUICK_WRITES, STALL_S, DiskLatency
+from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
 from actors.storage.space import SMALL_BYTES
 from raft.actor import Persisted, StorageBroke
 from raft.entries import COMMAND, Entry
@@ -22,7 +23,7 @@ pytestmark = pytest.mark.real_time  # its disks take their time in threads
 class Member:
     """A storage, and what a node would know of it."""
 
-    def __init__(self, folder, monkeypatch, may_wait=True):
+    def __init__(self, folder, monkeypatch, may_wait=True, policy=ALWAYS):
         self.takes_s = 0.0  # how long a sync takes
         self.error = None  # with which one fails
         self.at_once = []  # of each write, whether it was done at once
@@ -42,7 +43,7 @@ class Member:
         monkeypatch.setattr("actors.storage.disk_latency.QUICK_S", 0.3)
         monkeypatch.setattr("actors.storage.disk_latency.ALONE_S", 0.5)
         monkeypatch.setattr("actors.storage.disk_latency.STALL_S", 1.0)
-        self.storage = DirectoryStorage(folder, "n1", may_wait=may_wait)
+        self.storage = DirectoryStorage(folder, "n1", policy=policy, may_wait=may_wait)
         self.storage.load()
         self.storage.open(self)
 
@@ -155,6 +156,24 @@ def test_where_the_loop_serves_other_members_too_nobody_waits(tmp_path, monkeypa
         member.write()
         member.settle()
     assert not any(member.at_once)
+    member.storage.release()
+
+
+@pytest.mark.contract("D6")
+@pytest.mark.parametrize("policy", [NEVER, SyncPolicy("interval(60000)", 60_000)], ids=["never", "interval"])
+def test_entries_that_need_no_sync_are_written_at_once_and_the_thread_does_every_sync(tmp_path, monkeypatch, policy):
+    member = Member(tmp_path / "data", monkeypatch, policy=policy)
+    member.warm_up()
+    member.error = errno.EIO  # of any sync
+    member.write()
+    assert member.at_once[-1]
+
+    member.error = None
+    member.last -= 1  # a truncation is always synced
+    member.write()
+    assert not member.at_once[-1]
+    member.settle()
+    assert not member.broke
     member.storage.release()
 
 

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 from actors.storage import transfers
 from actors.storage.batches import Batches
-from actors.storage.policy import ALWAYS
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot
@@ -96,7 +95,7 @@ class StoredDisk(ByteDisk):
         assert self._batches is not None, "the node writes to its disk without having loaded it"
         self.delays.begin(write.number)
         self._space.take(write)
-        is_free = self.policy is ALWAYS and self._worker.is_free and not self._batches.waiting
+        is_free = self._worker.is_free and not self._batches.waiting
         if not is_free or not self._quick.happens(self.speed.at_once):
             self._batches.write(write)
             return False
@@ -115,6 +114,7 @@ class StoredDisk(ByteDisk):
             left = operations[number:]
             if not left:
                 self._make_durable(write)
+                self._await_interval()
 
         self._worker.do(Job(operations, lambda: over(len(operations)), [write], give_up=over))
         self._worker.finish()
