@@ -143,10 +143,10 @@ class Cluster:
             setting.configuration,
             setting.ids,
             config.election_timeout_ms,
-            config.heartbeat_interval_ms,
             longest_pause_ms,
             SessionModel(setting.limits, setting.application.machine()),
             heritage,
+            config.heartbeat_interval_ms,
         )
         self.network = Network(self.scheduler, rng, setting.weather, self._deliver)
         self.situations = Situations()

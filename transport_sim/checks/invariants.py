@@ -46,6 +46,7 @@ class Checker:
     Args:
         sessions: decides which committed commands must reach the state machine.
         heritage: the initial state of the cluster.
+        heartbeat_interval_ms: needed only if nodes are told that a process has ended.
 
     Attributes:
         elections: number of leaders elected.
@@ -61,10 +62,10 @@ class Checker:
         configuration: Configuration,
         ids: Sequence[str],
         election_timeout_ms: int,
-        heartbeat_interval_ms: int,
         longest_pause_ms: int,
         sessions: SessionModel,
         heritage: Heritage,
+        heartbeat_interval_ms: int = 0,
     ) -> None:
         self.elections = 0
         self.installs = 0
