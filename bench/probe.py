@@ -1,4 +1,4 @@
-"""The memory that a local cluster and its process use at one moment.
+"""The memory that a local cluster and its process use at one moment, and the processor time of a process.
 
 No public interface reports the size of a log or the length of a storage, and none should exist only for a benchmark. So
 this module, and no other, looks inside.
@@ -64,3 +64,9 @@ def snapshots(cluster: LocalCluster) -> list[int]:
 def rss_bytes() -> int:
     """Return the physical memory of this process (its resident set), in bytes."""
     return int(STATM.read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
+def processor_s(pid: int) -> float:
+    """Return the processor time that the threads of a process have taken so far, in seconds; Linux only."""
+    threads = Path(f"/proc/{pid}/task").iterdir()
+    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9

@@ -32,6 +32,7 @@ from raft.requests import Propose
 from transport_zmq.client.client import Client
 from transport_zmq.daemon.local_daemons import DaemonProcess, three
 
+from .probe import processor_s
 from .telemetry import TIMES, Report, Step
 
 BATCH = 64  # commands in one turn
@@ -79,8 +80,8 @@ class Member:
             entries = self._entries([proposal.data for proposal in proposals])
             messages = [Append("n1", 1, entries[0].index - 1, 1, 0, entries)]
             began_s = time.process_time()
-            for proposal in proposals:
-                self._tracing.propose(proposal, None)
+            for at in self._tracing.draw(range(BATCH)):
+                self._tracing.trace(proposals[at], None)
             for _ in range(FOLLOWERS):
                 self._tracing.contexts(messages)
             self._store_and_apply(number, entries)
@@ -147,8 +148,7 @@ def command_us(commands: int) -> float:
 
 def _processor_s(daemons: Sequence[DaemonProcess]) -> float:
     """Return the processor time that this process and the threads of all daemons have taken so far."""
-    threads = [thread for daemon in daemons for thread in Path(f"/proc/{daemon.pid}/task").iterdir()]
-    return time.process_time() + sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
+    return time.process_time() + sum(processor_s(daemon.pid) for daemon in daemons)
 
 
 def measure(commands: int, sampling: float) -> Report:

@@ -92,6 +92,11 @@ class MemberTracing:
         return {number for number in numbers if draw() < sampling}
 
     def propose(self, message: Propose, parent: TraceContext | None) -> None:
+        """Do what `trace` does if the client traces the proposal, or else if it is drawn."""
+        if parent is not None or self._draw() < self._sampling:
+            self.trace(message, parent)
+
+    def trace(self, message: Propose, parent: TraceContext | None) -> None:
         """Trace a proposal that is about to reach the node.
 
         Args:

@@ -114,11 +114,12 @@ def test_a_part_of_the_commands_is_drawn():
     assert Traced(1.0).tracing.draw(range(1000)) == set(range(1000))
 
 
-def test_a_command_that_its_client_does_not_trace_begins_a_trace(traced):
-    traced.propose(b"11", parent=None).reply(None, 7)
-
-    assert traced.ended == ["propose"]
-    assert traced.replies == [(None, 7)]
+def test_clients_decide_and_else_the_part_that_is_drawn():
+    for sampling, number in ((0.0, 0), (1.0, 1)):
+        traced = Traced(sampling)
+        traced.propose(b"11", parent=None).reply(None, 7)
+        assert traced.ended == ["propose"] * number
+        assert traced.replies == [(None, 7)]
 
 
 def test_a_follower_traces_an_entry_once_until_it_is_applied(traced):

@@ -491,7 +491,7 @@ class ClientPort:
             self._watches.begin(pending, actor, message)
         self._admission.begin(pending)
         if self.tracing is not None and kind == PROPOSE and (context is not None or number in self._drawn):
-            self.tracing.propose(message, context)
+            self.tracing.trace(message, context)
         return message
 
     def _put(self, messages: list[Any]) -> None:
