@@ -8,10 +8,11 @@ from __future__ import annotations
 import json
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import click
 from rich.console import Console
@@ -26,11 +27,14 @@ from . import etcd, floor, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns
 from .system import VALUE_BYTES, Growth, Load, System, home
 
-PARTS = ("writes", "reads", "unsynced", "failover", "growth")
+PARTS = ("writes", "reads", "unsynced", "failover", "idle", "growth")
 FAILED, INTERRUPTED = 1, 130
 QUORATE, ETCD, PYSYNCOBJ = "Quorate", "etcd", "PySyncObj"
 GROWING = 512  # writes under way while a cluster grows
 SLOWEST_RATE = 500  # a slower cluster counts as stuck
+IDLE_TIMES = 5  # an idle member does little, so it is watched for longer
+
+T = TypeVar("T")
 
 
 class Peers:
@@ -77,17 +81,26 @@ class Peers:
                     found[ETCD].append(cluster.pause_ms())
         return found
 
-    def growth(self, keys: int) -> dict[str, Growth]:
-        """Store many new keys, once in each system."""
-        found = {}
+    def idle(self, seconds: float) -> dict[str, list[list[float]]]:
+        """Measure how much of a core each member takes while no client asks."""
+        return self._in_turns("idle", lambda cluster: cluster.idle(seconds))
+
+    def growth(self, keys: int) -> dict[str, list[Growth]]:
+        """Store many new keys."""
         timeout_s = 60 + keys / SLOWEST_RATE
-        self._show(f"{keys:,} new keys in {QUORATE}")
-        with quorate.start() as daemons:
-            found[QUORATE] = daemons.grow(keys, GROWING, timeout_s)
+        return self._in_turns(f"{keys:,} new keys", lambda cluster: cluster.grow(keys, GROWING, timeout_s))
+
+    def _in_turns(self, what: str, measure: Callable[[quorate.Quorate | etcd.Etcd], T]) -> dict[str, list[T]]:
+        """Measure something on a new cluster of Quorate and of etcd, in each round."""
+        starts: dict[str, Callable[[], AbstractContextManager[quorate.Quorate | etcd.Etcd]]] = {QUORATE: quorate.start}
         if self._client:
-            self._show(f"{keys:,} new keys in {ETCD}")
-            with etcd.start(self._client) as members:
-                found[ETCD] = members.grow(keys, GROWING, timeout_s)
+            starts[ETCD] = partial(etcd.start, self._client)
+        found: dict[str, list[T]] = {name: [] for name in starts}
+        for number in range(self._rounds):
+            for name, start in starts.items():
+                self._show(f"{name}, {what}, round {number + 1} of {self._rounds}")
+                with start() as cluster:
+                    found[name].append(measure(cluster))
         return found
 
 
@@ -131,7 +144,8 @@ def main(
       reads     linearizable reads, compared with etcd
       unsynced  writes that are not synced, compared with PySyncObj
       failover  the pause in writes after `kill -9` of the leader, compared with etcd
-      growth    a million new keys, compared with etcd; some minutes, so only when named
+      idle      the processor time of members without clients, compared with etcd
+      growth    a million new keys, compared with etcd; minutes for each round, so only when named
 
     \b
     Exit codes:
@@ -186,9 +200,13 @@ def _measure(
     if "failover" in parts:
         pauses_ms = peers.pauses_ms()
         yield "failover", pauses_ms, report.of_pauses(pauses_ms)
+    if "idle" in parts:
+        percents = peers.idle(IDLE_TIMES * seconds)
+        yield "idle", percents, report.of_idle(percents)
     if "growth" in parts:
         grown = peers.growth(keys)
-        yield "growth", {name: each._asdict() for name, each in grown.items()}, report.of_growth(keys, grown)
+        objects = {name: [each._asdict() for each in rounds] for name, rounds in grown.items()}
+        yield "growth", objects, report.of_growth(keys, grown)
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from gevent.socket import wait_read
 from transport_zmq.bench.run import BenchmarkFailed, Measured
 from transport_zmq.daemon.local_daemons import LOCALHOST, free_ports
 
-from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home
+from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
 
 MEMBERS = range(3)
 PACKAGES = Path("/usr/share/gocode")  # where Debian keeps the packages of its client
@@ -101,6 +101,10 @@ class Etcd:
         request = [str(outstanding), _connections(outstanding), str(keys), str(VALUE_BYTES)]
         answer = answer_of([self._program, self._leader(), "fill", *request], timeout_s)
         return growth(answer, [member.pid for member in self._members])
+
+    def idle(self, seconds: float) -> list[float]:
+        """See `system.idle_percent`."""
+        return idle_percent([member.pid for member in self._members], seconds)
 
     def pause_ms(self) -> float:
         """Return how long writes pause after `kill -9` of the leader."""

@@ -11,7 +11,7 @@ from transport_zmq.bench.run import Measured, measure
 from transport_zmq.client.client import Client
 from transport_zmq.daemon.local_daemons import DaemonProcess, three
 
-from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home
+from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
 
 
 class Quorate:
@@ -32,6 +32,10 @@ class Quorate:
         settings = [self._endpoints, str(keys), str(outstanding), str(VALUE_BYTES)]
         answer = answer_of([sys.executable, "-m", "bench.peers.fill", *settings], timeout_s)
         return growth(answer, [daemon.pid for daemon in self._daemons])
+
+    def idle(self, seconds: float) -> list[float]:
+        """See `system.idle_percent`."""
+        return idle_percent([daemon.pid for daemon in self._daemons], seconds)
 
 
 @contextmanager

@@ -56,24 +56,34 @@ def of_pauses(pauses_ms: dict[str, list[float]]) -> Iterator[str]:
     yield from bars({name: median(found) for name, found in pauses_ms.items()})
 
 
-def of_growth(keys: int, found: dict[str, Growth]) -> Iterator[str]:
+def of_idle(percents: dict[str, list[list[float]]]) -> Iterator[str]:
+    """Return a table of what idle members take of a core, from the shares of all members in each round."""
+    rows = [
+        (name, f"{median(map(min, rounds)):.2f} %", f"{median(map(max, rounds)):.2f} %")
+        for name, rounds in percents.items()
+    ]
+    yield from table(("idle member, share of a core", "least", "most"), rows)
+
+
+def of_growth(keys: int, found: dict[str, list[Growth]]) -> Iterator[str]:
     """Return a table of how clusters grow, and bars."""
     tenth = f"{keys // 10:,}"
+    medians = {name: Growth(*map(median, zip(*rounds, strict=True))) for name, rounds in found.items()}
     rows = [
         (
             name,
             f"{each.first_rate:,.0f}/s",
             f"{each.last_rate:,.0f}/s",
-            f"{100 * each.last_rate / each.first_rate:.0f} %",
+            f"{100 * median(one.last_rate / one.first_rate for one in found[name]):.0f} %",
             _ms(each.gap_ms),
-            f"{each.peak_mib:,.0f} MiB",
+            f"{each.peak_mb:,.0f} MB",
         )
-        for name, each in found.items()
+        for name, each in medians.items()
     ]
     header = (f"{keys:,} new keys", f"first {tenth}", f"last {tenth}", "last : first", "longest gap", "most memory")
     yield from table(header, rows)
     yield from ("", f"writes per second, last {tenth} keys:")
-    yield from bars({name: each.last_rate for name, each in found.items()})
+    yield from bars({name: each.last_rate for name, each in medians.items()})
 
 
 def _row(cells: Iterable[str]) -> str:

@@ -11,9 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
+import gevent
 from gevent.socket import wait_read
 
+from bench.probe import processor_s
 from transport_zmq.bench.histogram import Histogram
+from transport_zmq.bench.load import WARM_UP_PART
 from transport_zmq.bench.run import BenchmarkFailed, Measured
 
 VALUE_BYTES = 128
@@ -60,13 +63,13 @@ class Growth(NamedTuple):
     Attributes:
         first_rate, last_rate: writes per second, of the first and the last tenth.
         gap_ms: the longest time without an answer.
-        peak_mib: the most memory that a member took.
+        peak_mb: the most memory that a member took, in millions of bytes.
     """
 
     first_rate: float
     last_rate: float
     gap_ms: float
-    peak_mib: float
+    peak_mb: float
 
 
 @contextmanager
@@ -104,4 +107,12 @@ def growth(answer: dict[str, float], pids: list[int]) -> Growth:
     """Return the answer of a program that has stored new keys, with the memory of the members."""
     lines = [line.split() for pid in pids for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
     peaks = [int(words[1]) for words in lines if words[0] == "VmHWM:"]
-    return Growth(**answer, peak_mib=max(peaks) / 1024)
+    return Growth(**answer, peak_mb=max(peaks) * 1024 / 1e6)
+
+
+def idle_percent(pids: list[int], seconds: float) -> list[float]:
+    """Return how much of a core each member takes while no client asks, the least first."""
+    gevent.sleep(seconds * WARM_UP_PART)
+    before_s = [processor_s(pid) for pid in pids]
+    gevent.sleep(seconds)
+    return sorted(100 * (processor_s(pid) - used_s) / seconds for pid, used_s in zip(pids, before_s, strict=True))

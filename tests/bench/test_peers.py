@@ -25,7 +25,7 @@ PEERS = (sys.executable, "-m", "bench.peers")
 
 
 def test_each_installed_system_is_measured_in_each_part():
-    parts = ("writes", "reads", "unsynced", "failover", "growth")
+    parts = ("writes", "reads", "unsynced", "failover", "idle", "growth")
     ran = run([*PEERS, *QUICK, "--keys", "1000", "--json", *parts], 60, os.environ, ROOT)
 
     assert ran.returncode == 0, ran.stderr
@@ -36,9 +36,10 @@ def test_each_installed_system_is_measured_in_each_part():
         (depth,) = found[part]
         assert depth["systems"].keys() == systems
         assert all(each["operations_per_second"] > 0 and not each["failed"] for each in depth["systems"].values())
-    assert found["failover"].keys() == found["growth"].keys() == synced
+    assert found["failover"].keys() == found["idle"].keys() == found["growth"].keys() == synced
     assert all(len(pauses_ms) == 1 and pauses_ms[0] > 0 for pauses_ms in found["failover"].values())
-    assert all(grown["last_rate"] > 0 and grown["peak_mib"] > 1 for grown in found["growth"].values())
+    assert all(grown["last_rate"] > 0 and grown["peak_mb"] > 1 for (grown,) in found["growth"].values())
+    assert all(len(percents) == 3 and min(percents) > 0 for (percents,) in found["idle"].values())
 
 
 def test_a_missing_system_is_left_out_with_a_line_that_says_how_to_install_it(tmp_path):
