@@ -22,13 +22,11 @@ from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, describe
 from actors.runtime.timers import GeventTimer
 from actors.tracing.ports import TracedStorage, trace_machine
 from raft.actor import RaftActor
-from raft.blocking_queries import StopWaiting, WaitFor
 from raft.config import Config
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from raft.node import Node
-from raft.requests import Backup, ChangeMembership, Propose, Read, TransferLeadership
 from raft.routine import is_routine
 from raft.status import Status
 from raft.witness import WitnessMachine
@@ -218,7 +216,7 @@ class NodeActor(GeventActor):
 
     def on_undelivered(self, message: Any) -> None:
         """Refuse a request that the node has not seen before it went down."""
-        if isinstance(message, (Propose, Read, Backup, WaitFor, StopWaiting, TransferLeadership, ChangeMembership)):
+        if hasattr(message, "reply"):
             message.reply(NodeStopped(self.id, self._failure), None)
 
     def on_stop(self) -> None:

@@ -12,7 +12,7 @@ from actors.tracing.context import TraceContext
 from raft.changes import VOTER, Change
 from raft.errors import NotLeader
 from raft.machines import kv_commands, kv_history, result_codec
-from raft.machines.session_commands import plain
+from raft.machines.session_commands import in_session, plain
 from tests.patience import Stopwatch
 from tests.transport_zmq.keyring import Keyring
 from tests.transport_zmq.nodes import CONFIG, leader_of, wait_until
@@ -569,6 +569,26 @@ def test_a_port_that_drains_answers_what_is_under_way_and_sends_others_elsewhere
     leader.stop()
     load.goes_on()
     assert load.longest_s < 5
+
+
+@pytest.mark.parametrize(("kind", "argument"), [(PROPOSE, in_session(1, 1, 1, b"")), (READ, GET)], ids=["put", "get"])
+def test_requests_that_wait_together_in_the_mailbox_are_refused_when_the_node_stops(
+    plain_nodes, closing, monkeypatch, kind, argument
+):
+    leader = leading(plain_nodes)
+    actor, tell_all = leader.actor, leader.actor.tell_all
+
+    def tell_and_crash(messages):
+        tell_all(messages)
+        actor.crash()
+
+    monkeypatch.setattr(actor, "tell_all", tell_and_crash)
+    raw = closing(RawClient(leader.port.address))
+
+    raw.ask((kind, argument), (kind, argument))
+
+    assert [type(error_in(answer)) for answer in raw.answers(2)] == [NodeStopped, NodeStopped]
+    assert leader.port.requests == 0
 
 
 def test_a_node_that_does_not_lead_tells_the_client_address_of_the_leader(plain_nodes, closing):
