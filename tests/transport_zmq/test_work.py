@@ -5,6 +5,7 @@ operations costs is looked at.
 """
 
 import gevent
+import greenlet
 import pytest
 
 from raft.config import Config
@@ -20,6 +21,7 @@ QUIET = Config(election_timeout_ms=300, heartbeat_interval_ms=100, commit_delay_
 LEADER = {"turns": 3, "looks for effects": 3, "alarms": 0, "syncs": 0, "hand-overs": 0, "frames": 3}
 FOLLOWER = {"turns": 1, "looks for effects": 1, "alarms": 0, "syncs": 0, "hand-overs": 0, "frames": 1}
 SYNCED = {"syncs": 1}
+SWITCHES = 14  # between greenlets: there and back for each of the five turns, and for both waits of the test
 
 
 class Counted:
@@ -54,6 +56,15 @@ class Counted:
 
 
 @pytest.fixture
+def switches():
+    """A list that grows with each switch between greenlets."""
+    seen = []
+    before = greenlet.settrace(lambda event, _: seen.append(event))
+    yield seen
+    greenlet.settrace(before)
+
+
+@pytest.fixture
 def quick_disks(monkeypatch):
     """The machine that runs this may be slow, but nobody hands a write to a thread for that."""
     for name in ("QUICK_S", "ALONE_S", "STALL_S"):
@@ -61,8 +72,8 @@ def quick_disks(monkeypatch):
     monkeypatch.setattr("actors.storage.disk_latency.QUICK_WRITES", 0)
 
 
-def test_one_request_and_many_in_one_frame_cost_the_same_few_frames_syncs_and_turns(
-    closing, tmp_path, monkeypatch, quick_disks
+def test_one_request_and_many_in_one_frame_cost_the_same_few_frames_syncs_turns_and_switches(
+    closing, tmp_path, monkeypatch, quick_disks, switches
 ):
     nodes = cluster(closing, tmp_path, config=QUIET, may_wait=True)
     leader = leading(nodes)
@@ -81,12 +92,15 @@ def test_one_request_and_many_in_one_frame_cost_the_same_few_frames_syncs_and_tu
         ("64 writes", put_many, SYNCED),
         ("a read", lambda: client.get("key", T), {}),
     ):
-        costs = []
+        costs, switched = [], []
         for _ in range(ATTEMPTS):
             before = [each.done for each in counted]
+            switches.clear()
             operate()
             gevent.sleep(AFTERWARDS_S)
+            switched.append(len(switches))
             costs.append([each.since(done) for each, done in zip(counted, before, strict=True)])
+        assert 0 < min(switched) <= SWITCHES, f"{name} costs more switches"
         for member, most in enumerate((LEADER, FOLLOWER, FOLLOWER)):
             most = {**most, **also}
             least = {kind: min(cost[member][kind] for cost in costs) for kind in most}
