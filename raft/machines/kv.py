@@ -216,8 +216,8 @@ class KeyValue:
             if operation != GET:
                 written[key] = value
             else:
-                found = written[key] if key in written else self._value_of(key)
-                size_bytes += len(key) + len(found or b"")
+                stored = len(self._values.get(key, UNCOUNTED)) - 8
+                size_bytes += len(key) + (len(written[key] or b"") if key in written else stored)
         return size_bytes
 
     def _operate(self, operation: int, key: bytes, value: "bytes | None", lease: int) -> object:
@@ -335,6 +335,9 @@ class KeyValue:
     def __len__(self) -> int:
         return len(self._values)
 
+    def __getstate__(self) -> "dict[str, Any]":
+        return dict(self.__dict__, _views=[])  # nobody reads the snapshots of a copy
+
     # Encoding
 
     def encode_result(self, result: Result) -> bytes:
@@ -373,8 +376,8 @@ class KeyValue:
         if not self.revision:
             return encode_pairs(view.pairs())
         leases, history = self._leases, self._history
-        items = view.items(leases.of.copy())
-        return kv_snapshot.encode(leases.last, leases.items(), history.first, history.items(), len(self), items)
+        count, items = len(self._values), view.items(leases.of.copy())
+        return kv_snapshot.encode(leases.last, leases.items(), history.first, history.items(), count, items)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
         """Replace the contents by those of a snapshot, however its bytes are divided into chunks.
@@ -399,6 +402,7 @@ class KeyValue:
                 values.update(zip(keys, [value + UNCOUNTED for value in found]))
             self.revision = 0
         self._values = values
+        self._order.close()
         self._order = order
         self._leases = leases
         self._history = history

@@ -11,6 +11,7 @@ from .kv_commands import RANGE, MalformedCommand, OutOfBounds, check_end, key_fi
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from typing import Any
 
 MAX_LIMIT = 1000
 MAX_ANSWER_BYTES = 1024 * 1024  # an answer ends with the item that brings it to this size
@@ -18,6 +19,7 @@ _BLOCK = 512  # keys; an insertion moves at most about so many
 _RUN = 4096  # keys; sorting so many takes a millisecond or two
 _STRIDE = 197  # coprime to the size of a block
 _STEPS = 16  # how many parts of the keys a range query puts in order while there are many changes
+_DEAD = 32  # one more part is put in order for so many keys that are removed, or that a query passes over
 _SHARE = 32  # if more than one key in 32 has changed, all are sorted again, which is quick for a mostly sorted list
 
 
@@ -71,7 +73,7 @@ class Order:
 
     Sorted lazily: a range query first applies what was added and removed since the last one. The keys are in blocks, so
     that the cost of this does not depend on their number. If there are many changes, each query applies some of them,
-    and finds the others where they are. So no query takes long.
+    and finds the others where they are. Removals apply some, too, so that removed keys never pile up.
 
     Args:
         values: the values of the store by key.
@@ -85,6 +87,14 @@ class Order:
         self._settled = 0  # counts how often the blocks have changed
         self._settling: Iterator[list[bytes]] | None = None  # applies many changes, step by step
         self._readers = 0  # who read the blocks, so that these must be replaced instead of changed
+        self._dead = 0  # removed keys, and those that queries have passed over, for which no step was taken yet
+
+    def __getstate__(self) -> "dict[str, Any]":
+        return dict(self.__dict__, _settling=None, _readers=0)  # generators cannot be copied
+
+    def close(self) -> None:
+        """Stop applying changes, so that the keys are freed as soon as nobody reads them."""
+        self._settling = None
 
     def add(self, key: bytes) -> None:
         """Add a new key."""
@@ -105,19 +115,26 @@ class Order:
             blocks.append(keys[at : at + _BLOCK])
 
     def remove(self, key: bytes) -> None:
-        """Remove a key."""
+        """Remove a key, which the store no longer has."""
         self.add(key)
+        if self._runs:
+            self._dead += 1
+            if self._dead >= _DEAD:
+                self._settle_some(0)
 
     def since(self, start: bytes) -> "Iterator[bytes]":
         """Yield the keys from `start` on; the store must not change meanwhile."""
         if self._runs:
-            self._settle_some()
+            self._end_run()
+            self._settle_some(_STEPS)
         if self._runs:
             values = self._values
             for keys, is_settled in _merged(self._blocks, self._runs, start):
                 for key in keys:
                     if is_settled or key in values:
                         yield key
+                    else:
+                        self._dead += 1
             return
         self._settling = None
         self._settle()
@@ -131,7 +148,7 @@ class Order:
     def read(self, existing: "Callable[[list[bytes]], list[bytes]]") -> "Iterator[list[bytes]]":
         """Yield all keys as of now, sorted, in lists that never change, while the store changes.
 
-        Each step takes well below a millisecond, unlike `since`. What it puts in order need not be put in order again.
+        Each step is short; one over removed keys yields none. What it puts in order need not be put in order again.
 
         Args:
             existing: returns those of some sorted keys that the store had at the beginning.
@@ -144,12 +161,10 @@ class Order:
             yield []
             for keys, is_settled in _merged(blocks, runs):
                 block = keys if is_settled else existing(keys)
-                if not block:
-                    continue
                 yield block
                 if read and len(read[-1]) + len(block) <= _BLOCK:
                     read[-1] = read[-1] + block
-                else:
+                elif block:
                     read.append(block)
         finally:
             self._readers -= 1
@@ -167,12 +182,13 @@ class Order:
             self._runs.append(sorted(self._changed))
             self._changed = {}
 
-    def _settle_some(self) -> None:
-        """Apply some of many changes; the others are in the runs then."""
-        self._end_run()
+    def _settle_some(self, steps: int) -> None:
+        """Apply some of many changes: so many parts of the keys, and those that removed keys have paid for."""
+        steps += self._dead // _DEAD
+        self._dead = 0
         if self._settling is None:
             self._settling = self.read(lambda keys: [key for key in keys if key in self._values])
-        for _ in range(_STEPS):
+        for _ in range(steps):
             if next(self._settling, None) is None:
                 self._settling = None
                 return

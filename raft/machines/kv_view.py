@@ -78,7 +78,8 @@ class View:
                 found: list[Any] = list(map(values.get, keys))
                 if kept:
                     found = list(map(kept.pop, keys, found))
-                self._last_read = keys[-1]
+                if keys:
+                    self._last_read = keys[-1]
                 yield zip(keys, found)
         finally:
             self._views.remove(self)

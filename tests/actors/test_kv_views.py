@@ -1,5 +1,6 @@
 """A snapshot of the store has what the store had when it was taken, and delays no command."""
 
+import copy
 import itertools
 import random
 
@@ -7,9 +8,9 @@ import pytest
 
 from raft.machines import kv_commands, kv_leases, kv_ranges, state_digest
 from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import delete, put
+from raft.machines.kv_commands import GET, delete, put
 from raft.machines.kv_ranges import between
-from raft.machines.kv_transactions import encode
+from raft.machines.kv_transactions import MAX_ANSWER_BYTES, encode
 from tests.work import Work
 
 BEGIN = encode([], [], [])
@@ -18,6 +19,7 @@ BEGIN = encode([], [], [])
 def small_parts(monkeypatch):
     monkeypatch.setattr(kv_ranges, "_BLOCK", 8)
     monkeypatch.setattr(kv_ranges, "_RUN", 16)
+    monkeypatch.setattr(kv_ranges, "_DEAD", 4)
     monkeypatch.setattr(kv_commands, "PIECE_BYTES", 20)
 
 
@@ -167,3 +169,71 @@ def test_a_range_is_found_at_once_after_many_changes():
         assert [item[0] for item in found] == [b"%06d" % (number + 1), b"%06d" % (number + 2)]
     assert most < 12_000, "not all are put in order for one query"
     assert values.looks < 20, "in the end they are in order"
+
+
+def used_as_a_queue(store):
+    for number in range(60_000):
+        store.apply(put(b"q%06d" % number, b""))
+        store.apply(delete(b"q%06d" % number))
+    values = store._values = store._order._values = Looked(store._values)
+    return values
+
+
+@pytest.mark.contract("N10")
+def test_removed_keys_do_not_pile_up_before_a_snapshot():
+    store = KeyValue()
+    values = used_as_a_queue(store)
+
+    assert list(store.snapshot()) == []
+    assert values.looks < 10_000
+
+
+def test_queries_soon_cease_to_pass_over_removed_keys():
+    store = KeyValue()
+    for number in range(100_000):
+        store.apply(put(b"a%06d" % number, b""))
+    values = used_as_a_queue(store)
+
+    for _ in range(8):
+        values.looks = 0
+        assert store.read(between(b"q", None, 1)).value[1] == []
+
+    assert values.looks == 0
+
+
+def test_a_store_is_copied_while_it_is_read_and_put_in_order():
+    store = KeyValue()
+    for number in range(20_000):
+        store.apply(put(b"%06d" % number, b"v"))
+    store.read(between(b"", None, 1))
+    reading = store.snapshot()
+
+    copied = copy.deepcopy(store)
+
+    assert copied._views == []
+    assert b"".join(copied.snapshot()) == b"".join(reading)
+
+
+def test_a_subclass_may_count_its_keys_in_its_own_way():
+    class Hiding(KeyValue):
+        def __len__(self):
+            return 0
+
+    store, restored = Hiding(), Hiding()
+    store.apply(put(b"hidden", b"1"))
+    store.apply(BEGIN)
+
+    restored.restore(store.snapshot())
+
+    assert restored.items() == [(b"hidden", b"1")]
+
+
+def test_a_transaction_is_refused_for_its_answer_before_a_value_is_copied():
+    store = KeyValue()
+    store.apply(put(b"large", bytes(1_000_000)))
+
+    with Work() as work:
+        result = store.apply(encode([], [(GET, b"large", None, 0)] * (MAX_ANSWER_BYTES // 1_000_000 + 1), []))
+
+    assert "its gets would return" in result.problem
+    assert work.largest_bytes < 500_000
