@@ -63,8 +63,8 @@ class Config:
             applied since the last one. Defaults 10,000 and 64 MiB.
         snapshot_growth_percent: with a large state a snapshot waits longer: until the log since the last one has this
             part of its size, and then for this member's turn, but never beyond 8 times `snapshot_entries` or
-            `snapshot_bytes`. So snapshots cost each command the same, however large the state is. 0 to 1000, 0 for no
-            such waiting. Default 50, but 0 if you set one of those two.
+            `snapshot_bytes`. Up to there, snapshots cost each command the same while the state grows. 0 to 1000, 0 for
+            no such waiting. Default 50, but 0 if you set one of those two.
         snapshot_tail_entries: how many entries before the snapshot stay in the log, so that a follower that is slightly
             behind needs no snapshot. Default 1000.
         snapshot_chunk_bytes: most bytes of a snapshot in one message. Default 256 KiB.
@@ -133,6 +133,8 @@ class Config:
 
     def replaced(self, **settings: int) -> "Config":
         """Return a copy with some settings replaced, for the same program.
+
+        A new threshold for snapshots sets `snapshot_growth_percent` to 0, unless that is given, too.
 
         Raises:
             InvalidConfig: as for the constructor.

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from .node import Node
 
 SHORT = 4  # nobody misses a node that stands still for less than this part of an election timeout
+ENOUGH = 5  # times what makes a snapshot due; turns add up to a half, so all come before `PATIENCE`
 
 
 class SavingFailed:
@@ -75,9 +76,9 @@ class Saving:
 
     def begin(self, now: int) -> None:
         """Begin to save a snapshot, because one is due, unless it should wait."""
-        if self._is_busy or now < self._retries.due_ms or self._is_early():
+        if self._is_busy or now < self._retries.due_ms:
             return
-        if self.is_long and self._should_wait(now):
+        if self._should_wait(now) if self.is_long else self._is_early():  # each has turns of its own
             return
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes
@@ -132,8 +133,10 @@ class Saving:
         covered = self._covered
         if covered < node.snapshots.goal or not node.config.snapshot_growth_percent:
             return False
+        if node.disk_space.is_full or self._has_grown(PATIENCE):  # on a full disk the log would never grow
+            return False
         if index >= self._looks_at:
-            if self._is_overdue or self._may_begin(index - covered):
+            if self._may_begin(index - covered):
                 return False
             self._looks_at = index + (index - covered) // 64 + 1  # most turns of the node end here
         return True
@@ -146,7 +149,8 @@ class Saving:
         """
         node = self._node
         log = node.log
-        if 100 * log.applied_bytes < node.config.snapshot_growth_percent * self.size_bytes:
+        is_small = 100 * log.applied_bytes < node.config.snapshot_growth_percent * self.size_bytes
+        if is_small and not self._has_grown(ENOUGH):
             return False
         members = node.configuration.members
         if node.id not in members:
@@ -162,14 +166,13 @@ class Saving:
         newest = self._node.snapshots.newest
         return 0 if newest is None else newest.index
 
-    @property
-    def _is_overdue(self) -> bool:
-        """Whether the log has grown so far that the next snapshot awaits nothing."""
+    def _has_grown(self, times: int) -> bool:
+        """Whether the log has grown to so many times what makes a snapshot due."""
         node = self._node
         config = node.config
         return (
-            node.log.applied_index - self._covered >= PATIENCE * config.snapshot_entries
-            or node.log.applied_bytes >= PATIENCE * config.snapshot_bytes
+            node.log.applied_index - self._covered >= times * config.snapshot_entries
+            or node.log.applied_bytes >= times * config.snapshot_bytes
         )
 
     # Long snapshots
@@ -222,7 +225,7 @@ class Saving:
         if covered < node.snapshots.goal:
             # All need one at this entry, and perhaps no more entries come: one after the other.
             return waited_ms >= 2 * members.index(node.id) * max(self._lasted_ms, self._expected_ms)
-        if self._is_overdue:
+        if self._has_grown(PATIENCE):
             return True
         entries = max(1, (PATIENCE - 1) * config.snapshot_entries // len(members))
         turn = index // entries

@@ -90,6 +90,7 @@ def draw_setting(
         max_uncommitted_bytes=rng.pick((2_000, 1 << 26)),
         max_apply_entries=rng.pick((2, 4096)),
         snapshot_entries=rng.pick((10, 100, 10_000)),
+        snapshot_growth_percent=rng.fork("growth").pick((0, 0, 50)),
         snapshot_tail_entries=rng.pick((0, 10, 1000)),
         snapshot_chunk_bytes=rng.pick((200, 1000, 262_144)),
         lease_promise_ms=rng.pick(promises_ms),

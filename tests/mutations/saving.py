@@ -27,7 +27,7 @@ SAVING = (
     in_core(
         "snapshots of a large state as often as of a small one",
         "saving",
-        "        if 100 * log.applied_bytes < node.config.snapshot_growth_percent * self.size_bytes:\n",
+        "        if is_small and not self._has_grown(ENOUGH):\n",
         "        if False:\n",
         _LARGE,
     ),

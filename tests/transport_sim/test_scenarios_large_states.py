@@ -2,8 +2,6 @@
 
 import pytest
 
-from raft.config import Config
-from transport_sim import Simulation, setting
 from transport_sim.scenario import Scenario
 
 pytestmark = pytest.mark.contract("N10")
@@ -12,12 +10,12 @@ IDS = ["n1", "n2", "n3"]
 SETTINGS = {"snapshot_entries": 20, "snapshot_tail_entries": 5, "snapshot_growth_percent": 50}
 
 
-def write(cluster, commands):
+def write(cluster, commands, size=100):
     """Write commands, which make up the whole state; return which entries each member's snapshots cover."""
     taken = {id: {} for id in IDS}
     longest = 0
     for _ in range(commands):
-        cluster.propose(size=100)
+        cluster.propose(size=size)
         cluster.run(3)
         for id in IDS:
             node = cluster.node(id)
@@ -67,10 +65,49 @@ def test_a_member_that_starts_again_knows_how_large_its_snapshot_is():
             assert all(index == before[id] or index - before[id] >= 50 for index in taken[id])
 
 
-def test_random_faults_break_no_promise_while_snapshots_wait(monkeypatch):
-    def config(**fields):
-        return Config(**{**fields, "snapshot_entries": 10, "snapshot_growth_percent": 50})
+def all_take_one(cluster):
+    """As after a raise of the machine's version."""
+    for id in IDS:
+        cluster.node(id).snapshots.goal = cluster.node(id).log.last_index
+    cluster.run(500)
 
-    monkeypatch.setattr(setting, "Config", config)
-    for seed in range(3):
-        Simulation(seed, 3, seconds=2).run().check()
+
+def test_members_of_a_very_large_state_that_are_in_step_take_turns_again():
+    with Scenario(3, **SETTINGS) as cluster:
+        cluster.elect("n1")
+        write(cluster, 30, size=10_000)
+        all_take_one(cluster)
+
+        taken, _ = write(cluster, 200)
+
+        first, second, third = sorted(indexes[1] for indexes in taken.values())
+        assert min(second - first, third - second) > 3
+
+
+def test_large_commands_after_many_small_ones_do_not_let_the_log_pass_its_bound():
+    with Scenario(3, snapshot_entries=100, snapshot_bytes=20_000, snapshot_growth_percent=1000) as cluster:
+        cluster.elect("n1")
+        write(cluster, 10, size=10_000)
+        all_take_one(cluster)
+        write(cluster, 400, size=0)
+
+        for _ in range(8):
+            write(cluster, 1, size=100_000)
+            cluster.run(100)
+            assert all(cluster.node(id).log.applied_bytes < 8 * 20_000 for id in IDS)
+
+
+@pytest.mark.contract("D2")
+def test_on_a_full_disk_no_snapshot_waits_for_more_entries():
+    with Scenario(3, reserve_bytes=4096, **SETTINGS) as cluster:
+        cluster.elect("n1")
+        write(cluster, 300, size=500)
+        for id in IDS:
+            cluster.fill_disk(id)
+
+        write(cluster, 30, size=500)
+        cluster.run(5000)
+
+        assert not any(cluster.node(id).snapshots.is_due for id in IDS)
+        for id in IDS:
+            cluster.make_space(id)

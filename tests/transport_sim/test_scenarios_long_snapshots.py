@@ -50,11 +50,14 @@ def snapshots(cluster, ids):
     return [0 if snapshot is None else snapshot.index for snapshot in newest]
 
 
-@pytest.mark.parametrize(("nodes", "seed"), [(3, 0), (3, 1)])
-def test_long_snapshots_cost_no_election_timeout(nodes, seed):
-    with Scenario(nodes, seed=seed, **SETTINGS) as cluster:
+@pytest.mark.parametrize(("nodes", "seed", "growth_percent"), [(3, 0, 0), (3, 1, 0), (3, 1, 50)])
+def test_long_snapshots_cost_no_election_timeout(nodes, seed, growth_percent):
+    with Scenario(nodes, seed=seed, snapshot_growth_percent=growth_percent, **SETTINGS) as cluster:
         ids = [f"n{number}" for number in range(1, nodes + 1)]
         cluster.elect("n1")
+        for _ in range(150 if growth_percent else 0):  # a state that is large beside later commands
+            cluster.propose(size=2000)
+            cluster.run(5)
         writer = Writer(cluster)
         for id in ids:
             cluster.slow_snapshots(id, LONG_MS)
