@@ -27,7 +27,6 @@ from .loop import Stop, TimedOut
 from .native_threads import LONGEST_WAIT_S, new_lock, start_thread
 
 T = TypeVar("T")
-Done = Callable[[BaseException | None, Any], None]
 
 END_S = 1.0  # the longest time that the end of the process waits for the thread
 
@@ -62,27 +61,7 @@ def call(function: Callable[[], T], timeout: float | None = None) -> T:
     thread = _running()
     if thread.is_here():
         return function()
-    result: T = _result_of(_Work(function, _alarm()), thread, timeout)
-    return result
-
-
-def ask(start: Callable[[Done], object], timeout: float | None = None) -> Any:
-    """Let the background thread begin something, and return the value that this reports, or raise its error.
-
-    It takes less time than `call`, because it needs no greenlet there. Do not use it in the background thread itself.
-
-    Args:
-        start: called with a function for the error, or None and the value, which must be called once. It must not wait.
-        timeout: seconds to wait; no limit when None.
-
-    Raises:
-        Late: there was no result in time.
-        Exception: the error.
-    """
-    return _result_of(_Question(start, _alarm()), _running(), timeout)
-
-
-def _result_of(work: _Work, thread: _Thread, timeout: float | None) -> Any:
+    work = _Work(function, _GeventAlarm() if waits_by_gevent() else _BlockingAlarm())
     try:
         thread.do(work.start)
         if not work.alarm.wait(timeout):
@@ -95,7 +74,8 @@ def _result_of(work: _Work, thread: _Thread, timeout: float | None) -> Any:
             raise work.error
         finally:
             del work  # its error refers to this frame
-    return work.result
+    result: T = work.result
+    return result
 
 
 def spawn(function: Callable[[], object]) -> Stop:
@@ -129,10 +109,6 @@ class _Alarm(Protocol):
 
     def wait(self, timeout: float | None) -> bool:
         """Wait for the ring; return False if the time is up."""
-
-
-def _alarm() -> _Alarm:
-    return _GeventAlarm() if waits_by_gevent() else _BlockingAlarm()
 
 
 class _BlockingAlarm:
@@ -175,7 +151,7 @@ class _GeventAlarm:
 class _Work:
     """A function that runs in the background thread. Its thread calls `start` and `stop`."""
 
-    def __init__(self, function: Callable[..., object], alarm: _Alarm | None) -> None:
+    def __init__(self, function: Callable[[], object], alarm: _Alarm | None) -> None:
         self.error: BaseException | None = None
         self.result: Any = None
         self._alarm = alarm
@@ -216,21 +192,6 @@ class _Work:
         except BaseException as error:
             self.error = error
         self._alarm.ring()
-
-
-class _Question(_Work):
-    """A function that only begins something, and gets a function for the result."""
-
-    def start(self) -> None:
-        if self.take():
-            try:
-                self._function(self._answer)
-            except Exception as error:  # others wait for the thread, too
-                self._answer(error, None)
-
-    def _answer(self, error: BaseException | None, value: Any) -> None:
-        self.error, self.result = error, value
-        self.alarm.ring()
 
 
 class _Thread:

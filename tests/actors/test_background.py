@@ -77,24 +77,6 @@ def test_a_function_that_takes_too_long_ends_where_it_waits(caller):
     assert background.call(lambda: ended.wait(LONG_S))
 
 
-def test_a_question_is_answered_from_the_loop_of_the_thread(caller):
-    def begin(done):
-        gevent.get_hub().loop.run_callback(done, None, background.is_here())
-
-    def refuse(done):
-        done(LookupError("nothing"), None)
-
-    def fail(done):
-        raise LookupError("none")
-
-    assert caller(lambda: background.ask(begin)) is True
-    assert str(caller(lambda: background.ask(refuse))) == "nothing"
-    assert str(caller(lambda: background.ask(fail))) == "none"
-    late = caller(lambda: background.ask(lambda done: None, 0.01))
-    assert isinstance(late, TimedOut)
-    assert late.has_begun
-
-
 def test_ctrl_c_frees_the_caller(interruptible):
     begun, ended = background.call(lambda: (gevent.event.Event(), gevent.event.Event()))
 

@@ -254,13 +254,13 @@ class Client(KeyValueCalls, AdminCalls):
         side = self._sides.here()
         side.core.check_key_value()
         deadline = Deadline(timeout)
-        return side.propose(command, deadline)
+        return side.run(side.core.propose(command, deadline, True), deadline)
 
     def _ask(self, query: bytes, timeout: float, consistency: str) -> Any:
         side = self._sides.here()
         side.core.check_key_value()
         deadline = Deadline(timeout)
-        return side.read(query, deadline, consistency)
+        return side.run(side.core.read(query, deadline, consistency, None), deadline, True)
 
     def _check_key_value(self) -> None:
         self._calls.check_key_value()

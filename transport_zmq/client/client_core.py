@@ -88,7 +88,6 @@ class ClientCore:
         links: the connections to the nodes.
         keys: the client's own keys, or None.
         closed: whether `leave` was called.
-        is_traced: whether commands may be traced.
         is_key_value: whether the client was created for the built-in key-value store.
         decode: decodes a result of the state machine from bytes.
     """
@@ -109,7 +108,6 @@ class ClientCore:
         self.closed = False
         self._loop = loop
         self._tracing = tracing
-        self.is_traced = tracing is not None
         self._machine = None if machine is None else machine()
         self.is_key_value = isinstance(self._machine, KeyValue)
         self.decode: Callable[[bytes], Any] = getattr(self._machine, "decode_result", result_codec.decode)

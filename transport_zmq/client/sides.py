@@ -24,11 +24,13 @@ class Side(Protocol):
 
     Attributes:
         is_direct: whether `Sides.here` gives it only to the thread in which it lives.
-        core: the calls on these connections; make them by `run`.
     """
 
     is_direct: bool
-    core: ClientCore
+
+    @property
+    def core(self) -> ClientCore:
+        """The calls on these connections; make them by `run`."""
 
     def run(self, coroutine: Coroutine[Any, Any, T], deadline: Deadline | None = None, is_read: bool = False) -> T:
         """Run a call of `core`, and return its result. Only for threads that get this side from `Sides.here`.
@@ -38,14 +40,6 @@ class Side(Protocol):
             deadline: when the call ends by itself; None if it may last for ever.
             is_read: whether it has no effect, whatever happens.
         """
-
-    def propose(self, command: bytes, deadline: Deadline) -> Any:
-        """Apply a command in a session, and return its result."""
-        return self.run(self.core.propose(command, deadline, True), deadline)
-
-    def read(self, query: bytes, deadline: Deadline, consistency: str) -> Any:
-        """Return the answer of any node to a query."""
-        return self.run(self.core.read(query, deadline, consistency, None), deadline, True)
 
     def do(self, call: Callable[[], object]) -> None:
         """Call a function, which must not wait, in the thread of these connections. Any thread may ask for that."""
@@ -65,7 +59,7 @@ class Sides(Protocol):
         """Close all connections; may be called again."""
 
 
-class OneSide(Side):
+class OneSide:
     """The connections of a client that only one thread uses.
 
     Args:

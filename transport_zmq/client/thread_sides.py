@@ -20,20 +20,15 @@ from gevent import get_hub
 from gevent._hub_local import get_hub_if_exists
 
 from actors.client.deadline import Deadline
-from actors.client.in_time import BLOCKED, LATE_S, in_time
-from actors.client.session_client import Done, Started
-from actors.errors import Unavailable
+from actors.client.in_time import in_time
 from actors.runtime import background, sigint
 from actors.runtime.home import Home, this_process
 from actors.runtime.loop import GEVENT, run
 from actors.runtime.native_threads import new_lock
-from raft.errors import OutcomeUnknown
-from raft.requests import LINEARIZABLE
 from transport_zmq.errors import ClientClosed
 from transport_zmq.sockets.address import resolve
 
 from .client_core import ClientCore
-from .node_connection import ANSWER_S
 from .sides import Make, Side
 
 T = TypeVar("T")
@@ -117,7 +112,7 @@ class ThreadSides:
             self._begin()
 
 
-class _OwnSide(Side):
+class _OwnSide:
     """The connections of the thread that made this.
 
     Attributes:
@@ -161,7 +156,7 @@ class _OwnSide(Side):
             sigint.release()
 
 
-class _SharedSide(Side):
+class _SharedSide:
     """Connections that live in the background thread; make this there."""
 
     is_direct = False
@@ -180,36 +175,6 @@ class _SharedSide(Side):
         finally:
             if getcoroutinestate(coroutine) == CORO_CREATED:
                 coroutine.close()  # Python warns of those that never run
-
-    def propose(self, command: bytes, deadline: Deadline) -> Any:
-        """See `Side`."""
-        if self._needs_greenlet(deadline):
-            return super().propose(command, deadline)
-        return self._ask(self.core.start_proposals, command, deadline, is_read=False)
-
-    def read(self, query: bytes, deadline: Deadline, consistency: str) -> Any:
-        """See `Side`."""
-        if consistency != LINEARIZABLE or self._needs_greenlet(deadline):
-            return super().read(query, deadline, consistency)
-        return self._ask(self.core.start_reads, query, deadline, is_read=True)
-
-    def _needs_greenlet(self, deadline: Deadline) -> bool:
-        """Whether a call must wait in a greenlet: to notice a short timeout, for a trace, or as it comes from there."""
-        return deadline.timeout_s < ANSWER_S or self.core.is_traced or background.is_here()
-
-    def _ask(self, start: Callable[[list[Started]], None], request: bytes, deadline: Deadline, *, is_read: bool) -> Any:
-        """Start a request in the background thread, together with those of other threads, and wait for the result."""
-
-        def begin(done: Done) -> None:
-            start([Started(request, deadline.left_s, done)])
-
-        try:
-            encoded = background.ask(begin, deadline.left_s + LATE_S)
-        except background.Late as late:
-            if late.has_begun and not is_read:
-                raise OutcomeUnknown(f"there was no answer; perhaps {BLOCKED}") from None
-            raise Unavailable("there was no answer", deadline.timeout_s, {}, f"perhaps {BLOCKED}") from None
-        return self.core.decode(encoded)
 
     def do(self, call: Callable[[], object]) -> None:
         """See `Side`."""
