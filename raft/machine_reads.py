@@ -53,23 +53,22 @@ class MachineReads:
 
     def _serve(self, read: ReadAll) -> None:
         """Answer at least one of its queries, and more while the turn has time."""
-        start = read.served
         if self._node.snapshots.restoring is not None:
             _fail(read, RESTORING)
             return
         answers: "list[object]" = []
         try:
-            for query in read.queries[start:]:
-                answers.append(self._machine.read(query))
+            for query in read.queries[read.served :]:
+                result = self._machine.read(query)
+                answers.append(result if read.encode is None else read.encode(result))
                 if self._is_late():
                     break
         except Exception as error:  # see `serve`
-            read.served = start + len(answers) + 1
+            _answer(read, answers)
+            read.served += 1
             read.reply(error, None, read.served - 1, read.served)
         else:
-            read.served = start + len(answers)
-        if answers:
-            read.reply(None, answers, start, start + len(answers))
+            _answer(read, answers)
 
     def serve(self, read: "Read | Backup", now: "int | None") -> None:
         """Read the state machine; `now` is the time of a stale read, else None."""
@@ -100,6 +99,13 @@ class MachineReads:
         if not described.configuration.members:
             raise ReadFailed("this node does not know yet who takes part")
         return described
+
+
+def _answer(read: ReadAll, answers: "list[object]") -> None:
+    start = read.served
+    read.served += len(answers)
+    if answers:
+        read.reply(None, answers, start, read.served)
 
 
 def _fail(read: "Read | ReadAll | Backup", reason: str) -> None:

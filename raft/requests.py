@@ -79,14 +79,17 @@ class ReadAll:
         queries: a list of them.
         consistency: `LINEARIZABLE` or `LEASE`, see `Read`.
         reply: called as that of `ProposeAll`, in the order of the queries.
+        encode: makes the reply from each result, in the time that the turn has for reads; None for the result itself.
+            What it raises is the error of that query.
 
     Attributes:
         served: how many of them have an answer.
     """
 
-    __slots__ = ("consistency", "queries", "reply", "served")
+    __slots__ = ("consistency", "encode", "queries", "reply", "served")
 
-    def __init__(self, queries, consistency: str, reply) -> None:
+    def __init__(self, queries, consistency: str, reply, encode=None) -> None:
+        self.encode = encode
         self.queries = queries
         self.consistency = consistency
         self.reply = reply

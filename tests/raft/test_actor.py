@@ -701,7 +701,7 @@ def test_reads_that_come_together_get_their_own_answers():
     stage = Stage("a", ports=Answering())
     stage.lead()
 
-    assert sorted(answers_together(stage, 1, 2, 0, 4, 6)) == [(0, "ZeroDivisionError"), (1, 12), (2, 6), (4, 3), (6, 2)]
+    assert answers_together(stage, 1, 2, 0, 4, 6) == [(1, 12), (2, 6), (0, "ZeroDivisionError"), (4, 3), (6, 2)]
 
 
 def test_a_turn_that_is_late_leaves_some_reads_to_the_next():

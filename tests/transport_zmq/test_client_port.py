@@ -8,6 +8,7 @@ import pytest
 import zmq
 
 from actors.errors import NodeStopped
+from actors.runtime.gevent_actor import MAX_TURN_S
 from actors.tracing.context import TraceContext
 from raft.changes import VOTER, Change
 from raft.errors import NotLeader
@@ -591,6 +592,26 @@ def test_requests_that_wait_together_in_the_mailbox_are_refused_when_the_node_st
     assert leader.port.requests == 0
 
 
+@pytest.mark.contract("A3")
+def test_results_that_take_long_to_encode_are_spread_over_turns(plain_nodes, closing, monkeypatch):
+    leader = leading(plain_nodes)
+    encode, turns = leader.port._translator.encode, [0]
+
+    def encode_slowly(result):
+        time.sleep(2 * MAX_TURN_S)
+        turns[-1] += 1
+        return encode(result)
+
+    monkeypatch.setattr(leader.port._translator, "encode", encode_slowly)
+    monkeypatch.setattr(leader.actor, "on_turn", lambda: turns.append(0))
+    raw = closing(RawClient(leader.port.address))
+
+    raw.ask(*[(READ, GET)] * 5)
+
+    assert [answer.code for answer in raw.answers(5)] == [DONE] * 5
+    assert max(turns) == 1
+
+
 def test_a_node_that_does_not_lead_tells_the_client_address_of_the_leader(plain_nodes, closing):
     closing(client_of(plain_nodes)).put("k", "1")
     leader = leading(plain_nodes)
@@ -670,7 +691,7 @@ class Traces:
     def draw(self, numbers):
         return set(numbers)
 
-    def propose(self, message, parent):
+    def trace(self, message, parent):
         self.parents.append(parent)
 
 

@@ -86,7 +86,7 @@ from .admission import AdmissionControl
 from .backups import Backups
 from .client_session import Caller, Encode, Pending
 from .node_info import greeting, report, ways
-from .translation import CONSISTENCIES, Translator, farewell, message_of, queries_in
+from .translation import CONSISTENCIES, Translator, farewell, message_of, of_encoded, queries_in
 from .unread import RETRY_S, Unread
 from .watches import Watches
 
@@ -305,6 +305,7 @@ class ClientPort:
         self._context = None
         self._drawn = set() if self.tracing is None else self.tracing.draw(request.number for request in requests)
         try:
+            # `groupby` asks for the key of a request only after a `CONTEXT` before it was handled.
             for kind, group in groupby(requests, self._goes_with_others):
                 together = list(group) if kind and has_room else []
                 if together and self._may_begin(caller, together):
@@ -363,13 +364,22 @@ class ClientPort:
         """
         _, numbers, patiences_ms, arguments = zip(*requests, strict=True)
         queries = [] if kind == PROPOSE else queries_in(arguments, budget)
-        encode = of_reply if kind == PROPOSE else self._translator.of_read
+        encode: Encode = of_reply if kind == PROPOSE else of_encoded
         size, until_s = sum(map(len, arguments)), now_s + max(patiences_ms) / 1000
         self._context = None  # it was for the first of them
         pending = Pending(caller, numbers, kind != PROPOSE, encode, size, until_s)
         self._admission.begin(pending)
         reply = partial(self._on_replies, pending)
-        return ProposeAll(arguments, reply) if kind == PROPOSE else ReadAll(queries, CONSISTENCIES[kind], reply)
+        if kind == PROPOSE:
+            return ProposeAll(arguments, reply)
+        return ReadAll(queries, CONSISTENCIES[kind], reply, partial(self._encode_read, caller))
+
+    def _encode_read(self, caller: Caller, result: Any) -> bytes:
+        """Encode a result while the node reads, so that a turn that is late leaves the others to the next one."""
+        if caller.room_bytes <= 0:
+            self._network.statistics.dropped[SLOW_CLIENT] += 1
+            raise ReadFailed(UNREAD)
+        return self._translator.encode(result)
 
     def _opened(self, frame: zmq.Frame) -> tuple[Grant | None, int, list[Request]]:
         """Return the client's permissions, the cluster that it names, and its requests."""

@@ -167,6 +167,10 @@ class Translator:
     def __init__(self, encode: Callable[[Any], bytes]) -> None:
         self._encode = encode
 
+    def encode(self, result: Any) -> bytes:
+        """Return a result as bytes. This may raise any error of a state machine."""
+        return self._encode(result)
+
     def encoder(self, request: Request) -> Encode:
         """Return the function that encodes the answer to a request. It may raise any error of a state machine."""
         if request.kind == PROPOSE:
@@ -178,7 +182,7 @@ class Translator:
         if request.kind == WATCH:
             return self._of_watch
         if request.kind in CONSISTENCIES:
-            return self.of_read
+            return self._of_read
         return _of_other
 
     def _of_plain(self, number: int, reply: Reply) -> Answer:
@@ -189,8 +193,7 @@ class Translator:
                 reply = Reply(UNSUPPORTED, str(problem))
         return of_reply(number, reply)
 
-    def of_read(self, number: int, result: Any) -> Answer:
-        """Return the answer to a read; raises as `encoder` says."""
+    def _of_read(self, number: int, result: Any) -> Answer:
         return Answer(number, DONE, self._encode(result))
 
     def _of_watch(self, number: int, result: Any) -> Answer:
@@ -199,6 +202,11 @@ class Translator:
     def _of_stale(self, number: int, result: Any) -> Answer:
         value, staleness_ms = result
         return Answer(number, DONE, result_codec.encode((self._encode(value), staleness_ms)))
+
+
+def of_encoded(number: int, result: bytes) -> Answer:
+    """Return the answer to a read whose result is encoded already."""
+    return Answer(number, DONE, result)
 
 
 def _of_other(number: int, result: Any) -> Answer:
