@@ -20,6 +20,7 @@ from typing import Any, Self, TypeVar
 
 import gevent
 from gevent import get_hub, getcurrent
+from gevent._hub_local import get_hub_if_exists
 from gevent.hub import Waiter
 from pykka import Actor, ActorDeadError, ActorRegistry, Future, Timeout
 from pykka._envelope import Envelope
@@ -138,10 +139,11 @@ class GeventFuture(Future[T]):
         waiting.append(waiter)
         timer: Any = None
         if timeout is not None:
-            timer = hub.loop.timer(timeout)
+            timer = hub.loop.timer(timeout, priority=-1)  # after a stall, answers that have arrived come first
             timer.start(waiter.switch, None, update=True)
         try:
-            waiter.get()
+            if not self._is_set:  # by another thread, meanwhile
+                waiter.get()
         finally:
             waiting.remove(waiter)
             if timer is not None:
@@ -156,8 +158,10 @@ class GeventFuture(Future[T]):
         self._error = error
         self._is_set = True
         if self._waiting is not None:
-            for waiter in self._waiting:
-                waiter.hub.loop.run_callback(waiter.switch, None)
+            here = get_hub_if_exists()
+            for waiter in tuple(self._waiting):
+                loop = waiter.hub.loop
+                (loop.run_callback if waiter.hub is here else loop.run_callback_threadsafe)(waiter.switch, None)
         if self._when_done is not None:
             self._when_done(error)
 

@@ -11,6 +11,7 @@ from actors.client import in_time
 from actors.errors import Unavailable
 from actors.recipes import Lock
 from actors.runtime import background
+from actors.runtime.gevent_actor import GeventFuture
 from tests.threads import directly, in_a_thread, in_threads
 from tests.transport_zmq.nodes import wait_until
 from transport_zmq import Client, ClientClosed, InvalidAddress
@@ -96,6 +97,35 @@ def test_a_pipeline_works_in_every_thread(client):
         assert use() == (b"1", None)
         assert in_a_thread(use) == (b"1", None)
     assert type(in_a_thread(lambda: here.get("", T).get())).__name__ == "OutOfBounds"
+
+
+def test_a_thread_hears_at_once_that_a_call_in_the_pipeline_of_another_has_ended():
+    future = GeventFuture()
+    hears = gevent.spawn(in_a_thread, lambda: future.get(timeout=10 * T))
+    wait_until(lambda: future._waiting)
+
+    future.set(7)
+
+    assert hears.get(timeout=T) == 7
+
+
+def test_an_interrupted_call_on_the_shared_connections_is_given_up(client, monkeypatch):
+    shared = in_a_thread(lambda: (client.put("before", "", T), client._sides.here())[1])
+    asked = []
+
+    def lose(member, request):
+        asked.append(request)
+        return GeventFuture()
+
+    monkeypatch.setattr(shared.core._session, "_submit", lambda messages: False)
+    monkeypatch.setattr(shared.core._client, "_submit", lose)
+    monkeypatch.setattr(client._sides, "here", lambda: shared)
+    putting = gevent.spawn(client.put, "key", "value", 10 * T)
+    wait_until(lambda: asked)
+
+    putting.kill()
+
+    wait_until(lambda: not shared.core._session._session._pending)
 
 
 def test_a_watch_goes_from_thread_to_thread(client):
