@@ -215,7 +215,7 @@ class SessionClient:
         except OutcomeUnknown as error:
             deadline.in_doubt = error
         except RaftError:
-            pass  # it says the same when it is asked again
+            pass  # a refusal; `Requester` knows what to do about each
         else:
             return reply
         return None

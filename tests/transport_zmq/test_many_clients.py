@@ -1,5 +1,7 @@
 """What many clients at once cost a node, also while it has no answer for them."""
 
+import time
+
 import gevent
 import pytest
 
@@ -7,6 +9,12 @@ from actors.errors import Unavailable
 from tests.transport_zmq.nodes import configuration_of, put, wait_until
 from tests.transport_zmq.served import ServedNode, cluster, endpoints_of, leading
 from transport_zmq.client.client import Client
+from transport_zmq.daemon.local_daemons import free_ports
+from transport_zmq.sockets.address import Address
+from transport_zmq.sockets.client_connection import ClientConnection
+from transport_zmq.sockets.connection import RECONNECT_MS, Route
+from transport_zmq.sockets.network import Network
+from transport_zmq.wire.rows import BATCH_ITEMS
 
 CLIENTS = 30
 
@@ -35,3 +43,27 @@ def test_many_clients_at_once_are_all_served_by_one_connection_each(closing, tmp
 
     wait_until(lambda: leader.port.connections == CLIENTS)
     assert leader.statistics.connections <= CLIENTS + 2 * members
+
+
+def test_a_client_that_is_not_called_collects_no_reports_about_a_member_that_is_down(closing):
+    network = closing(Network())
+    address = Address.parse(f"127.0.0.1:{free_ports(1)[0]}")
+    nothing = [lambda *_: None] * 4
+    connection = closing(ClientConnection(network, Route(address, address.endpoint, None), *nothing))
+
+    time.sleep(5 * RECONNECT_MS / 1000)  # without the event loop
+
+    assert not connection._monitor._watcher.is_ready
+
+
+def test_the_loop_sends_a_full_list_of_a_pipeline_so_that_no_interrupt_leaves_that_half_done(client, monkeypatch):
+    client.put("key", "value", 30.0)
+    start, senders = client._calls.links.start, []
+    monkeypatch.setattr(
+        client._calls._session, "_submit", lambda messages: senders.append(gevent.getcurrent()) or start(messages)
+    )
+
+    with client.pipeline() as pipeline:
+        for _ in range(BATCH_ITEMS):
+            pipeline.put("key", "value", 30.0)
+        assert senders == [gevent.get_hub()]

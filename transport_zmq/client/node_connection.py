@@ -120,8 +120,8 @@ _Pending = tuple[int, Reply, float]
 class NodeConnection:
     """Keeps a connection to one node, sends requests and receives the answers.
 
-    Requests from the same iteration of the loop travel in one frame, unless they are large or many. New requests that
-    result from answers leave as soon as the whole frame with the answers was read.
+    Requests from the same iteration of the loop travel in one frame, unless they are large or many. But after an
+    answer that came alone, the next request leaves at once: its caller probably waits for each.
 
     Args:
         network: the client's network.

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
 
-from gevent import get_hub, getcurrent
+from gevent import get_hub, getcurrent, sleep
 from gevent._hub_local import get_hub_if_exists
 from gevent.event import Event
 from gevent.pool import Pool
@@ -197,13 +197,16 @@ class Pipeline:
         while self._under_way >= UNDER_WAY and getcurrent() is not self._hub:
             self._wait_for_one()
         call = _Call(request, timeout, convert, self._end)
-        self._under_way += 1
         calls = batch.calls
-        calls.append(call)
-        if len(calls) == 1:
+        if not calls:
             GEVENT.call_soon(batch.send)
-        elif len(calls) >= BATCH_ITEMS:
-            batch.send()  # the nodes can begin while the caller goes on
+        self._under_way += 1
+        calls.append(call)
+        if len(calls) >= BATCH_ITEMS:  # the nodes can begin while the caller goes on
+            if getcurrent() is self._hub:
+                batch.send()
+            else:
+                sleep(0)  # the loop sends them, where Ctrl-C cannot leave that half done
         return call
 
     def _wait_for_one(self) -> None:

@@ -10,7 +10,7 @@ import zmq
 from transport_zmq.errors import NotAdmitted
 
 from .connection import Connection, Route
-from .monitor import BROKEN_OFF, CONNECTED, MISUNDERSTOOD, NOT_ADMITTED
+from .monitor import BROKEN_OFF, CONNECTED, DISCONNECTED, MISUNDERSTOOD, NOT_ADMITTED, OPENED
 from .network import Network
 from .watcher import FEW, NOBLOCK, UNBOUNDED
 
@@ -34,7 +34,8 @@ class ClientConnection(Connection):
     """
 
     KIND = zmq.DEALER
-    EVENTS = Connection.EVENTS | NOT_ADMITTED | MISUNDERSTOOD | BROKEN_OFF
+    # Not `REFUSED`: those reports would pile up while the program does not call the client.
+    EVENTS = OPENED | CONNECTED | DISCONNECTED | NOT_ADMITTED | MISUNDERSTOOD | BROKEN_OFF
 
     def __init__(
         self,
