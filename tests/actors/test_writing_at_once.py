@@ -43,6 +43,7 @@ class Member:
         monkeypatch.setattr("actors.storage.disk_latency.QUICK_S", 0.3)
         monkeypatch.setattr("actors.storage.disk_latency.ALONE_S", 0.5)
         monkeypatch.setattr("actors.storage.disk_latency.STALL_S", 1.0)
+        monkeypatch.setattr("actors.storage.disk_latency.AVERAGED_WRITES", 1)  # so that one slow write is enough
         self.storage = DirectoryStorage(folder, "n1", policy=policy, may_wait=may_wait)
         self.storage.load()
         self.storage.open(self)
@@ -84,15 +85,27 @@ def member(tmp_path, monkeypatch):
     member.storage.release()
 
 
-def test_a_disk_is_quick_after_some_quick_writes_in_a_row_and_until_a_slow_one():
+def test_a_disk_is_quick_after_some_quick_writes_in_a_row_and_until_they_are_slow_on_average():
     latency = DiskLatency()
+    for _ in range(QUICK_WRITES):
+        assert not latency.is_quick
+        latency.record(QUICK_S / 2)
+    for _ in range(100):
+        latency.record(3 * QUICK_S)
+        assert latency.is_quick, "one in ten takes longer by chance"
+        for _ in range(9):
+            latency.record(QUICK_S / 2)
+
+    for _ in range(5):
+        latency.record(3 * QUICK_S)
+
     assert not latency.is_quick
-    for slow in range(2):
-        for _ in range(QUICK_WRITES):
-            assert not latency.is_quick
-            latency.record(QUICK_S)
-        assert latency.is_quick
-        latency.record(QUICK_S * 1.01 + slow / 1000)
+
+
+def test_a_disk_that_is_a_little_slow_is_never_quick():
+    latency = DiskLatency()
+    for _ in range(1000):
+        latency.record(1.4 * QUICK_S)
         assert not latency.is_quick
 
 
