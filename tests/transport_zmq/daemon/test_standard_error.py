@@ -19,7 +19,7 @@ standard_error.PATIENCE_S = 0.05
 standard_error.set_up()
 with open(os.devnull) as file:
     assert file.fileno() > 2
-sys.stderr.write("x" * 100_000)
+sys.stderr.write("x\\n" * 50_000)
 sys.exit(4)
 """
 
@@ -44,13 +44,20 @@ def stopped_terminal():
     return ends
 
 
+def unread_terminal():
+    """It fills up. Then it is still called writable when it has room for only a part of a write."""
+    return pty.openpty()
+
+
 def lost_terminal():
     read, write = pty.openpty()
     os.close(read)
     return (write,)
 
 
-@pytest.mark.parametrize("kind", [unread_pipe, closed_pipe, full_disk, stopped_terminal, lost_terminal])
+@pytest.mark.parametrize(
+    "kind", [unread_pipe, closed_pipe, full_disk, stopped_terminal, unread_terminal, lost_terminal]
+)
 def test_last_words_that_nobody_takes_do_not_matter(kind):
     ends = kind()
     try:
@@ -59,6 +66,14 @@ def test_last_words_that_nobody_takes_do_not_matter(kind):
         for end in ends:
             os.close(end)
     assert ran.returncode == 4
+
+
+def test_a_terminal_that_is_read_gets_everything():
+    ours, terminal = pty.openpty()
+    patient = WRITES.replace("0.05", str(T))
+    with subprocess.Popen([sys.executable, "-c", patient], stderr=terminal, cwd=CHECKOUT), open(ours, "rb") as shown:
+        os.close(terminal)
+        assert shown.read(150_000) == b"x\r\n" * 50_000
 
 
 def test_a_daemon_without_standard_error_says_by_its_exit_code_why_it_cannot_start():
