@@ -67,16 +67,16 @@ def test_no_read_is_lost_when_leaders_die(cluster):
     seen = []
 
     def write():
-        for number in range(1, 60):
-            cluster.put("key", str(number), T)
-            written.append(number)
+        while not done:
+            cluster.put("key", str(len(written)), T)
+            written.append(len(written))
 
     def read():
         while not writer.ready():
             acknowledged = written[-1]
             seen.append((int(cluster.get("key", T)), acknowledged))
 
-    written = [0]
+    written, done = [0], []
     writer = gevent.spawn(write)
     readers = [gevent.spawn(read) for _ in range(4)]
     for _ in range(2):
@@ -86,6 +86,9 @@ def test_no_read_is_lost_when_leaders_die(cluster):
         cluster.kill(leader)
         cluster.wait_for_leader(T)
         cluster.restart(leader)
+    goal = written[-1] + 50
+    wait_until(lambda: written[-1] >= goal)
+    done.append(True)
     gevent.joinall([writer, *readers], timeout=T, raise_error=True)
 
     assert len(seen) > 50

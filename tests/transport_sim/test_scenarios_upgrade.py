@@ -133,7 +133,7 @@ def test_random_runs_upgrade_their_members():
     too_old = 0
     for seed in range(400):
         run = Simulation(seed, 5, seconds=5)
-        if not run.cluster.programs.differ or len(rises) > 2 and too_old:
+        if not run.cluster.programs.differ or len(rises) == 4 and too_old:
             run.close()
             continue
         result = run.run()
