@@ -143,8 +143,8 @@ def _sync(context: zmq.Context[Any], file: File, wanted: SimpleQueue[int]) -> No
         done.send(b"%d" % index)
 
 
-def ask(client_port: int, outstanding: int, seconds: float, value_bytes: int) -> Histogram:
-    """Keep a number of puts in flight, and return a histogram of their latency, after a warm-up."""
+def ask(client_port: int, outstanding: int, seconds: float, value_bytes: int) -> tuple[float, Histogram]:
+    """Keep a number of puts in flight; return the answers per second, and their latencies, after a warm-up."""
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
     socket = context.socket(zmq.DEALER)
     socket.linger = 0
@@ -169,7 +169,7 @@ def ask(client_port: int, outstanding: int, seconds: float, value_bytes: int) ->
                     histogram.add(took_s)
     finally:
         socket.close()
-    return histogram
+    return histogram.total / seconds, histogram
 
 
 @contextmanager
@@ -197,4 +197,5 @@ if __name__ == "__main__":
     elif role == "follower":
         follow(Path(settings[0]), int(settings[2]))
     else:
-        print(json.dumps(ask(int(settings[0]), int(settings[1]), float(settings[2]), int(settings[3])).buckets))
+        _, latencies = ask(int(settings[0]), int(settings[1]), float(settings[2]), int(settings[3]))
+        print(json.dumps(latencies.buckets))
