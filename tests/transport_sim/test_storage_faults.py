@@ -108,3 +108,23 @@ def test_machines_whose_disks_rot_are_replaced():
         if replaced > 8 and 1 < back < replaced:
             return
     raise AssertionError(f"{replaced} replaced, {back} of them before they were removed")
+
+
+@pytest.mark.parametrize("storage", ["model", "real"])
+def test_healing_restarts_a_node_that_has_not_yet_heard_of_its_failed_disk(storage):
+    # Seed 25400768: it stopped after the healing, nobody started it again, and the run blamed the cluster.
+    run = Simulation(1, 1, seconds=4, faults=(), storage=storage)
+    host = run.hosts[0]
+    failed = []
+
+    def fail_unheard():
+        host.disk.fails = True
+        host.pause(1_000_000)
+
+    run.scheduler.after(3_000_000, host.disk.stall, 700_000)
+    run.scheduler.after(3_500_000, fail_unheard)
+    run.scheduler.after(3_999_000, lambda: failed.append(host.disk.has_failed and host.actor is not None))
+    run.run().check()
+
+    assert failed == [True]
+    assert host.starts == 2

@@ -118,9 +118,9 @@ class Injector:
             host.disk.fails = False
             host.disk.make_space()
             host.disk.tearing = 0.0
-            if host in down:
+            if host in down or host.disk.has_failed:  # its node would stop later, when nobody restarts it
                 host.crash()
-            elif host.actor is None and host.starts:
+            if host not in down and host.actor is None and host.starts:
                 host.start()
 
     def start_all(self) -> None:
