@@ -15,9 +15,10 @@ import click
 from rich.console import Console
 from rich.table import Table
 
+from actors.commands.number_range import NumberRange
+from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.commands.bench import depths
 
-from .ending import end_on_signals
 from .peers import floor, quorate
 from .peers.comparison import Speeds, in_turns
 from .peers.system import VALUE_BYTES, Load, System
@@ -42,9 +43,7 @@ def _row(speeds: Speeds) -> dict[str, Any]:
     "--outstanding", callback=depths, default="1,64,512", show_default=True, help="Number of writes in flight."
 )
 @click.option("--rounds", type=click.IntRange(1), default=3, show_default=True, help="Rounds for each number.")
-@click.option(
-    "--seconds", type=click.FloatRange(0.1), default=3.0, show_default=True, help="Duration of each measurement."
-)
+@click.option("--seconds", type=NumberRange(0.1), default=3.0, show_default=True, help="Duration of each measurement.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 def main(outstanding: list[int], rounds: int, seconds: float, as_json: bool) -> None:
     """Compare a cluster of three daemons with the floor of the machine."""

@@ -23,12 +23,12 @@ from gevent.pool import Pool
 from rich.console import Console
 from rich.table import Table
 
+from actors.commands.number_range import NumberRange
 from raft.config import Config
 from raft.errors import RaftError
+from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.client.client import Client
 from transport_zmq.daemon.local_daemons import DaemonProcess, three
-
-from .ending import end_on_signals
 
 PATIENCE_S = 60.0  # after this time a step counts as failed
 SETTLED = 100  # acknowledged writes before a leader is ended, and again before the pause is measured
@@ -244,21 +244,21 @@ def _stop(daemon: DaemonProcess) -> None:
 )
 @click.option(
     "--kill-bound",
-    type=click.FloatRange(min=0),
+    type=NumberRange(min=0),
     default=0.5,
     show_default=True,
     help="Maximum median pause after SIGKILL, in election timeouts.",
 )
 @click.option(
     "--stop-bound",
-    type=click.FloatRange(min=0),
+    type=NumberRange(min=0),
     default=100.0,
     show_default=True,
     help="Maximum median pause after SIGTERM, in milliseconds.",
 )
 @click.option(
     "--roll-bound",
-    type=click.FloatRange(min=0),
+    type=NumberRange(min=0),
     default=500.0,
     show_default=True,
     help="Maximum pause during restarts of all members, in milliseconds.",

@@ -22,6 +22,7 @@ import click
 from opentelemetry.exporter.otlp.proto.common.trace_encoder import encode_spans
 from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor
 
+from actors.commands.number_range import NumberRange
 from actors.tracing.context import TraceContext
 from actors.tracing.member import MemberTracing
 from actors.tracing.ports import trace_machine
@@ -167,9 +168,7 @@ def measure(commands: int, sampling: float) -> Report:
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--commands", type=click.IntRange(min=BATCH), default=20_000, show_default=True, help="Commands.")
-@click.option(
-    "--sampling", type=click.FloatRange(0.0001, 1), default=0.01, show_default=True, help="Part that is traced."
-)
+@click.option("--sampling", type=NumberRange(0.0001, 1), default=0.01, show_default=True, help="Part that is traced.")
 def main(commands: int, sampling: float) -> None:
     """Measure which share of a loaded cluster's processor time traces take. It needs Linux.
 

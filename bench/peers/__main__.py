@@ -17,9 +17,10 @@ from typing import Any, TypeVar
 import click
 from rich.console import Console
 
+from actors.commands.number_range import NumberRange
 from actors.commands.path_type import PathType
-from bench.ending import end_on_signals
 from raft.errors import RaftError
+from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.bench.run import BenchmarkFailed
 from transport_zmq.commands.bench import depths
 
@@ -31,6 +32,7 @@ PARTS = ("writes", "reads", "unsynced", "failover", "idle", "growth")
 FAILED, INTERRUPTED = 1, 130
 QUORATE, ETCD, PYSYNCOBJ = "Quorate", "etcd", "PySyncObj"
 GROWING = 512  # writes under way while a cluster grows
+FEWEST_KEYS = 20_000  # a tenth of them is timed, and must be several times what is under way
 SLOWEST_RATE = 500  # a slower cluster counts as stuck
 IDLE_TIMES = 5  # an idle member does little, so it is watched for longer
 
@@ -117,9 +119,9 @@ def _with_best(speeds: Speeds) -> Speeds:
               help="Number of requests under way; one measurement for each number.")  # fmt: skip
 @click.option("--rounds", type=click.IntRange(1, 100), default=5, show_default=True,
               help="Turns of each system; medians are shown.")  # fmt: skip
-@click.option("--seconds", type=click.FloatRange(0.1, 60), default=1.0, show_default=True,
+@click.option("--seconds", type=NumberRange(0.1, 60), default=1.0, show_default=True,
               help="Duration of each measurement, after a warm-up of a fifth of that.")  # fmt: skip
-@click.option("--keys", type=click.IntRange(100, 100_000_000), default=1_000_000, show_default=True,
+@click.option("--keys", type=click.IntRange(FEWEST_KEYS, 100_000_000), default=1_000_000, show_default=True,
               help="Number of new keys for growth.")  # fmt: skip
 @click.option("--dir", "folder", type=PathType(exists=True, file_okay=False), metavar="DIR",
               help="Directory for all data; its disk is measured.  "

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import gevent
 from gevent.socket import wait_read
 
 from transport_zmq.bench.run import BenchmarkFailed, Measured
@@ -36,6 +37,7 @@ def build(folder: Path) -> str:
     environment = {**os.environ, "GO111MODULE": "off", "GOPATH": str(PACKAGES), "GOTMPDIR": str(folder)}
     built = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     if built.returncode:
+        gevent.sleep(0)  # Ctrl-C ends the compiler, too; then it is raised here
         raise BenchmarkFailed(f"go build has failed: {built.stderr}")
     return program
 

@@ -26,7 +26,7 @@ PEERS = (sys.executable, "-m", "bench.peers")
 
 def test_each_installed_system_is_measured_in_each_part():
     parts = ("writes", "reads", "unsynced", "failover", "idle", "growth")
-    ran = run([*PEERS, *QUICK, "--keys", "1000", "--json", *parts], 60, os.environ, ROOT)
+    ran = run([*PEERS, *QUICK, "--keys", "20000", "--json", *parts], 60, os.environ, ROOT)
 
     assert ran.returncode == 0, ran.stderr
     found = json.loads(ran.stdout)
@@ -50,11 +50,20 @@ def test_a_missing_system_is_left_out_with_a_line_that_says_how_to_install_it(tm
     assert ran.stdout.startswith("| writes, under way | Quorate | p50 | p99 | of the floor |\n")
 
 
-@pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 143), (signal.SIGINT, 130)])
-def test_an_interrupted_run_leaves_no_process_and_no_directory(tmp_path, number, code):
+@pytest.mark.parametrize(
+    "command", [(*PEERS, "writes"), (sys.executable, "-m", "quorate", "bench")], ids=["peers", "quorate bench"]
+)
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 143), (signal.SIGINT, 130), (signal.SIGHUP, 129)])
+def test_an_interrupted_run_leaves_no_process_and_no_directory(tmp_path, command, number, code):
     environment = {**os.environ, "TMPDIR": str(tmp_path)}
-    command = [*PEERS, "--seconds", "60", "writes"]
-    with subprocess.Popen(command, cwd=ROOT, env=environment, stderr=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        [*command, "--seconds", "60"],
+        cwd=ROOT,
+        env=environment,
+        stderr=subprocess.PIPE,
+        text=True,
+        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),  # the tests may run under nohup
+    ) as process:
         until(lambda: any(f"--data-dir {tmp_path}" in line for line in running()))
         process.send_signal(number)
         complaints = process.stderr.read()

@@ -74,6 +74,11 @@ def test_a_cluster_that_does_not_answer_is_no_traceback():
     assert json.loads(ran.stdout)["error"] == "BenchmarkFailed"
 
 
+def test_a_duration_that_is_no_number_is_refused():
+    ran = bench("--seconds", "nan")
+    assert (ran.returncode, "must be a number, not nan" in ran.stderr) == (2, True)
+
+
 def test_what_is_no_endpoint_is_said():
     ran = bench("--endpoints", "foo")
     assert (ran.returncode, "Traceback" in ran.stderr) == (2, False)

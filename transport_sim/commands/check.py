@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import math
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from actors.commands.number_range import NumberRange
 from actors.commands.path_type import PathType
 
 from .numbers import Positive
@@ -38,7 +38,7 @@ SHOWN_CHARACTERS = 48  # of a value, in tables
 )
 @click.option(
     "--allowance",
-    type=click.FloatRange(min=0, max=3600),
+    type=NumberRange(min=0, max=3600),
     default=0,
     show_default=True,
     help="Extra seconds by which a stale read may exceed its reported age: the travel time of a heartbeat.",
@@ -75,11 +75,9 @@ def command(history: Path, model: str, seconds: float, allowance: float, as_json
 
     Exit codes: 0 linearizable, 1 not linearizable, 3 undecided within the time limit, 2 the history cannot be read.
     """
-    from transport_sim.histories import InvalidHistory, check, read_history
-
-    if math.isnan(allowance):
-        raise click.BadParameter("must be a number of seconds, not nan", param_hint="--allowance")
     from rich.console import Console
+
+    from transport_sim.histories import InvalidHistory, check, read_history
 
     console = Console(stderr=True, highlight=False)
     try:

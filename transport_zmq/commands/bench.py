@@ -14,8 +14,10 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
+from actors.commands.number_range import NumberRange
 from actors.commands.path_type import PathType
 from actors.lists import parts
+from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.bench.run import BenchmarkFailed, Measured, cluster, measure
 from transport_zmq.errors import InvalidAddress
 from transport_zmq.sockets.address import Address
@@ -40,7 +42,7 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
 @click.command("bench")
 @click.option("--outstanding", callback=depths, default="1,64,512", show_default=True, metavar="N,...",
               help="Number of requests in flight; one measurement for each number.")  # fmt: skip
-@click.option("--seconds", type=click.FloatRange(0.1, 3600), default=3.0, show_default=True, metavar="SECONDS",
+@click.option("--seconds", type=NumberRange(0.1, 3600), default=3.0, show_default=True, metavar="SECONDS",
               help="Duration of each measurement, after a warm-up of a fifth of that.")  # fmt: skip
 @click.option("--reads", is_flag=True, help="Measure linearizable reads instead of writes.")
 @click.option("--value-bytes", type=click.IntRange(0, 1024 * 1024), default=128, show_default=True, metavar="BYTES",
@@ -80,6 +82,7 @@ def command(
       1  a measurement failed
       2  wrong command line
     """
+    end_on_signals()  # otherwise the daemons would keep running
     found: list[Measured] = []
     console = Console(stderr=True)
     try:
