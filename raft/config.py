@@ -61,10 +61,9 @@ class Config:
             heartbeats (contract L4); followers wait twice as long. 0, the default, for no such pauses.
         snapshot_entries, snapshot_bytes: take a snapshot once this many entries, or this many bytes of them, were
             applied since the last one. Defaults 10,000 and 64 MiB.
-        snapshot_growth_percent: with a large state a snapshot waits longer: until the log since the last one has this
-            part of its size, and then for this member's turn, but never beyond 8 times `snapshot_entries` or
-            `snapshot_bytes`. Up to there, snapshots cost each command the same while the state grows. 0 to 1000, 0 for
-            no such waiting. Default 50, but 0 if you set one of those two.
+        snapshot_growth_percent: with a large state a snapshot waits until the log has this part of the last snapshot's
+            size, or 5 times `snapshot_entries` or `snapshot_bytes`. Then it waits for this member's turn, at most until
+            8 times. 0 to 1000, 0 for no such waiting. Default 50, but 0 if you set one of those two.
         snapshot_tail_entries: how many entries before the snapshot stay in the log, so that a follower that is slightly
             behind needs no snapshot. Default 1000.
         snapshot_chunk_bytes: most bytes of a snapshot in one message. Default 256 KiB.

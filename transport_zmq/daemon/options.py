@@ -419,8 +419,9 @@ OPTIONS = (
         integer(1, MOST),
         "100000",
         "N",
-        "Take a snapshot after this many log entries. If neither this nor snapshot-bytes is set, one of a large state "
-        "waits until the log has half its size, but at most for eight times as many entries.",
+        "Take a snapshot after this many log entries. If you set neither this nor snapshot-bytes, not even to its "
+        "default, a large state is saved less often: when the log is half as large as the state, and at the latest "
+        "at eight times either default.",
     ),
     Option(
         "snapshot-bytes",
