@@ -176,9 +176,7 @@ class AddressBook:
         report = self._report(member)
         if report is None:
             return [expected] if expected else []
-        # An address that another member reports cannot be this one's, whatever the settings say.
-        is_taken = any(self._confirmed(id) == expected for id in self._configuration.members if id != member)
-        is_first = is_taken or self._is_believed(member, report)
+        is_first = self._is_displaced(member) or self._is_believed(member, report)
         places = [report.address, expected] if is_first else [expected, report.address]
         return [place for place in dict.fromkeys(places) if place]
 
@@ -260,6 +258,22 @@ class AddressBook:
         """Whether a report certainly comes from this member of this cluster."""
         bound = (self._configuration.incarnations.get(member, 0), self._configuration.cluster)
         return bound == (report.incarnation, report.cluster) and 0 not in bound
+
+    def _is_displaced(self, member: str, asked: tuple[str, ...] = ()) -> bool:
+        """Whether another member is at the address where this one is expected, whatever the settings say.
+
+        A member that may only repeat its first address counts as being there if it is displaced itself.
+
+        Args:
+            member: its id.
+            asked: the members for which the answer depends on this one.
+        """
+        expected, asked = self._expected(member), (*asked, member)
+        return any(
+            not self._may_repeat(id, expected) or self._is_displaced(id, asked)
+            for id in self._configuration.members
+            if id not in asked and self._said(id) == expected
+        )
 
     def _is_believed(self, member: str, report: Report) -> bool:
         """Whether the address that a member reports is the most likely one.

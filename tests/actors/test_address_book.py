@@ -191,6 +191,16 @@ def test_a_program_of_the_base_level_may_only_repeat_where_it_was_founded():
     assert found.addresses("b") == ["old b", "new b"]
 
 
+def test_the_first_address_counts_when_the_one_in_the_settings_belongs_to_another_member():
+    found = book({"a": "new a", "b": "old c", "c": "new a"}, founding=OLD)
+    hear(found, b="old b", c="old c")
+    assert places(found) == {"b": ["old b", "old c"], "c": ["old c", "new a"]}
+
+    swapped = book({"b": "old c", "c": "old b"}, founding=OLD)
+    hear(swapped, b="old b", c="old c")
+    assert places(swapped) == {"b": ["old c", "old b"], "c": ["old b", "old c"]}, "both may only repeat themselves"
+
+
 def test_what_a_member_says_of_itself():
     assert book(founding=OLD).own == "old a"
     assert book(OLD, founding=OLD, log=[NEW]).own == "new a"

@@ -80,3 +80,19 @@ def test_who_was_down_while_others_changed_places_answers_the_leader_all_the_sam
 
         cluster.restart("n5")
         settle(cluster)
+
+
+@pytest.mark.parametrize("level", [1, None], ids=["base level", "newest level"])
+@pytest.mark.parametrize("again", ["n1 n5 n2", "n2 n4 n3", "n1 n5 n3 n2"])
+def test_members_that_return_to_their_first_addresses_are_found_by_those_with_an_outdated_list(again, level):
+    # Seed 25500890: two had returned, and the leader looked for one of them at the other for ever.
+    ids = ("n1", "n2", "n3", "n4", "n5")
+    with Scenario(nodes=5, may_move=True, programs=level and dict.fromkeys(ids, level)) as cluster:
+        cluster.elect()
+        cluster.run(1000)
+        cluster.move(*ids, swap=True)
+        cluster.move(*again.split(), swap=True)
+
+        cluster.elect()
+        cluster.expect_success(cluster.propose())
+        cluster.run_until(lambda: len({cluster.node(id).log.commit_index for id in ids}) == 1, what="equal logs")
