@@ -2,6 +2,7 @@
 
 import pytest
 
+from raft.errors import MachineDiffers
 from raft.machine_versions import MachineNote
 from raft.machines.kv import KeyValue
 from raft.state_comparison import DigestReport
@@ -97,6 +98,25 @@ def test_a_member_whose_snapshot_needs_a_later_version_stops_when_it_starts():
 
         assert not cluster.runs("n4")
         cluster.run_until(lambda: cluster.runs("n4") and in_force(cluster, "n4") == [2])
+
+
+@pytest.mark.contract("M15")
+def test_what_a_leader_commits_in_the_turn_in_which_it_stops_is_committed():
+    # Seed 25501339: the checks missed that turn, and blamed the follower that had heard of the commit.
+    with Scenario(3, commit_delay_ms=0) as cluster:
+        cluster.elect("n1")
+        cluster.expect_success(cluster.propose())
+
+        def apply(*_):
+            raise MachineDiffers("", 2, "", 1, 1)
+
+        cluster.host("n1").machine.apply = apply
+        cluster.propose()
+        index = cluster.node("n1").log.last_index + 1
+        cluster.run_until(lambda: not cluster.runs("n1"))
+
+        cluster.run(10)
+        assert max(cluster.node(id).log.commit_index for id in ("n2", "n3")) == index
 
 
 # Names

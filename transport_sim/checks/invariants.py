@@ -170,8 +170,37 @@ class Checker:
         """Check everything that may have changed in a node's turn."""
         node = host.node
         state = self._states[host.id]
-        log = node.log
         node.check()
+        self._follow_turn(host, state)
+        if node.configuration is not state.understood or state.rolls.newest is not state.roll:
+            self._follow_roll(host, state)
+        if state.leads is not None:
+            self._check_leader_is_heard(host, state)
+            if not state.votes:
+                check_takes_part(host, state)
+        if state.misses_commands_of(host):
+            self._check_applied(host, state)
+        if state.hearing is not None:
+            if state.hearing == node.term:
+                state.heard_ms = node.now
+            state.hearing = None
+        self._check_reported(host, state)
+        state.asked.clear()
+        state.vote_terms.clear()
+        state.other_terms.clear()
+        state.turns += 1
+        if state.turns % _RECOUNT_EVERY == 0:
+            self._check_pending(host, state)
+
+    def stopped(self, host: Host) -> None:
+        """Check a node that stopped within a turn: it may have committed entries, and told its followers."""
+        if host.node.log.commit_index >= len(self.committed):
+            self._follow_turn(host, self._states[host.id])
+
+    def _follow_turn(self, host: Host, state: CheckerState) -> None:
+        """Check the changes of term, role, log and commit index."""
+        node = host.node
+        log = node.log
         same_term = node.term == state.term
         if not same_term or node.vote != state.vote:
             self._check_term(host, state)
@@ -191,25 +220,6 @@ class Checker:
                 self._check_election(host, state)
         if log.commit_index != state.commit_index:
             self._check_commit(host, state, led)
-        if node.configuration is not state.understood or state.rolls.newest is not state.roll:
-            self._follow_roll(host, state)
-        if leads is not None:
-            self._check_leader_is_heard(host, state)
-            if not state.votes:
-                check_takes_part(host, state)
-        if state.misses_commands_of(host):
-            self._check_applied(host, state)
-        if state.hearing is not None:
-            if state.hearing == node.term:
-                state.heard_ms = node.now
-            state.hearing = None
-        self._check_reported(host, state)
-        state.asked.clear()
-        state.vote_terms.clear()
-        state.other_terms.clear()
-        state.turns += 1
-        if state.turns % _RECOUNT_EVERY == 0:
-            self._check_pending(host, state)
 
     def _follow_roll(self, host: Host, state: CheckerState) -> None:
         check_understood(host, state.rolls.newest)

@@ -498,6 +498,7 @@ class Host:
         if not too_old and not (isinstance(error, StorageFailed) and self.disk.has_failed):
             self._world.broke(self.id, error)
             return
+        self._world.checker.stopped(self)
         if self._world.trace is not None:
             self._world.trace.record("crash", node=self.id, why=str(error))
         self._world.faults["lost-write"] += self.disk.crash()
