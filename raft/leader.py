@@ -209,11 +209,15 @@ class Leader(Role):
 
     def wake(self, now: int) -> None:
         """Return to the usual heartbeat interval, because there is work (contract L4)."""
-        if self._pause_ms:
+        if not self._pause_ms:
+            return
+        if self.hears_leader(now):
             self._pause_ms = 0
             self._woke_ms = now
             self.deadline = now + self.node.config.heartbeat_interval_ms
             self.beat(now)
+        else:
+            self.deadline = now  # it has stood still for too long, and steps down
 
     def _next_pause_ms(self, now: int) -> int:
         """Return how long to pause: only once every member has acknowledged everything."""

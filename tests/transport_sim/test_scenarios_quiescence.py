@@ -235,3 +235,20 @@ def test_a_silent_cluster_is_at_most_two_silences_old():
                 read = cluster.read(member, "stale")
                 cluster.expect_success(read)
                 assert read.result[1] <= 2 * BEATS_OFF * E + 100
+
+
+@pytest.mark.contract("E5")
+def test_a_command_gives_no_new_time_to_a_silent_leader_that_has_stood_still_for_too_long():
+    # Seed 25802188: the command came before the overdue alarm, and woke the leader as if all were well.
+    with quiet() as cluster:
+        cluster.elect("n1")
+        cluster.run(2 * BEATS_OFF * E)
+        cluster.pause("n1", 5 * BEATS_OFF * E)
+        outcome = cluster.propose()
+        cluster.crash("n2")
+        cluster.crash("n3")
+
+        cluster.run(5 * BEATS_OFF * E + 1)
+
+        assert cluster.node("n1").leading is None
+        assert not outcome.succeeded
