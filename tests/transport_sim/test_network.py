@@ -96,3 +96,15 @@ def test_healing_mends_every_link():
     wire.send(1)
     wire.scheduler.run_until(10_000_000)
     assert wire.arrived == [("b", 1)]
+
+
+def test_late_messages_of_worse_weather_are_known_until_they_have_arrived():
+    # Seed 25801544: they kept followers from voting, in weather that was good enough to expect an election.
+    wire = Wire(Weather(reorder=0.3, late_us=2_000_000))
+    wire.send(200)
+    wire.network.weather = Weather(reorder=0.02, late_us=20_000_000)
+    wire.send(200)
+    assert (wire.network.has_strays_beyond(0.02), wire.network.has_strays_beyond(0.3)) == (True, False)
+
+    wire.scheduler.run_until(2_100_000)
+    assert (wire.network.has_strays_beyond(0.02), wire.network.has_strays_of("a")) == (False, True)

@@ -72,6 +72,7 @@ class Conditions:
         return (
             weather.drop <= MOST_LOST
             and weather.reorder <= MOST_LATE
+            and not self._network.has_strays_beyond(MOST_LATE)
             and 2 * round_trip_us <= self._timeout_us
             and not self._network.late
             and not self._network.is_tapped

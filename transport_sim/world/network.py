@@ -79,6 +79,7 @@ class Network:
         self.places: Places | None = None
         self.trace: Recorder | None = None
         self._strays_until_us: dict[str, int] = {}  # by sender: when its last reordered message arrives
+        self._weather_until_us: dict[float, int] = {}  # the same, by the share that the weather reordered
         self._sent = 0
         self._scheduler = scheduler
         self._rng = rng
@@ -149,6 +150,10 @@ class Network:
         """Whether reordered messages of a member are still on their way."""
         return self._strays_until_us.get(sender, 0) > self._scheduler.now_us
 
+    def has_strays_beyond(self, share: float) -> bool:
+        """Whether reordered messages are still on their way from weather that reordered more than this share."""
+        return any(until_us > self._scheduler.now_us for was, until_us in self._weather_until_us.items() if was > share)
+
     def _carry(self, link: tuple[str, str], message: Message, id: int, reorder: float) -> None:
         weather = self.weather
         rng = self._rng_of(link)
@@ -158,6 +163,7 @@ class Network:
         if rng.strikes("reorder", reorder):
             arrival += late_us
             self._strays_until_us[link[0]] = max(arrival, self._strays_until_us.get(link[0], 0))
+            self._weather_until_us[weather.reorder] = max(arrival, self._weather_until_us.get(weather.reorder, 0))
         elif link[1] in self.late and rng.strikes("late"):
             arrival += rng.between(0, self.late[link[1]])
         else:
