@@ -17,7 +17,6 @@ from rich.table import Table
 from actors.commands.number_range import NumberRange
 from actors.commands.path_type import PathType
 from actors.lists import parts
-from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.bench.run import BenchmarkFailed, Measured, cluster, measure
 from transport_zmq.errors import InvalidAddress
 from transport_zmq.sockets.address import Address
@@ -82,7 +81,6 @@ def command(
       1  a measurement failed
       2  wrong command line
     """
-    end_on_signals()  # otherwise the daemons would keep running
     found: list[Measured] = []
     console = Console(stderr=True)
     try:
