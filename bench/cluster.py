@@ -16,9 +16,9 @@ from rich.console import Console
 from rich.table import Table
 
 from actors.commands.number_range import NumberRange
-from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.commands.bench import depths
 
+from .ending import end_on_signals
 from .peers import floor, quorate
 from .peers.comparison import Speeds, in_turns
 from .peers.system import VALUE_BYTES, Load, System

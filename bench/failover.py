@@ -26,9 +26,10 @@ from rich.table import Table
 from actors.commands.number_range import NumberRange
 from raft.config import Config
 from raft.errors import RaftError
-from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.client.client import Client
 from transport_zmq.daemon.local_daemons import DaemonProcess, three
+
+from .ending import end_on_signals
 
 PATIENCE_S = 60.0  # after this time a step counts as failed
 SETTLED = 100  # acknowledged writes before a leader is ended, and again before the pause is measured

@@ -19,8 +19,8 @@ from rich.console import Console
 
 from actors.commands.number_range import NumberRange
 from actors.commands.path_type import PathType
+from bench.ending import end_on_signals
 from raft.errors import RaftError
-from transport_zmq.bench.ending import end_on_signals
 from transport_zmq.bench.run import BenchmarkFailed
 from transport_zmq.commands.bench import depths
 
