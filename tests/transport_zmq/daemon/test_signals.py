@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -23,6 +24,17 @@ gevent.get_hub().loop.timer(60).start(lambda: None)
 gevent.sleep(%s)
 while True:
     pass
+"""
+
+SLOW_IMPORTS = """
+import sys
+
+def wait(event, arguments):
+    if event == "import" and arguments[0] == "click":
+        print("it imports", flush=True)
+        sys.stdin.read()
+
+sys.addaudithook(wait)
 """
 
 
@@ -84,32 +96,35 @@ def test_a_signal_that_comes_twice_at_once_is_one():
         assert started.wait(20) == 130
 
 
-def waits_with(process_id, number):
-    """Whether a process lets a signal wait."""
-    status = Path(f"/proc/{process_id}/status").read_text(encoding="ascii")
-    return int(status.partition("SigBlk:")[2].split()[0], 16) >> (number - 1) & 1
+@pytest.fixture
+def slow_imports(tmp_path):
+    """Settings for a process that prints a line amid its imports, and goes on when its standard input is closed."""
+    (tmp_path / "sitecustomize.py").write_text(SLOW_IMPORTS, encoding="utf-8")
+    return {
+        "environment": {"PYTHONPATH": f"{CHECKOUT}:{tmp_path}"},
+        "stdin": subprocess.PIPE,
+        "stdout": subprocess.PIPE,
+    }
 
 
-def test_a_hangup_while_python_still_imports_does_not_end_a_daemon(tmp_path):
+def test_a_hangup_while_python_still_imports_does_not_end_a_daemon(tmp_path, slow_imports):
     ports = free_ports(3)
-    daemon = Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}").start()
-    try:
-        until(lambda: waits_with(daemon.process.pid, signal.SIGHUP) or not daemon.runs, "does SIGHUP wait")
-        assert daemon.told == ""
+    daemon = Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}").start(**slow_imports)
+    with daemon.process as started, closing(daemon):
+        assert started.stdout.readline() == "it imports\n"
         daemon.signal(signal.SIGHUP)
+        started.stdin.close()
         until(lambda: "there is no allow-list to read again" in daemon.told or not daemon.runs, "was SIGHUP heard")
         assert daemon.stop() == 0
-    finally:
-        daemon.close()
 
 
-def test_a_container_can_be_ended_while_python_still_imports(tmp_path, in_namespaces):
-    arguments = ("serve", "--name", "n1", "--data-dir", tmp_path / "data", "--machine", "slow:Slow")
-    with quorate(*arguments, within=in_namespaces, stderr=subprocess.DEVNULL) as unshare:
-        first = until(lambda: first_process(unshare))
-        until(lambda: waits_with(first, signal.SIGTERM), "does SIGTERM wait")
-        os.kill(first, signal.SIGTERM)
-        assert unshare.wait(T) == 128 + signal.SIGTERM
+def test_a_container_can_be_ended_while_python_still_imports(tmp_path, in_namespaces, slow_imports):
+    arguments = ("serve", "--name", "n1", "--data-dir", tmp_path / "data", "--machine", "missing:Machine")
+    with quorate(*arguments, within=in_namespaces, **slow_imports) as unshare:
+        assert unshare.stdout.readline() == "it imports\n"
+        os.kill(first_process(unshare), signal.SIGTERM)
+        unshare.stdin.close()
+        assert unshare.wait(T) == 128 + signal.SIGTERM  # without the signal, the missing machine would end it
 
 
 def test_a_container_can_be_ended_while_its_daemon_starts(tmp_path, in_namespaces):
@@ -124,9 +139,8 @@ def test_a_container_can_be_ended_while_its_daemon_starts(tmp_path, in_namespace
 
 
 def first_process(unshare):
-    """The id of the first process in new namespaces; None until there is one."""
-    children = Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text(encoding="ascii")
-    return int(children) if children else None
+    """The id of the first process in new namespaces."""
+    return int(Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text(encoding="ascii"))
 
 
 def test_ctrl_c_while_python_still_imports_is_no_traceback(tmp_path):
