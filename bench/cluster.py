@@ -17,8 +17,8 @@ from rich.table import Table
 
 from actors.commands.number_range import NumberRange
 from transport_zmq.commands.bench import depths
+from transport_zmq.daemon.local_daemons import signals_as_exceptions
 
-from .ending import end_on_signals
 from .peers import floor, quorate
 from .peers.comparison import Speeds, in_turns
 from .peers.system import VALUE_BYTES, Load, System
@@ -45,9 +45,9 @@ def _row(speeds: Speeds) -> dict[str, Any]:
 @click.option("--rounds", type=click.IntRange(1), default=3, show_default=True, help="Rounds for each number.")
 @click.option("--seconds", type=NumberRange(0.1), default=3.0, show_default=True, help="Duration of each measurement.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@signals_as_exceptions()
 def main(outstanding: list[int], rounds: int, seconds: float, as_json: bool) -> None:
     """Compare a cluster of three daemons with the floor of the machine."""
-    end_on_signals()
     loads = [Load(depth, reads=False) for depth in outstanding]
     rows = [_row(each) for each in in_turns([CLUSTER, FLOOR], loads, rounds, seconds, show=lambda line: None)]
     if as_json:

@@ -27,9 +27,7 @@ from actors.commands.number_range import NumberRange
 from raft.config import Config
 from raft.errors import RaftError
 from transport_zmq.client.client import Client
-from transport_zmq.daemon.local_daemons import DaemonProcess, three
-
-from .ending import end_on_signals
+from transport_zmq.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
 
 PATIENCE_S = 60.0  # after this time a step counts as failed
 SETTLED = 100  # acknowledged writes before a leader is ended, and again before the pause is measured
@@ -265,6 +263,7 @@ def _stop(daemon: DaemonProcess) -> None:
     help="Maximum pause during restarts of all members, in milliseconds.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object instead of a table.")
+@signals_as_exceptions()
 def main(
     kills: int, stops: int, rolls: int, kill_bound: float, stop_bound: float, roll_bound: float, as_json: bool
 ) -> None:
@@ -275,7 +274,6 @@ def main(
       0  all pauses are within their bounds, and no acknowledged write is lost
       1  otherwise
     """
-    end_on_signals()  # otherwise the daemons would keep running
     console = Console(stderr=True, highlight=False)
     try:
         with console.status("starting three daemons") as status:

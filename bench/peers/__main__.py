@@ -19,10 +19,10 @@ from rich.console import Console
 
 from actors.commands.number_range import NumberRange
 from actors.commands.path_type import PathType
-from bench.ending import end_on_signals
 from raft.errors import RaftError
 from transport_zmq.bench.run import BenchmarkFailed
 from transport_zmq.commands.bench import depths
+from transport_zmq.daemon.local_daemons import signals_as_exceptions
 
 from . import etcd, floor, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns
@@ -127,6 +127,7 @@ def _with_best(speeds: Speeds) -> Speeds:
               help="Directory for all data; its disk is measured.  "
                    "[default: the directory for temporary files]")  # fmt: skip
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@signals_as_exceptions()
 def main(
     parts: tuple[str, ...],
     outstanding: list[int],
@@ -156,7 +157,6 @@ def main(
       2    wrong command line
       130  interrupted
     """
-    end_on_signals()  # otherwise the processes would keep running
     if folder:
         tempfile.tempdir = str(folder)
     console = Console(stderr=True, highlight=False)

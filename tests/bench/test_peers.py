@@ -50,11 +50,14 @@ def test_a_missing_system_is_left_out_with_a_line_that_says_how_to_install_it(tm
     assert ran.stdout.startswith("| writes, under way | Quorate | p50 | p99 | of the floor |\n")
 
 
+@pytest.mark.parametrize(
+    "command", [(*PEERS, "writes"), (sys.executable, "-m", "quorate", "bench")], ids=["peers", "quorate bench"]
+)
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 143), (signal.SIGINT, 130), (signal.SIGHUP, 129)])
-def test_an_interrupted_run_leaves_no_process_and_no_directory(tmp_path, number, code):
+def test_an_interrupted_run_leaves_no_process_and_no_directory(tmp_path, command, number, code):
     environment = {**os.environ, "TMPDIR": str(tmp_path)}
     with subprocess.Popen(
-        [*PEERS, "--seconds", "60", "writes"],
+        [*command, "--seconds", "60"],
         cwd=ROOT,
         env=environment,
         stderr=subprocess.PIPE,

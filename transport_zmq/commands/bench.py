@@ -18,6 +18,7 @@ from actors.commands.number_range import NumberRange
 from actors.commands.path_type import PathType
 from actors.lists import parts
 from transport_zmq.bench.run import BenchmarkFailed, Measured, cluster, measure
+from transport_zmq.daemon.local_daemons import signals_as_exceptions
 from transport_zmq.errors import InvalidAddress
 from transport_zmq.sockets.address import Address
 
@@ -55,6 +56,7 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
               help="Directory for the data of the daemons; its disk is measured.  "
                    "[default: the directory for temporary files]")  # fmt: skip
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@signals_as_exceptions()
 def command(
     outstanding: list[int],
     seconds: float,

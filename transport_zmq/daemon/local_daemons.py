@@ -12,14 +12,20 @@ import socket
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from types import FrameType
 
 import gevent
+
+from actors.runtime.home import main_greenlet
 
 IDS = ("n1", "n2", "n3")
 PORTS_EACH = 3  # for members, clients and HTTP
 LOCALHOST = "127.0.0.1"
 LOOKED_EVERY_S = 0.001  # interval of checks whether a process has ended
+SIGNALLED = 128  # a shell reports a signal as this plus its number
 
 
 class DaemonProcess:
@@ -96,6 +102,31 @@ def three(folder: Path) -> list[DaemonProcess]:
     members = list(zip(IDS, each, strict=True))
     peers, http_peers = (",".join(f"{id}={LOCALHOST}:{own[use]}" for id, own in members) for use in (0, 2))
     return [DaemonProcess(id, folder, own, peers, http_peers) for id, own in members]
+
+
+@contextmanager
+def signals_as_exceptions() -> Iterator[None]:
+    """Let a signal end this program as an error would, so that it ends its daemons; also a decorator.
+
+    SIGINT raises `KeyboardInterrupt`. SIGTERM raises `SystemExit`, and so does SIGHUP, except under `nohup`. The main
+    greenlet gets the exception when it waits next: raised at once, that could come between the start of a process and
+    the moment when it is recorded.
+    """
+    loop, main = gevent.get_hub().loop, main_greenlet()  # a handler might interrupt the creation of the hub
+
+    def end(number: int, frame: FrameType | None) -> None:
+        error = KeyboardInterrupt() if number == signal.SIGINT else SystemExit(SIGNALLED + number)
+        loop.run_callback_threadsafe(main.throw, error)
+
+    numbers = [signal.SIGINT, signal.SIGTERM]
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+        numbers.append(signal.SIGHUP)
+    before = {number: signal.signal(number, end) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
 
 
 def free_ports(count: int) -> list[int]:

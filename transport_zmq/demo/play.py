@@ -8,18 +8,15 @@ import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from types import FrameType
 from typing import Any
 
 import gevent
-from gevent import get_hub
 from gevent.pool import Pool
 from rich.console import Console
 
-from actors.runtime.home import main_greenlet
 from raft.errors import RaftError
 from transport_zmq.client.client import Client
-from transport_zmq.daemon.local_daemons import DaemonProcess, three
+from transport_zmq.daemon.local_daemons import SIGNALLED, DaemonProcess, signals_as_exceptions, three
 
 from .report import Report
 
@@ -27,9 +24,10 @@ WRITES = 200  # before the crash, and again after the killed member has returned
 READERS = 32  # concurrent reads at the end
 PATIENCE_S = 30.0  # after this time a step counts as failed
 STATUS_S = 1.0
-TERMINATED = 143  # as a shell reports SIGTERM
+TERMINATED = SIGNALLED + signal.SIGTERM  # the exit code after SIGTERM
 
 
+@signals_as_exceptions()
 def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
     """Show three daemons: an election, writes, SIGKILL for the leader, its return, and a clean shutdown.
 
@@ -42,7 +40,6 @@ def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
     """
     folder = Path(tempfile.mkdtemp(prefix="quorate-demo-"))
     daemons = three(folder)
-    signal.signal(signal.SIGTERM, _end)  # otherwise the daemons would keep running
     client = Client([daemon.client_address for daemon in daemons])
     report = Report(console)
     play = _Play(report, daemons, client, pace_s)
@@ -59,10 +56,6 @@ def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
             shutil.rmtree(folder, ignore_errors=True)
     report.end(folder)
     return {"passed": report.passed, **play.found, "checks": report.checks}
-
-
-def _end(number: int, frame: FrameType | None) -> None:
-    get_hub().loop.run_callback_threadsafe(main_greenlet().throw, SystemExit(TERMINATED))
 
 
 class _Play:

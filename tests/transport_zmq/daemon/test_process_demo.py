@@ -5,6 +5,8 @@ import re
 import signal
 from pathlib import Path
 
+import pytest
+
 from tests.transport_zmq.daemon.daemons import quorate, until
 
 
@@ -23,14 +25,24 @@ def test_three_daemons_lose_their_leader_and_no_write(tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_an_interrupted_demonstration_has_told_its_pages_and_leaves_no_daemons(tmp_path):
-    process = quorate("demo", "--processes", stdout=-1, stderr=-1, environment={"TMPDIR": str(tmp_path)})
+@pytest.mark.parametrize(
+    ("number", "ending"),
+    [(signal.SIGINT, (130, "quorate: interrupted")), (signal.SIGTERM, (143, "")), (signal.SIGHUP, (129, ""))],
+)
+def test_an_interrupted_demonstration_has_told_its_pages_and_leaves_no_daemons(tmp_path, number, ending):
+    process = quorate(
+        *("demo", "--processes"),
+        stdout=-1,
+        stderr=-1,
+        environment={"TMPDIR": str(tmp_path)},
+        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),  # the tests may run under nohup
+    )
     logs = until(lambda: [*tmp_path.glob("*/n3.log")])
     until(lambda: "for clients at" in logs[0].read_text(encoding="utf-8"))
-    process.send_signal(signal.SIGINT)
+    process.send_signal(number)
     out, errors = process.communicate(timeout=30)
 
-    assert (process.returncode, errors.strip()) == (130, "quorate: interrupted")
+    assert (process.returncode, errors.strip()) == ending
     pages = re.findall(r"^    http://(127\.0\.0\.1:\d+)/$", out, re.MULTILINE)
     assert len(pages) == 3
     assert (

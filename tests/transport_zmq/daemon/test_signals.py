@@ -26,6 +26,22 @@ while True:
     pass
 """
 
+AMID_THE_FIRST_WAIT = """
+import signal, sys
+import gevent
+from transport_zmq.daemon.local_daemons import signals_as_exceptions
+
+def interrupt(event, arguments):
+    if event == "exec" and arguments[0].co_filename.endswith("pprint.py"):  # which gevent imports for its hub
+        signal.raise_signal(signal.SIGTERM)
+
+with signals_as_exceptions():
+    sys.addaudithook(interrupt)
+    gevent.sleep(0)
+    signal.raise_signal(signal.SIGTERM)
+    gevent.sleep(%s)
+"""
+
 SLOW_IMPORTS = """
 import sys
 
@@ -94,6 +110,13 @@ def test_a_signal_that_comes_twice_at_once_is_one():
         assert started.stdout.readline() == "reload\n"
         started.send_signal(signal.SIGINT)
         assert started.wait(20) == 130
+
+
+def test_a_program_that_starts_daemons_takes_a_signal_amid_its_first_wait():
+    with process(60, AMID_THE_FIRST_WAIT) as started:
+        errors = started.communicate(timeout=T)[1]
+
+    assert (started.returncode, errors) == (128 + signal.SIGTERM, "")
 
 
 @pytest.fixture
