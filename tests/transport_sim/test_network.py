@@ -1,3 +1,5 @@
+from types import SimpleNamespace
+
 from raft.messages import Heartbeat
 from transport_sim.world.network import Network, Weather
 from transport_sim.world.rng import RandomSource
@@ -35,6 +37,18 @@ def test_a_calm_network_loses_nothing_and_keeps_the_order_of_each_link():
     wire.scheduler.run_until(10_000_000)
     assert wire.rounds() == list(range(1, 201))
     assert not wire.faults
+
+
+def test_a_message_does_not_follow_a_machine_that_moves_while_it_is_on_its_way():
+    # Seed 25801561: such a message told a member an address that was older than the one in its list.
+    wire, addresses = Wire(Weather()), {"b": "here", "c": "there"}
+    wire.network.places = SimpleNamespace(finds=lambda *_: True, of=addresses.get)
+    wire.send(1, receiver="b")
+    wire.send(1, receiver="c")
+    addresses["b"] = "elsewhere"
+    wire.scheduler.run_until(10_000_000)
+    assert wire.arrived == [("c", 1)]
+    assert wire.faults["astray"] == 1
 
 
 def test_drops_are_lost_and_counted():

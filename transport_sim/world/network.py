@@ -169,7 +169,7 @@ class Network:
         else:
             arrival = max(arrival, last)
             self._last_arrival_us[link] = arrival
-        self._scheduler.at(arrival, self._arrive, link, message, id)
+        self._scheduler.at(arrival, self._arrive, link, message, id, self._place(link[1]))
 
     def partition(self, *groups: Iterable[str]) -> None:
         """Let messages pass only within each group. Members that are in no group keep their links."""
@@ -185,16 +185,22 @@ class Network:
         """Repair every link."""
         self.cut = set()
 
-    def _arrive(self, link: tuple[str, str], message: Message, id: int) -> None:
+    def _arrive(self, link: tuple[str, str], message: Message, id: int, place: str) -> None:
         if link in self._cut:
             self._faults["cut"] += 1
             self._lose(link, id, "cut")
+        elif place != self._place(link[1]):  # the receiver has moved meanwhile
+            self._faults["astray"] += 1
+            self._lose(link, id, "astray")
         else:
             self.delivered += 1
             if not self._deliver(link[1], message):
                 self._lose(link, id, "down")
             elif self.trace is not None:
                 self.trace.record("deliver", node=link[1], **{"from": link[0]}, id=id)
+
+    def _place(self, member: str) -> str:
+        return "" if self.places is None else self.places.of(member)
 
     def _lose(self, link: tuple[str, str], id: int, why: str) -> None:
         if self.trace is not None:
