@@ -272,7 +272,7 @@ class AddressBook:
         return any(
             not self._may_repeat(id, expected) or self._is_displaced(id, asked)
             for id in self._configuration.members
-            if id not in asked and self._said(id) == expected
+            if id not in asked and self._reported(id) == expected
         )
 
     def _is_believed(self, member: str, report: Report) -> bool:
@@ -301,6 +301,13 @@ class AddressBook:
             return self.own
         reports = self._reports.get(member)
         return reports[next(reversed(reports))].address if reports else self._expected(member)
+
+    def _reported(self, member: str) -> str:
+        """Return the address that a member reports, even if its id is not bound yet; `NOWHERE` if it reports none."""
+        if member == self.member:
+            return self.own
+        report = self._report(member)
+        return NOWHERE if report is None else report.address
 
     def _said(self, member: str) -> str:
         """Return the address that a member reports, or `NOWHERE` if the report may come from another node."""

@@ -96,3 +96,27 @@ def test_members_that_return_to_their_first_addresses_are_found_by_those_with_an
         cluster.elect()
         cluster.expect_success(cluster.propose())
         cluster.run_until(lambda: len({cluster.node(id).log.commit_index for id in ids}) == 1, what="equal logs")
+
+
+def test_members_that_return_before_the_first_election_are_found_by_one_with_an_outdated_list():
+    with Scenario(nodes=5, may_move=True) as cluster:
+        cluster.move("n1", "n2", "n3", "n4", "n5", swap=True)
+        cluster.move("n1", "n4", "n3", "n2", swap=True)
+
+        cluster.elect("n3")
+        settle(cluster)
+
+
+def test_a_transfer_brings_back_a_member_that_has_moved_and_does_not_know_its_leader():
+    # Seed 25701637: the log of the member does not name the leader, which looks for it at its old address.
+    with Scenario(nodes=3, spares=1, may_move=True) as cluster:
+        settle(cluster)
+        cluster.crash("n3")
+        cluster.expect_success(cluster.add("n4"))
+        cluster.expect_success(cluster.transfer("n4"))
+        cluster.move("n3")
+        cluster.run(2 * cluster.election_timeout_ms)
+
+        cluster.expect_success(cluster.transfer("n1"))
+
+        settle(cluster)

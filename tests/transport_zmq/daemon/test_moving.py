@@ -202,6 +202,22 @@ def test_a_copy_that_is_started_elsewhere_sends_the_original_cluster_nothing(tmp
     assert watched.visits() == 0
 
 
+@pytest.mark.contract("M11")
+def test_a_copy_sends_nothing_to_a_listed_node_that_its_log_does_not_name(tmp_path, closing):
+    (tmp_path / "copy").mkdir()
+    original, later = Daemon("n1", tmp_path, free_ports(3)), Daemon("n2", tmp_path, free_ports(3))
+    copy = Daemon("n1", tmp_path / "copy", free_ports(3))
+    ready(closing(original.start(options=(*QUICK, "--peers", members_of([original])))))
+    assert original.stop() == 0
+    shutil.copytree(original.data, copy.data)
+    watched = closing(Watched([later.address]))  # it may have joined the original since, and lead it
+
+    ready(closing(copy.start(options=(*QUICK, "--peers", members_of([copy, later])))))
+
+    until(lambda: known(copy) == {"n1": copy.address})
+    assert watched.visits() == 0
+
+
 @pytest.mark.contract("M11", "M9")
 @pytest.mark.parametrize("given", ["n1,n2,n3", "n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3"])
 def test_a_restored_cluster_is_served_wherever_peers_says(tmp_path, closing, given):
