@@ -62,7 +62,7 @@ def test_an_interrupted_run_leaves_no_process_and_no_directory(tmp_path, command
         env=environment,
         stderr=subprocess.PIPE,
         text=True,
-        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),  # the tests may run under nohup
+        preexec_fn=lambda: signal.signal(number, signal.SIG_DFL),  # the tests may run under nohup
     ) as process:
         until(lambda: any(f"--data-dir {tmp_path}" in line for line in running()))
         process.send_signal(number)

@@ -6,6 +6,7 @@ program.
 
 from __future__ import annotations
 
+import itertools
 import os
 import signal
 import socket
@@ -108,20 +109,21 @@ def three(folder: Path) -> list[DaemonProcess]:
 def signals_as_exceptions() -> Iterator[None]:
     """Let a signal end this program as an error would, so that it ends its daemons; also a decorator.
 
-    SIGINT raises `KeyboardInterrupt`. SIGTERM raises `SystemExit`, and so does SIGHUP, except under `nohup`. The main
-    greenlet gets the exception when it waits next: raised at once, that could come between the start of a process and
-    the moment when it is recorded.
+    SIGINT raises `KeyboardInterrupt`; SIGTERM and SIGHUP raise `SystemExit`. An ignored signal stays ignored, as under
+    `nohup`. The main greenlet gets the exception when it waits next: raised at once, that could come between the start
+    of a process and the moment when it is recorded. Only the first signal counts: a terminal that closes sends two, and
+    the second would interrupt the cleanup.
     """
     loop, main = gevent.get_hub().loop, main_greenlet()  # a handler might interrupt the creation of the hub
+    earlier = itertools.count()
 
     def end(number: int, frame: FrameType | None) -> None:
-        error = KeyboardInterrupt() if number == signal.SIGINT else SystemExit(SIGNALLED + number)
-        loop.run_callback_threadsafe(main.throw, error)
+        if next(earlier) == 0:
+            error = KeyboardInterrupt() if number == signal.SIGINT else SystemExit(SIGNALLED + number)
+            loop.run_callback_threadsafe(main.throw, error)
 
-    numbers = [signal.SIGINT, signal.SIGTERM]
-    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
-        numbers.append(signal.SIGHUP)
-    before = {number: signal.signal(number, end) for number in numbers}
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+    before = {number: signal.signal(number, end) for number in numbers if signal.getsignal(number) != signal.SIG_IGN}
     try:
         yield
     finally:

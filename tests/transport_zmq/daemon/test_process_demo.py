@@ -35,7 +35,7 @@ def test_an_interrupted_demonstration_has_told_its_pages_and_leaves_no_daemons(t
         stdout=-1,
         stderr=-1,
         environment={"TMPDIR": str(tmp_path)},
-        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),  # the tests may run under nohup
+        preexec_fn=lambda: signal.signal(number, signal.SIG_DFL),  # the tests may run under nohup
     )
     logs = until(lambda: [*tmp_path.glob("*/n3.log")])
     until(lambda: "for clients at" in logs[0].read_text(encoding="utf-8"))

@@ -42,6 +42,22 @@ with signals_as_exceptions():
     gevent.sleep(%s)
 """
 
+SEVERAL_SIGNALS = """
+import signal
+import gevent
+from transport_zmq.daemon.local_daemons import signals_as_exceptions
+
+signal.signal(signal.SIGINT, signal.SIG_IGN)
+with signals_as_exceptions():
+    try:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGTERM):
+            signal.raise_signal(number)
+        gevent.sleep(%s)
+    finally:
+        gevent.sleep(0.01)
+        print("cleaned up")
+"""
+
 SLOW_IMPORTS = """
 import sys
 
@@ -117,6 +133,13 @@ def test_a_program_that_starts_daemons_takes_a_signal_amid_its_first_wait():
         errors = started.communicate(timeout=T)[1]
 
     assert (started.returncode, errors) == (128 + signal.SIGTERM, "")
+
+
+def test_a_program_that_starts_daemons_ends_by_the_first_signal_that_is_not_ignored_and_cleans_up():
+    with process(60, SEVERAL_SIGNALS) as started:
+        printed = started.communicate(timeout=T)
+
+    assert (started.returncode, printed) == (128 + signal.SIGTERM, ("cleaned up\n", ""))
 
 
 @pytest.fixture
