@@ -11,19 +11,25 @@ from transport_sim.world.checker_state import InvariantError
 NOW_MS = 1000
 
 
-def report_after_an_answer(advanced_ms):
-    """A leader takes an answer with new entries, and reports its sender as stuck, all in one turn."""
-    leading = Object(round=0, progress={"n2": Object(has_lost=False, advanced_ms=advanced_ms)})
-    configuration = Object(members=("n1", "n2"), witnesses=(), incarnations={})
+def report_after_an_answer(advanced_ms, followers=("n2",)):
+    """A leader takes an answer of n2 with new entries, and reports followers as stuck, all in one turn."""
+    leading = Object(round=0, progress=dict.fromkeys(followers, Object(has_lost=False, advanced_ms=advanced_ms)))
+    configuration = Object(members=("n1", *followers), witnesses=(), incarnations={})
     host = Object(id="n1", node=Object(now=NOW_MS, term=1, leading=leading, configuration=configuration))
     health = Health([host], 150, 0)
     health.turn_ended(host)
     health.answers(host, Object(sender="n2", term=1, match_index=5, incarnation=7))
-    health.reported(host, FollowerHealth("n1", "n2", True))
+    for id in followers:
+        health.reported(host, FollowerHealth("n1", id, True))
 
 
 def test_an_answer_may_come_just_after_the_report():
     report_after_an_answer(advanced_ms=NOW_MS)
+
+
+def test_an_answer_may_come_just_after_the_reports_of_several_followers():
+    # Seed 26200414: the first report took all answers, so the second one seemed wrong.
+    report_after_an_answer(advanced_ms=NOW_MS, followers=("n3", "n2"))
 
 
 def test_a_leader_that_ignores_answers_is_found():

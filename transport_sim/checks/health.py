@@ -47,6 +47,7 @@ class Reign:
         configuration: the current one at that time.
         followers: by id.
         answers: answers that have arrived and are not yet handled.
+        answered: the followers whose answers the leader takes in this turn.
     """
 
     def __init__(self, term: int) -> None:
@@ -56,6 +57,7 @@ class Reign:
         self.configuration: Configuration | None = None
         self.followers: dict[str, Follower] = {}
         self.answers: list[AppendAccepted | SnapshotReceived] = []
+        self.answered: set[str] = set()
 
 
 class Health:
@@ -85,7 +87,6 @@ class Health:
         leading = host.node.leading
         if reign is None or reign.term != host.node.term or leading is None or event.follower not in leading.progress:
             return
-        has_answered = any(answer.sender == event.follower for answer in reign.answers)
         self._take_answers(host, reign)
         follower = reign.followers.setdefault(event.follower, Follower(host.node.now))
         follower.is_stuck = event.stuck
@@ -93,7 +94,7 @@ class Health:
         progress = leading.progress[event.follower]
         if progress.has_lost:
             return  # its acknowledgements are counted with a delay
-        if has_answered and progress.advanced_ms == host.node.now:
+        if event.follower in reign.answered and progress.advanced_ms == host.node.now:
             return  # the leader reported it, and then took its answer in the same turn
         if event.stuck and since_ms is not None and host.node.now - since_ms < self._timeout_ms:
             raise InvariantError(
@@ -119,6 +120,7 @@ class Health:
                 del reign.followers[id]
         if reign.answers:
             self._take_answers(host, reign)
+        reign.answered.clear()
         if leading.round == reign.round:
             return
         reign.round = leading.round
@@ -134,6 +136,7 @@ class Health:
         members = host.node.configuration.members
         bound = host.node.configuration.incarnations
         for answer in reign.answers:
+            reign.answered.add(answer.sender)
             if answer.sender not in members or bound.get(answer.sender, answer.incarnation) != answer.incarnation:
                 continue  # possibly a late answer of a removed member that may be added again
             follower = reign.followers.setdefault(answer.sender, Follower(now_ms))
