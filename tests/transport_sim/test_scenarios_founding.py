@@ -80,6 +80,20 @@ def test_a_first_member_that_is_minutes_late_joins_as_the_founder_it_is():
 
 
 @pytest.mark.contract("M12")
+def test_the_cluster_goes_on_beside_a_majority_of_its_founders_with_empty_disks():
+    # Seed 26101862: the check of S8 took these for members that could elect a leader.
+    with Scenario(nodes=3, spares=2) as cluster:
+        cluster.elect("n1")
+        cluster.expect_success(cluster.replace(["n2", "n3"], ["n4", "n5"]))
+        lose(cluster, "n2", "n3")
+
+        cluster.run(30 * cluster.election_timeout_ms)
+
+        cluster.expect_success(cluster.propose())
+        assert len(clusters(cluster)) == 1
+
+
+@pytest.mark.contract("M12")
 def test_a_silent_member_delays_the_first_election_by_a_few_timeouts():
     with Scenario() as cluster:
         cluster.crash("n3")

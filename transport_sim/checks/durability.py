@@ -227,8 +227,7 @@ class Durability:
         """Check a leader that has just committed: a quorum must have stored the entry durably.
 
         Each half needs a full voter among them; in_force are the quorum systems that the leader may have used. Members
-        that have
-        lost the entry since, with their disk or in a power loss, count: their acknowledgement was true.
+        that have lost the entry since, with their disk or in a power loss, count: their acknowledgement was true.
         """
         roll = self._states[host.id].rolls.newest
         holders = [
@@ -260,6 +259,8 @@ class Durability:
             if known is None or self._holds(id, index):
                 continue
             configuration = known.newest
+            if self._states[id].lost_chain and not configuration.cluster:
+                continue  # with its new disk it could only found another cluster (contract M12)
             halves = configuration.halves
             is_voter = any(id in half for half in halves) and id not in configuration.witnesses
             if not is_voter or not self._is_bound(configuration, host):
