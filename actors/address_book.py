@@ -234,6 +234,8 @@ class AddressBook:
         entry = self.entries.get(member)
         if entry is not None and (entry.counts or (member == self.member and self._has_news_of_itself)):
             return entry.address
+        if entry is not None and member in self._configuration.members:
+            return self._configured(member) or entry.address  # a power loss may have taken the address from the log
         return self._configured(member)
 
     def _configured(self, member: str) -> str:

@@ -67,6 +67,15 @@ def test_a_changed_entry_goes_on_counting_until_the_cluster_knows_as_well():
     assert places(again(second, NEW | {"b": "other b"}, [OLD])) == {"b": ["other b"], "c": ["old c"]}
 
 
+def test_an_old_entry_is_used_for_a_member_of_which_the_log_has_no_address():
+    # Seed 26000490: a power loss had taken the entries of the log that had the addresses.
+    remembered = {id: Entry(address) for id, address in (OLD | {"d": "old d"}).items()}
+    found = book(OLD | {"d": "old d"}, remembered, log=[{"b": "other b"}])
+
+    assert places(found) == {"b": ["other b"], "c": ["old c"]}
+    assert found.addresses("d") == [], "it is no member"
+
+
 def test_another_address_in_the_log_is_newer_only_if_the_member_says_the_same():
     found = book(NEW, founding=OLD)
     found.follow(configuration(OLD | {"b": "other b"}))
