@@ -74,6 +74,7 @@ class AddressBook:
         listens: the address on which this member listens; it reports this one if it knows no better. May be set.
         entries: the entries to store, by member id.
         level: returns the feature level in force; may be set.
+        incarnation: of this member, 0 if unknown; may be set.
         leader: the leader as far as this member knows; may be set.
     """
 
@@ -89,6 +90,7 @@ class AddressBook:
         self.advertise = advertise
         self.listens = NOWHERE
         self.level: Callable[[], int] = lambda: BASE_LEVEL
+        self.incarnation = 0
         self.leader: str | None = None
         self._given = dict(entries or {})
         self._founding = dict(founding or {})
@@ -131,8 +133,9 @@ class AddressBook:
         member has returned to an earlier address. Then its own entry counts again.
 
         Args:
-            commit_index: the index up to which the log is known to be committed. While that is not beyond the end of
-                the log at the start, the configuration may be very old.
+            commit_index: the index up to which the log is known to be committed, and is durable here: after a crash the
+                log must still have the addresses. While that is not beyond the end of the log at the start, the
+                configuration may be very old.
             committed: the configuration as of that entry.
         """
         if commit_index <= self._last_index:
@@ -195,9 +198,16 @@ class AddressBook:
 
     @property
     def own(self) -> str:
-        """The address that this member reports. After its removal, the one in its last settings."""
+        """The address that this member reports.
+
+        That is the one in its last settings if the configuration does not contain it: after its removal, or while it
+        reads in the log where an earlier member with its id was.
+        """
         last = self.entries.get(self.member, Entry(NOWHERE))
-        return self.advertise or self._expected(self.member) or last.address or self.listens
+        bound = self._configuration.incarnations.get(self.member, 0)
+        is_earlier = bound != self.incarnation and 0 not in (bound, self.incarnation)
+        expected = NOWHERE if is_earlier else self._expected(self.member)
+        return self.advertise or expected or last.address or self.listens
 
     @property
     def has_moved(self) -> bool:

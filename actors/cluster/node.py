@@ -141,6 +141,12 @@ class NodeActor(GeventActor):
         return log.commit_index, log.configurations.at(log.commit_index)
 
     @property
+    def committed_on_disk(self) -> tuple[int, Configuration]:
+        """Like `committed`, but only as far as the log is durable on this node's own disk."""
+        log = self._node.log
+        return log.appliable_index, log.configurations.at(log.appliable_index)
+
+    @property
     def cluster(self) -> int:
         """The id of the cluster; 0 until it is known to be committed (contract M9)."""
         return self._node.identity.cluster

@@ -120,3 +120,37 @@ def test_a_transfer_brings_back_a_member_that_has_moved_and_does_not_know_its_le
         cluster.expect_success(cluster.transfer("n1"))
 
         settle(cluster)
+
+
+def test_a_member_keeps_its_new_address_through_a_crash_before_its_disk_has_the_commit():
+    # Seed 26000490: its list had stopped counting, and its log lacked the new addresses.
+    with Scenario(nodes=5, may_move=True, **STEP_BY_STEP) as cluster:
+        cluster.elect("n1")
+        settle(cluster)
+        cluster.move("n4", "n5", swap=True)
+        cluster.stall_disk("n5", 5000)
+        cluster.run(1000)
+        log = cluster.node("n5").log
+        assert log.durable_index < log.configurations.newest_index <= log.commit_index
+        cluster.crash("n5")
+        cluster.expect_success(cluster.transfer("n4"))
+
+        cluster.restart("n5")
+
+        settle(cluster)
+
+
+def test_a_member_that_is_added_again_does_not_take_its_former_address_from_the_log():
+    # Seed 26401459: the leader had that address meanwhile, and was not believed.
+    with Scenario(nodes=3, may_move=True, **STEP_BY_STEP) as cluster:
+        settle(cluster)
+        cluster.move("n1")
+        settle(cluster)
+        cluster.expect_success(cluster.remove("n1"))
+        cluster.move("n1", "n3", swap=True)
+        cluster.lose_disk("n1")
+        cluster.elect("n3", without=["n1"])
+        cluster.run(cluster.election_timeout_ms)  # until its address is committed
+        cluster.restart("n1")
+
+        cluster.expect_success(cluster.add("n1"))

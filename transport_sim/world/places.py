@@ -79,6 +79,7 @@ class Places:
         told = self._told.setdefault(host.id, {other.id: self.of(other.id) for other in self._hosts})
         book = self._books[host.id] = AddressBook(host.id, told, remembered, {} if host.joins else self._founding)
         book.begin(host.node.configuration, host.node.log.last_index)
+        book.incarnation = host.disk.incarnation
         book.level = lambda: host.node.features.level
         self._remembered[host.id] = host.disk.incarnation, dict(book.entries)
         self._scheduler.after(GREETING_US, self._greet, host, host.starts)
@@ -104,7 +105,7 @@ class Places:
             self._connected_as_of[host.id] = known.newest_index
             self._scheduler.after(GREETING_US, self._greet, host, host.starts)
         book.leader = node.role.leader
-        if book.is_unsettled and book.settle(node.log.commit_index, known.at(node.log.commit_index)):
+        if book.is_unsettled and book.settle(node.log.appliable_index, known.at(node.log.appliable_index)):
             self._remembered[host.id] = host.disk.incarnation, dict(book.entries)
         leader = node.leading
         is_over = leader is not None and leader.has_committed and known.newest_index <= node.log.commit_index

@@ -77,6 +77,7 @@ class MemberAddresses:
         """
         self._actor, self._transport, self._is_outside = actor, transport, is_outside
         self.book.level = lambda: actor.feature_level
+        self.book.incarnation = actor.incarnation
         self.book.begin(actor.configuration, actor.status().last_index)
         if self.book.entries != (self._remembered or self._founded_with):
             self._save()
@@ -87,7 +88,7 @@ class MemberAddresses:
         """Do what is due; call it now and then, after turns of the node."""
         if self._actor is None or self._transport is None:
             return
-        if self.book.is_unsettled and self.book.settle(*self._actor.committed):
+        if self.book.is_unsettled and self.book.settle(*self._actor.committed_on_disk):
             self._saving = get_hub().threadpool.spawn(self._save)
         leader = self._actor.leader
         if leader is None:
