@@ -112,6 +112,7 @@ class Member:
         limits = Limits.of(settings.config)
         self._addresses = MemberAddresses(settings, self._configuration, reachable(settings.listen))
         self._board_keys = _board_keys(settings)
+        self._reloads = 0
         self._boards = _boards(settings, self._network, self._board_keys)
         self._transport = PeerTransport(
             self._network,
@@ -228,14 +229,17 @@ class Member:
         if self._security is None and self._board_keys is None:
             logger.warning("there is no allow-list to read again: this member has no keys")
             return
-        if self._board_keys is not None and _reloaded(self._board_keys, "the previous keys of boards stay in force"):
+        self._reloads += 1
+        which = f"(reload {self._reloads})"  # the log holds back equal lines, and the operator waits for this one
+        boards, security = self._board_keys, self._security
+        if boards is not None and _reloaded(boards, f"the previous keys of boards stay in force {which}"):
             self._transport.keys_changed()
-            logger.info("the keys of boards were read again")
-        if self._security is not None and _reloaded(self._security.allow_list, "the previous list stays in force"):
-            _report_exposure(self._security.allow_list)
+            logger.info("the keys of boards were read again {}", which)
+        if security is not None and _reloaded(security.allow_list, f"the previous list stays in force {which}"):
+            _report_exposure(security.allow_list)
             self._transport.keys_changed()
             self.clients.keys_changed()
-            logger.info("the allow-list was read again")
+            logger.info("the allow-list was read again {}", which)
 
     def set_log_level(self, level: str | None) -> str:
         """Log from a level on, until the next start; return the level in force. None changes nothing.

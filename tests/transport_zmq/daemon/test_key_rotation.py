@@ -41,6 +41,7 @@ def reload(daemons):
         read = daemon.told.count("the allow-list was read again")
         daemon.signal(signal.SIGHUP)
         until(lambda daemon=daemon, read=read: daemon.told.count("the allow-list was read again") > read)
+        assert " more in " not in daemon.told.rpartition("was read again")[2].partition("\n")[0], "it was held back"
 
 
 @pytest.mark.contract("C4")
