@@ -15,8 +15,14 @@ ROLES = {**dict.fromkeys(PEERS, "peer"), "ann": "client", "root": "admin"}
 
 @pytest.fixture(scope="session")
 def released():
-    """The released program."""
-    return programs.released()
+    """The first release, 229e916."""
+    return programs.released(programs.FIRST)
+
+
+@pytest.fixture(scope="session")
+def previous():
+    """The previous release, e54d83b."""
+    return programs.released(programs.PREVIOUS)
 
 
 class Keys:

@@ -1,4 +1,4 @@
-"""The released program and today's: each runs daemons, commands and clients of its own."""
+"""The two releases and the working tree: each runs daemons, commands and clients of its own."""
 
 import fcntl
 import os
@@ -10,9 +10,11 @@ from typing import NamedTuple
 
 from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, quorate, until
 
-COMMIT = "229e916ab4f95871a5f853692a78b9f8b9e3dce2"
+FIRST = "229e916ab4f95871a5f853692a78b9f8b9e3dce2"
+PREVIOUS = "e54d83baa9ac4c1a5c87d1ea70e27261b4b25d1c"
 LEVEL = 1
-"""The highest feature level that the released program supports."""
+"""The highest feature level that the first release supports."""
+PREVIOUS_LEVEL = 4
 
 INSTALL_S = 300.0
 PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
@@ -62,30 +64,30 @@ def _told(process, what):
     return out
 
 
-def released():
-    """The released program, installed from its commit into an environment of its own; once for each clone."""
-    folder = CHECKOUT / ".venv" / f"released-{COMMIT}-{sys.implementation.cache_tag}"
+def released(commit=FIRST):
+    """Return a release, installed from its commit into an environment of its own; once for each clone."""
+    folder = CHECKOUT / ".venv" / f"released-{commit}-{sys.implementation.cache_tag}"
     python, complete = folder / "environment" / "bin" / "python", folder / "complete"
     folder.parent.mkdir(exist_ok=True)
     with open(folder.parent / "released.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # tests run beside each other
         if not complete.exists():
             shutil.rmtree(folder, ignore_errors=True)
-            _install(folder, python)
+            _install(commit, folder, python)
             complete.touch()
-    return Program("the released program", str(python), "", folder)
+    return Program(f"release {commit[:7]}", str(python), "", folder)
 
 
-def _install(folder, python):
+def _install(commit, folder, python):
     git = ["git", "-C", CHECKOUT]
-    there = subprocess.run([*git, "cat-file", "-e", f"{COMMIT}^{{commit}}"], capture_output=True, text=True)
+    there = subprocess.run([*git, "cat-file", "-e", f"{commit}^{{commit}}"], capture_output=True, text=True)
     assert there.returncode == 0, (
-        f"The released program is commit {COMMIT}, which is not in this clone. "
+        f"The release {commit} is not in this clone. "
         f"`git fetch --unshallow` brings the whole history. ({there.stderr.strip()})"
     )
     sources, archive = folder / "sources", folder / "sources.tar"
     sources.mkdir(parents=True)
-    _done(*git, "archive", "--output", archive, COMMIT)
+    _done(*git, "archive", "--output", archive, commit)
     _done("tar", "-xf", archive, "-C", sources)
     _done(sys.executable, "-m", "venv", "--without-pip", folder / "environment")
     _done(sys.executable, "-m", "pip", "--python", python, "install", "--quiet", sources)
