@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 SOURCES := raft micro actors transport_zmq transport_sim quorate bench examples tests
 
 .DEFAULT_GOAL := help
-.PHONY: help demo boards test test-long versions record nightly bench-memory lint types architecture clean
+.PHONY: help demo boards test test-system test-long versions record nightly bench-memory lint types architecture clean
 
 help: ## Show what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -28,13 +28,17 @@ boards: $(VENV)/.test ## Compile what MicroPython boards need into build/boards
 	done
 
 # Some machines tell Python to keep no bytecode; then each of the many processes that tests start compiles all anew.
-test test-long record nightly: export PYTHONDONTWRITEBYTECODE =
+test test-system test-long record nightly: export PYTHONDONTWRITEBYTECODE =
 
-test: $(VENV)/.test ## Run the tests of every promise, in some minutes
-	$(BIN)/python -m pytest -n auto --dist worksteal -m 'not long'
+# ARGS goes to pytest: make test ARGS=--random-order
+test: $(VENV)/.test ## Run the fast tests, in a few minutes; they need nothing but Python
+	$(BIN)/python -m pytest --tier fast -n auto --dist worksteal $(ARGS)
 
-test-long: $(VENV)/.test ## Run the long ones: many seeds, deliberate bugs, faults on real daemons
-	$(BIN)/python -m pytest -n 4 --dist loadfile --no-loadscope-reorder -m long
+test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
+	$(BIN)/python -m pytest --tier system -n auto --dist worksteal $(ARGS)
+
+test-long: $(VENV)/.test ## Run seed sweeps, planted bugs, faults on real daemons, Kubernetes and Terraform
+	$(BIN)/python -m pytest --tier long -n 4 --dist loadfile --no-loadscope-reorder $(ARGS)
 
 versions: $(VENV)/.test ## Try the oldest and the newest versions of Python and of all libraries
 	tests/versions/run

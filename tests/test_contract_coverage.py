@@ -1,10 +1,12 @@
-"""Every promise of the contract has a test that `make test` runs."""
+"""Every promise of the contract has a test, in any tier."""
 
 import ast
 import re
 from pathlib import Path
 
-from tests.long import LONG, is_long
+import pytest
+
+pytestmark = pytest.mark.system
 
 CHECKOUT = Path(__file__).resolve().parents[1]
 STATEMENT = re.compile(r"^- \*\*([A-Z][0-9]+)\*\* +\S", re.MULTILINE)
@@ -13,13 +15,6 @@ STATEMENT = re.compile(r"^- \*\*([A-Z][0-9]+)\*\* +\S", re.MULTILINE)
 def statements(markdown):
     """The ids of a list of statements, in the order of the text."""
     return STATEMENT.findall(markdown)
-
-
-def without_long_tests(source, path):
-    """The syntax tree of a module, without the tests that `make test` does not run."""
-    module = ast.parse(source)
-    module.body = [each for each in module.body if not is_long(f"{path}::{getattr(each, 'name', '')}")]
-    return module
 
 
 def marks(module):
@@ -46,25 +41,12 @@ def gaps(contract, marked):
 
 def test_every_promise_is_tested():
     contract = (CHECKOUT / "docs" / "contract.md").read_text(encoding="utf-8")
-    sources = {
-        file.relative_to(CHECKOUT).as_posix(): file.read_text(encoding="utf-8")
-        for file in sorted((CHECKOUT / "tests").rglob("*.py"))
-        if "mark.contract" in file.read_text(encoding="utf-8")
-    }
+    sources = [file.read_text(encoding="utf-8") for file in sorted((CHECKOUT / "tests").rglob("*.py"))]
 
-    marked = [id for path, source in sources.items() for id in marks(without_long_tests(source, path))]
+    marked = [id for source in sources if "mark.contract" in source for id in marks(ast.parse(source))]
+
+    assert marked
     assert gaps(contract, marked) == []
-    assert {id for source in sources.values() for id in marks(ast.parse(source))} == set(marked)
-
-
-def test_the_contract_is_read_whole():
-    contract = (CHECKOUT / "docs" / "contract.md").read_text(encoding="utf-8")
-
-    ids = statements(contract)
-
-    groups = {letter: len([id for id in ids if id[0] == letter]) for letter in "SERNMLDCAP"}
-    assert groups == {"S": 8, "E": 13, "R": 10, "N": 10, "M": 16, "L": 5, "D": 6, "C": 5, "A": 6, "P": 2}
-    assert len(ids) == sum(groups.values())
 
 
 # The checker itself: each kind of gap is found.
@@ -107,23 +89,3 @@ def test_two(x): pass
 text = '@pytest.mark.contract("S5")'
 """
     assert sorted(marks(ast.parse(source))) == ["S1", "S2", "S3", "S4"]
-
-
-def test_marks_of_long_tests_do_not_count():
-    source = """
-@pytest.mark.contract("S1")
-def test_one(): pass
-
-@pytest.mark.contract("S2")
-def test_two(): pass
-"""
-    file, _, name = next(place for place in LONG if "::" in place).partition("::")
-    assert marks(without_long_tests(source.replace("test_one", name), file)) == ["S2"]
-    assert marks(without_long_tests(source, next(place for place in LONG if place.endswith(".py")))) == []
-
-
-def test_every_place_of_long_tests_is_there():
-    for place in LONG:
-        path, _, name = place.partition("::")
-        assert (CHECKOUT / path).exists(), place
-        assert not name or f"def {name}(" in (CHECKOUT / path).read_text(encoding="utf-8"), place

@@ -44,6 +44,7 @@ def test_the_clock_gives_whole_milliseconds_and_never_goes_back():
 
 
 @pytest.mark.skipif(not hasattr(time, "CLOCK_BOOTTIME"), reason="only Linux has a clock of boot time")
+@pytest.mark.system
 def test_the_clock_counts_suspended_time():
     before = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
     now = CLOCK.now_ms()

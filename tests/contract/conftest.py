@@ -4,13 +4,23 @@ from dataclasses import dataclass
 
 import pytest
 
+from tests import time_lapse
 from tests.contract.boards import BoardCluster
 from tests.contract.daemons import DaemonCluster
 from tests.contract.local import ActorCluster
-from tests.contract.port import FORGETFUL_S, Capability
+from tests.contract.port import FORGETFUL_S
 from tests.contract.simulated import SimulatedCluster
 
-REALIZATIONS = ("simulator", "actors", "daemons", "curve", "boards")
+time_lapse.install()
+
+REALIZATIONS = {
+    "simulator": SimulatedCluster,
+    "actors": ActorCluster,
+    "daemons": DaemonCluster,
+    "curve": DaemonCluster,
+    "boards": BoardCluster,
+}
+IN_PROCESS = ("simulator", "actors")
 SOME = {  # the tests that others run for a realization, too, unless everything is wanted
     "curve": (  # differs from daemons in the transport alone
         "test_a_learner_becomes_a_voter_and_takes_the_place_of_an_old_one",
@@ -87,11 +97,16 @@ class Realization:
 
 
 def pytest_generate_tests(metafunc):
-    """Runs every test against every realization, but for those of `SOME`."""
+    """Runs every test against every realization that has what the test needs, but for those of `SOME`."""
     if "realization" in metafunc.fixturenames:
         test = metafunc.function.__name__
-        names = [name for name in REALIZATIONS if EVERYTHING or test in SOME.get(name, (test,))]
-        metafunc.parametrize("realization", names, indirect=True, scope="session")
+        needed = {marker.args[0] for marker in metafunc.definition.iter_markers("needs")}
+        chosen = [
+            pytest.param(name, marks=() if name in IN_PROCESS else pytest.mark.system)
+            for name, kind in REALIZATIONS.items()
+            if needed <= kind.capabilities and (EVERYTHING or test in SOME.get(name, (test,)))
+        ]
+        metafunc.parametrize("realization", chosen, indirect=True, scope="session")
 
 
 @pytest.fixture(scope="session")
@@ -100,7 +115,7 @@ def realization(request, tmp_path_factory):
     if name == "simulator":
         realization = Realization(name, SimulatedCluster, SimulatedCluster.capabilities)
     elif name == "actors":
-        realization = Realization(name, ActorCluster, ActorCluster.capabilities, keeps=True)
+        realization = Realization(name, ActorCluster, ActorCluster.capabilities)
     elif name == "boards":
         realization = Realization(
             name,
@@ -122,7 +137,16 @@ def realization(request, tmp_path_factory):
 
 
 @pytest.fixture
-def cluster(realization):
+def clock(realization, monkeypatch):
+    """Actors run on the clock of tests/time_lapse.py, so that a busy machine causes no election."""
+    if realization.name == "actors":
+        yield from time_lapse.lapse(monkeypatch)
+    else:
+        yield
+
+
+@pytest.fixture
+def cluster(realization, clock):
     """Three members that are up; a test leaves it as it likes, and must not lean on what an earlier one has left."""
     cluster = realization.lend()
     yield cluster
@@ -130,24 +154,11 @@ def cluster(realization):
 
 
 @pytest.fixture
-def forgetful_cluster(realization):
+def forgetful_cluster(realization, clock):
     """A cluster that forgets clients soon."""
-    if Capability.EXPIRES_SESSIONS not in realization.capabilities:
-        pytest.skip(f"{realization.name} cannot: {Capability.EXPIRES_SESSIONS.value}")
     cluster = realization.make(session_timeout_ms=int(1000 * FORGETFUL_S))
     yield cluster
     cluster.close()
-
-
-@pytest.fixture
-def needs(realization):
-    """Called with a `Capability` by a test that cannot do without; where it is missing the test is skipped, aloud."""
-
-    def check(capability):
-        if capability not in realization.capabilities:
-            pytest.skip(f"{realization.name} cannot: {capability.value}")
-
-    return check
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""The cluster under test as `LocalCluster`: actors in this process, in real time."""
+"""The cluster under test as `LocalCluster`: actors in this process."""
 
 from __future__ import annotations
 

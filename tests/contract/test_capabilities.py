@@ -1,4 +1,4 @@
-"""What a realization cannot do is said here, so that no test is skipped unnoticed."""
+"""What a realization cannot do is said here, so that no test is left out unnoticed."""
 
 from tests.contract.port import Capability
 

@@ -56,8 +56,8 @@ def test_a_member_that_hears_nobody_raises_no_term(cluster):
 
 @pytest.mark.contract("E3", "E5")
 @pytest.mark.parametrize("both_ways", [False, True])
-def test_a_leader_whom_a_majority_hears_survives_though_one_member_hears_nothing_of_it(cluster, key, needs, both_ways):
-    needs(Capability.CUTS_LINKS)
+@pytest.mark.needs(Capability.CUTS_LINKS)
+def test_a_leader_whom_a_majority_hears_survives_though_one_member_hears_nothing_of_it(cluster, key, both_ways):
     cluster.wait_until_level()
     before = cluster.leading()
     deaf = cluster.followers()[0]

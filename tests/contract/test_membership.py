@@ -53,8 +53,8 @@ def test_a_leader_that_is_removed_leaves_the_others_to_another_one(cluster, key)
 
 
 @pytest.mark.contract("E6")
-def test_a_removed_member_that_never_heard_of_it_deposes_nobody(cluster, key, needs):
-    needs(Capability.KEEPS_REMOVED)
+@pytest.mark.needs(Capability.KEEPS_REMOVED)
+def test_a_removed_member_that_never_heard_of_it_deposes_nobody(cluster, key):
     removed = cluster.followers()[0]
     cluster.kill(removed)
     cluster.remove(removed)

@@ -43,8 +43,8 @@ def test_a_leader_that_was_replaced_unknowingly_serves_no_stale_read(cluster, ke
 
 
 @pytest.mark.contract("L1")
-def test_a_leader_that_nobody_hears_serves_no_read_while_another_one_leads(cluster, key, needs):
-    needs(Capability.ASKS_SILENCED)
+@pytest.mark.needs(Capability.ASKS_SILENCED)
+def test_a_leader_that_nobody_hears_serves_no_read_while_another_one_leads(cluster, key):
     client = cluster.client()
     client.put(key, "old", T)
     first = cluster.wait_for_leader()

@@ -6,9 +6,7 @@ import pytest
 
 from actors.errors import SessionExpired
 from raft.errors import OutcomeUnknown
-from raft.features import FEATURE_LEVEL
-from raft.machines.session_commands import CLOSING_LEVEL
-from tests.contract.port import FORGETFUL_S, SNAPSHOT_ENTRIES, TAIL_ENTRIES, T
+from tests.contract.port import FORGETFUL_S, SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, T
 
 
 def count(key):
@@ -100,6 +98,7 @@ def test_a_command_of_a_session_that_nobody_knows_is_refused(cluster, key):
 
 
 @pytest.mark.contract("C1")
+@pytest.mark.needs(Capability.EXPIRES_SESSIONS)
 def test_a_command_of_a_session_that_has_expired_is_refused(forgetful_cluster, key):
     cluster = forgetful_cluster
     session = cluster.open_session()
@@ -114,7 +113,6 @@ def test_a_command_of_a_session_that_has_expired_is_refused(forgetful_cluster, k
 
 
 @pytest.mark.contract("C5")
-@pytest.mark.skipif(FEATURE_LEVEL < CLOSING_LEVEL, reason="this program closes no sessions")
 def test_a_closed_session_is_gone_and_its_commands_are_not_applied_again(cluster, key):
     session = cluster.open_session()
     assert cluster.apply_in_session(session, 1, count(key)).value == b"1"

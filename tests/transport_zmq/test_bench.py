@@ -48,6 +48,7 @@ def bench(*arguments):
 
 
 @pytest.mark.parametrize("reads", [(), ("--reads",)], ids=["writes", "reads"])
+@pytest.mark.long
 def test_it_measures_every_depth(reads, tmp_path):
     ran = bench("--outstanding", "1,40", "--seconds", "0.5", "--clients", "2", "--json", "--dir", str(tmp_path), *reads)
 

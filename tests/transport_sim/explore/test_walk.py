@@ -18,6 +18,7 @@ CHECKOUT = Path(__file__).resolve().parents[3]
 
 
 @pytest.mark.contract("S1", "S6", "E1")
+@pytest.mark.long
 def test_no_promise_is_broken_in_the_first_300_000_worlds():
     progress = Walk(Bounds(), jobs=2).run(Limits(states=300_000))
 
@@ -27,6 +28,7 @@ def test_no_promise_is_broken_in_the_first_300_000_worlds():
 
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S8", "E1", "R1", "R3")
+@pytest.mark.long
 def test_no_promise_is_broken_whatever_an_earlier_term_has_left():
     progress = Walk(PARTED_LOGS, jobs=2).run()
 
@@ -36,6 +38,7 @@ def test_no_promise_is_broken_whatever_an_earlier_term_has_left():
 
 
 @pytest.mark.contract("S2", "S3", "S4", "S5", "S7", "S8", "R2")
+@pytest.mark.long
 def test_no_promise_is_broken_on_the_way_of_a_command():
     progress = Walk(ONE_COMMAND, jobs=2).run(Limits(states=500_000))
 
@@ -44,6 +47,7 @@ def test_no_promise_is_broken_on_the_way_of_a_command():
 
 
 @pytest.mark.contract("S1", "S4", "S5", "S7", "S8", "E1", "R3")
+@pytest.mark.long
 def test_no_promise_is_broken_by_two_leaders_a_command_and_a_crash():
     progress = Walk(TWO_TERMS, jobs=2).run()
 

@@ -1,0 +1,132 @@
+"""The three tiers of tests, as a pytest plugin: `--tier fast`, `--tier system` or `--tier long`.
+
+Every test is in exactly one tier, the slowest one that these rules give it:
+
+1. its folder or file, by `PATHS`; a path that is not listed is fast;
+2. a marker, `system` or `long`;
+3. a fixture that starts MicroPython or a browser makes it a system test;
+4. a test with a parameter `seed` is a sweep, and all its seeds but the first two are long.
+
+Without `--tier`, pytest runs every test that it is given.
+"""
+
+import os
+from collections import defaultdict
+from pathlib import Path
+
+import pytest
+
+TESTS = Path(__file__).resolve().parent
+TIERS = FAST, SYSTEM, LONG = "fast", "system", "long"
+SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
+SEEDS_PER_SWEEP = 2
+
+# The most specific path wins. Long tests start in this order, slowest first, so that the workers finish together.
+PATHS = {
+    # Planted bugs, infrastructure and faults on real processes.
+    "mutations/test_mutations.py": LONG,
+    "terraform": LONG,
+    "transport_sim/test_many_seeds.py": LONG,
+    "machines_aws": LONG,
+    "containers/test_cluster.py": LONG,
+    "kubernetes": LONG,
+    "faults/test_faults.py": LONG,
+    "upgrade": LONG,
+    "containers/test_compose.py": LONG,
+    "containers/test_image.py": LONG,
+    "faults/test_moving.py": LONG,
+    "storage/test_kill.py": LONG,
+    "transport_zmq/daemon/test_joining.py": LONG,
+    "transport_zmq/daemon/test_key_rotation.py": LONG,
+    "transport_zmq/daemon/test_moving.py": LONG,
+    "transport_zmq/daemon/test_rolling_upgrade.py": LONG,
+    "transport_zmq/daemon/test_siege.py": LONG,
+    "transport_zmq/test_client_processes.py": LONG,
+    "transport_zmq/test_processes.py": LONG,
+    "transport_zmq/test_watch_processes.py": LONG,
+    "transport_sim/explore/test_mutations.py": LONG,
+    # Measurements.
+    "bench": LONG,
+    "transport_sim/histories/test_performance.py": LONG,
+    # Daemons, sockets, boards, docs and packaging.
+    "containers": SYSTEM,
+    "contract/test_boards.py": SYSTEM,
+    "docs": SYSTEM,
+    "faults": SYSTEM,
+    "helm": SYSTEM,
+    "micro": SYSTEM,
+    "micropython": SYSTEM,
+    "ops": SYSTEM,
+    "packaging": SYSTEM,
+    "transport_zmq": SYSTEM,
+    # Wire formats need no socket.
+    "transport_zmq/test_client_codec.py": FAST,
+    "transport_zmq/test_codec.py": FAST,
+    "transport_zmq/test_golden_frames.py": FAST,
+}
+
+
+def listed_path(file):
+    """Return the most specific entry of `PATHS` that covers a file, or None."""
+    if not file.is_relative_to(TESTS):
+        return None
+    relative = file.relative_to(TESTS)
+    return next((path.as_posix() for path in (relative, *relative.parents) if path.as_posix() in PATHS), None)
+
+
+def tiers_of(items):
+    """Yield the tier of each collected test."""
+    paths = {file: PATHS.get(listed_path(file), FAST) for file in {item.path for item in items}}
+    sweeps = defaultdict(list)
+    for item in items:
+        tiers = [paths[item.path], *(marker.name for marker in item.iter_markers() if marker.name in TIERS)]
+        if SYSTEM_FIXTURES.intersection(item.fixturenames):
+            tiers.append(SYSTEM)
+        parameters = item.callspec.params if hasattr(item, "callspec") else {}
+        if "seed" in parameters:
+            seeds = sweeps[item.parent, item.originalname]
+            if parameters["seed"] not in seeds:
+                seeds.append(parameters["seed"])
+            if seeds.index(parameters["seed"]) >= SEEDS_PER_SWEEP:
+                tiers.append(LONG)
+        yield max(tiers, key=TIERS.index)
+
+
+def pytest_addoption(parser):
+    parser.addoption("--tier", choices=TIERS, help="run only the tests of this tier; see tests/tiers.py")
+
+
+def pytest_ignore_collect(collection_path, config):
+    """Do not even import the files of slower tiers."""
+    tier = config.getoption("tier")
+    if tier and collection_path.suffix == ".py":
+        return TIERS.index(PATHS.get(listed_path(collection_path), FAST)) > TIERS.index(tier) or None
+    return None
+
+
+@pytest.hookimpl(tryfirst=True)  # before a shuffle or `-k` changes which seeds come first
+def pytest_collection_modifyitems(config, items):
+    tier = config.getoption("tier")
+    if tier is None:
+        return
+    tiers = dict(zip(items, tiers_of(items), strict=True))
+    config.hook.pytest_deselected(items=[item for item in items if tiers[item] != tier])
+    items[:] = [item for item in items if tiers[item] == tier]
+    if tier == LONG:
+        order = [path for path in PATHS if PATHS[path] == LONG]
+        items.sort(key=lambda item: order.index(path) if (path := listed_path(item.path)) in order else len(order))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    if report.skipped and not hasattr(report, "wasxfail") and item.config.getoption("tier") == FAST:
+        report.outcome = "failed"
+        report.longrepr = f"{report.longrepr[2]}\nA fast test must run everywhere: mark this one `system`."
+    return report
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers(config):
+    """Fast tests compute, so they get a worker per core. The others mostly wait for processes."""
+    return (os.cpu_count() or 1) * (1 if config.getoption("tier") == FAST else 3)
