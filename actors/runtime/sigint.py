@@ -8,7 +8,8 @@ turn ends first, and then the main greenlet gets the exception.
 from __future__ import annotations
 
 import signal
-from types import FrameType
+from inspect import CORO_CREATED, getcoroutinestate
+from types import CoroutineType, FrameType
 from typing import Any
 
 from gevent import get_hub, getcurrent
@@ -51,6 +52,19 @@ def _handle(signal_number: int, frame: FrameType | None) -> None:
     waiting = _on_its_way is not None and _on_its_way.pending
     # A second Ctrl-C in the same turn means that the turn does not end, for example because a state machine loops.
     if current is main or (waiting and current is not hub):
+        _close_unstarted_coroutine(frame)
         signal.default_int_handler(signal_number, frame)
     if not waiting:
         _on_its_way = hub.loop.run_callback(main.throw, KeyboardInterrupt)
+
+
+def _close_unstarted_coroutine(frame: FrameType | None) -> None:
+    """Close the `coroutine` that an interrupted function such as `loop.run` was about to start.
+
+    Python handles signals on entering a function, before any `try` in it. The traceback would then keep the coroutine
+    alive until the program has caught the interrupt, and Python would blame the program for never awaiting it.
+    """
+    if frame is not None and frame.f_globals.get("__name__", "").startswith(("actors.", "transport_zmq.")):
+        coroutine = frame.f_locals.get("coroutine")
+        if isinstance(coroutine, CoroutineType) and getcoroutinestate(coroutine) == CORO_CREATED:
+            coroutine.close()

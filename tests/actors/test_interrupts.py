@@ -14,6 +14,8 @@ from actors import LocalCluster
 from tests.actors.clusters import T
 from tests.patience import Patience
 
+pytestmark = pytest.mark.system
+
 CHECKOUT = Path(__file__).resolve().parents[2]
 
 WRITE = """
@@ -41,6 +43,41 @@ with LocalCluster(3) as cluster:
     assert all(member.running for member in cluster.status())
 """
 )
+
+AT_EVERY_CALL = """
+import inspect, itertools, signal, sys
+import gevent
+from quorate import Counter, LocalCluster
+
+main = gevent.getcurrent()
+
+def interrupted(action, calls):
+    '''Run the handler of Ctrl-C after so many calls, where the interpreter would: on entering or leaving one.'''
+    def profile(frame, event, _):
+        nonlocal calls
+        if frame.f_code.co_flags & inspect.CO_GENERATOR:
+            return  # closing one counts as a call, but handles no signal
+        if gevent.getcurrent() is main and event in ("call", "c_return"):
+            calls -= 1
+            if calls < 0:
+                signal.getsignal(signal.SIGINT)(signal.SIGINT, frame)
+
+    try:
+        sys.setprofile(profile)
+        action()
+        sys.setprofile(None)
+    except KeyboardInterrupt:
+        return True
+
+with LocalCluster(1) as cluster:
+    counter = Counter(cluster, "counter")
+    for action in (lambda: cluster.put("key", "value", 60), lambda: counter.value(60)):
+        for calls in itertools.count():
+            action()
+            if not interrupted(action, calls):
+                break
+        print(calls > 20)
+"""
 
 DO_NOT_CATCH = """
 import signal
@@ -121,6 +158,10 @@ def test_an_interrupt_reaches_the_program_and_no_node():
 
     assert next(lines) == "1 b'value'"
     assert program.end() == ([], "", 0)
+
+
+def test_an_interrupt_at_any_point_of_a_call_prints_no_warning():
+    assert Program(AT_EVERY_CALL).end() == (["True", "True"], "", 0)
 
 
 def test_a_coroutine_of_ours_that_an_interrupt_has_cut_off_is_not_told_of():
