@@ -1,5 +1,6 @@
 """How much a piece of code does, in numbers that are the same on every machine."""
 
+import gc
 import sys
 import tracemalloc
 
@@ -18,6 +19,7 @@ class Work:
         self.largest_bytes = 0
 
     def __enter__(self):
+        gc.collect()  # or the finalizers of earlier tests' garbage would be counted
         tracemalloc.start()
         sys.setprofile(self._count)
         return self

@@ -19,6 +19,7 @@ from raft.snapshot import Snapshot
 from raft.storage.errors import WrongOwner
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.snapshots import PIECE_BYTES
+from tests.descriptors import open_descriptors
 
 pytestmark = pytest.mark.real_time  # its disks take their time in threads
 
@@ -193,9 +194,9 @@ def test_what_was_received_of_a_snapshot_is_found_again(storage):
     assert b"".join(storage.read_snapshot(NINE)) == CONTENT
 
     # A witness reads nothing of it, and a node that goes down may not have begun.
-    before = os.listdir("/proc/self/fd")
+    before = open_descriptors()
     storage.read_snapshot(NINE)
-    assert os.listdir("/proc/self/fd") == before, "what is not read stays open"
+    assert open_descriptors() <= before, "what is not read stays open"
 
 
 @pytest.mark.contract("N2")

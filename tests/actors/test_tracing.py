@@ -306,8 +306,15 @@ def test_a_collector_that_fails_is_reported_once_until_it_works_again(collector,
     assert not caplog.records
 
 
+@pytest.fixture
+def sending_threads():
+    """Lists the exporter's threads that this test has started and that still run."""
+    earlier = set(threading.enumerate())
+    return lambda: [thread for thread in set(threading.enumerate()) - earlier if "Otel" in thread.name]
+
+
 @pytest.mark.real_time  # the thread that sends lives in it
-def test_a_collector_that_fails_holds_up_neither_the_end_nor_the_log(collector, caplog, monkeypatch):
+def test_a_collector_that_fails_holds_up_neither_the_end_nor_the_log(collector, caplog, monkeypatch, sending_threads):
     monkeypatch.setenv("OTEL_BSP_SCHEDULE_DELAY", "10")
     monkeypatch.setenv("OTEL_BSP_MAX_QUEUE_SIZE", "2")
     monkeypatch.setenv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "1")
@@ -324,13 +331,13 @@ def test_a_collector_that_fails_holds_up_neither_the_end_nor_the_log(collector, 
 
     spans.close()
 
-    wait_until(lambda: not any("Otel" in thread.name for thread in threading.enumerate()))
+    wait_until(lambda: not sending_threads())
     assert collector.requests == 2
     assert not caplog.records
 
 
 @pytest.mark.real_time  # the thread that sends lives in it
-def test_the_end_does_not_wait_for_an_answer_of_a_collector_that_fails(monkeypatch):
+def test_the_end_does_not_wait_for_an_answer_of_a_collector_that_fails(monkeypatch, sending_threads):
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     monkeypatch.setenv("OTEL_BSP_SCHEDULE_DELAY", "10")
     monkeypatch.setattr("actors.tracing.spans.CLOSE_S", 60.0)
@@ -343,6 +350,6 @@ def test_the_end_does_not_wait_for_an_answer_of_a_collector_that_fails(monkeypat
 
         spans.close()
 
-        assert any("Otel" in thread.name for thread in threading.enumerate()), "it waits still"
+        assert sending_threads(), "it waits still"
         connection.close()
-    wait_until(lambda: not any("Otel" in thread.name for thread in threading.enumerate()))
+    wait_until(lambda: not sending_threads())

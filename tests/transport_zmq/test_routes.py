@@ -1,6 +1,5 @@
 """How a transport finds its peers, keeps to them, and gives them up."""
 
-import os
 import time
 
 import gevent
@@ -10,6 +9,7 @@ import pytest
 from raft.entries import COMMAND, Entry
 from raft.messages import Append, Heartbeat, HeartbeatEcho
 from raft.observer import DEBUG, ESSENTIAL, ConfigurationChanged
+from tests.descriptors import no_descriptor_leaked
 from tests.transport_zmq import wire
 from tests.transport_zmq.keyring import Keyring
 from tests.transport_zmq.nodes import wait_until
@@ -155,14 +155,12 @@ def test_a_peer_whose_name_leads_elsewhere_is_followed_though_something_answers_
 
 def test_connections_that_come_and_go_leave_nothing(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
-    files = len(os.listdir("/proc/self/fd"))
 
-    for _ in range(30):
-        n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="127.0.0.1:1"))
-        wait_until(lambda: n1.is_connected_to("n2"))
-        n1.transport.follow(configuration(n1=n1.address))
-
-    wait_until(lambda: len(os.listdir("/proc/self/fd")) <= files)
+    with no_descriptor_leaked():
+        for _ in range(30):
+            n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="127.0.0.1:1"))
+            wait_until(lambda: n1.is_connected_to("n2"))
+            n1.transport.follow(configuration(n1=n1.address))
 
 
 def test_an_observer_tells_the_transport_of_every_new_configuration_and_passes_all_on(pair):

@@ -1,7 +1,6 @@
 """One client for all threads."""
 
 import gc
-import os
 import threading
 
 import gevent
@@ -12,6 +11,7 @@ from actors.errors import Unavailable
 from actors.recipes import Lock
 from actors.runtime import background
 from actors.runtime.gevent_actor import GeventFuture
+from tests.descriptors import no_descriptor_leaked, open_descriptors
 from tests.threads import directly, in_a_thread, in_threads
 from tests.transport_zmq.nodes import wait_until
 from transport_zmq import Client, ClientClosed, InvalidAddress
@@ -19,10 +19,6 @@ from transport_zmq.client import client as client_module
 from transport_zmq.client.client_core import ClientCore
 
 T = 20
-
-
-def descriptors():
-    return len(os.listdir("/proc/self/fd"))
 
 
 def test_threads_share_a_client_and_leave_nothing_behind(client):
@@ -43,9 +39,8 @@ def test_threads_share_a_client_and_leave_nothing_behind(client):
         return in_threads(*[lambda number=number: use(number) for number in range(5)])
 
     assert round() == [b"2"] * 5
-    before = descriptors()
-    assert round() == [b"2"] * 5
-    assert descriptors() == before
+    with no_descriptor_leaked():
+        assert round() == [b"2"] * 5
     assert len(client.prefix("key").items) == 10
 
 
@@ -77,10 +72,9 @@ def test_a_thread_without_gevent_gets_no_loop_for_its_client(endpoints):
         Client("nowhere")
 
     assert in_a_thread(use) == b"value"
-    before = descriptors()
-    assert in_a_thread(use) == b"value"
-    assert type(in_a_thread(wrong)) is InvalidAddress
-    assert descriptors() == before
+    with no_descriptor_leaked():
+        assert in_a_thread(use) == b"value"
+        assert type(in_a_thread(wrong)) is InvalidAddress
 
 
 def test_a_pipeline_works_in_every_thread(client):
@@ -193,6 +187,8 @@ def test_a_client_may_be_closed_while_another_thread_connects(client, monkeypatc
 
 
 def test_a_lock_of_a_closed_client_is_refused_without_a_warning(client, recwarn):
+    gc.collect()  # the garbage of earlier tests may warn, too
+    recwarn.clear()
     client.close()
     assert isinstance(in_a_thread(Lock(client, "lock").acquire), ClientClosed)
     gc.collect()
@@ -206,11 +202,12 @@ def test_the_client_of_a_thread_that_has_ended_can_be_closed(endpoints):
         client.put("key", "value", T)
         return client
 
+    before = open_descriptors()
     client = in_a_thread(make)
     assert client.get("key", T) == b"value"
-    before = descriptors()
+    opened = open_descriptors() - before
     client.close()
-    assert descriptors() < before
+    assert opened - open_descriptors()
 
 
 def test_greenlets_run_while_a_thread_waits_for_the_background(client):
