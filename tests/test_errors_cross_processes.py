@@ -4,8 +4,6 @@ import pickle
 import pkgutil
 from importlib import import_module
 
-import pytest
-
 PACKAGES = ("raft", "actors", "transport_sim", "transport_zmq", "quorate")
 
 
@@ -29,9 +27,11 @@ def errors():
     return sorted(ours, key=lambda error: (error.__module__, error.__name__))
 
 
-@pytest.mark.parametrize("kind", errors(), ids=lambda kind: f"{kind.__module__}.{kind.__name__}")
-def test_an_error_comes_out_of_another_process_as_it_was(kind):
-    error = kind.__new__(kind, "a message")  # whatever its constructor takes: that has been called, and is not again
-    error.offset = 7
-    again = pickle.loads(pickle.dumps(error))
-    assert (type(again), again.args, vars(again)) == (kind, ("a message",), {"offset": 7})
+def test_every_error_survives_pickling():
+    kinds = errors()
+    assert kinds
+    for kind in kinds:
+        error = kind.__new__(kind, "a message")  # unpickling must not call the constructor, whatever it takes
+        error.offset = 7
+        again = pickle.loads(pickle.dumps(error))
+        assert (type(again), again.args, vars(again)) == (kind, ("a message",), {"offset": 7}), kind

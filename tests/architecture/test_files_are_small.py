@@ -1,12 +1,10 @@
-import pytest
-
 from tests.architecture.sources import name, shipped
 
-MOST_LINES = 800  # a longer module has more than one reason to exist
+MAX_LINES = 800  # a longer module has more than one reason to exist
 
 
-@pytest.mark.parametrize("file", shipped(), ids=name)
-def test_module_is_small(file):
-    lines = file.read_text(encoding="utf-8").count("\n")
+def test_modules_are_small():
+    lines = {name(file): file.read_text(encoding="utf-8").count("\n") for file in shipped()}
 
-    assert lines <= MOST_LINES, f"{name(file)} has {lines} lines: split it by its reasons to exist"
+    assert lines
+    assert {file: count for file, count in lines.items() if count > MAX_LINES} == {}

@@ -2,14 +2,13 @@
 
 import re
 
-import pytest
-
 from tests.docs.pages import CHECKOUT, FENCE
 
 README = CHECKOUT / "README.md"
 PAGES = sorted([*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").rglob("*.md"), *(CHECKOUT / "examples").glob("*.md")])
 LINK = re.compile(r"\[([^\]]*)\]\(([^)\s]+)\)")
 FOR_CONTRIBUTORS = ("CONTRIBUTING.md", "architecture.md", "contract.md", "trace.md", "maelstrom.md", "benchmark.md")
+PATH = re.compile(r"`((?:raft|actors|transport_\w+|quorate|bench|tests|docs)/[\w./-]*)`")
 PROMISE = re.compile(r"\b[SERNMLDCAP]\d{1,2}\b")
 
 
@@ -32,11 +31,14 @@ def links(page):
             yield label, (page.parent / path).resolve() if path else page, anchor
 
 
-@pytest.mark.parametrize("page", PAGES, ids=[page.name for page in PAGES])
-def test_links_lead_somewhere(page):
-    for label, target, anchor in links(page):
-        assert target.exists(), f"[{label}] leads to {target}"
-        assert not anchor or anchor in anchors(target), f"[{label}] leads to #{anchor}, which {target.name} lacks"
+def test_links_lead_somewhere():
+    broken = [
+        f"{page.name}: [{label}] leads to {target}#{anchor}"
+        for page in PAGES
+        for label, target, anchor in links(page)
+        if not target.exists() or (anchor and anchor not in anchors(target))
+    ]
+    assert broken == []
 
 
 def test_what_the_architecture_names_is_there():
@@ -45,10 +47,9 @@ def test_what_the_architecture_names_is_there():
             assert re.search(rf"\b(class|def) {label[1:-1]}\b", target.read_text(encoding="utf-8")), label
 
 
-@pytest.mark.parametrize("page", PAGES, ids=[page.name for page in PAGES])
-def test_files_that_pages_name_are_there(page):
-    named = re.findall(r"`((?:raft|actors|transport_\w+|quorate|bench|tests|docs)/[\w./-]*)`", text_of(page))
-    assert [name for name in named if not (CHECKOUT / name).exists()] == []
+def test_files_that_pages_name_are_there():
+    named = [(page.name, path) for page in PAGES for path in PATH.findall(text_of(page))]
+    assert [(page, path) for page, path in named if not (CHECKOUT / path).exists()] == []
 
 
 def test_every_page_can_be_found_from_the_readme():
@@ -60,16 +61,15 @@ def test_every_page_can_be_found_from_the_readme():
     assert set(PAGES) - found == set()
 
 
-@pytest.mark.parametrize("page", [page for page in PAGES if page.parent.name != "adr"], ids=lambda page: page.name)
-def test_pages_for_users_say_promises_in_words(page):
-    if page.name not in FOR_CONTRIBUTORS:
-        assert PROMISE.findall(text_of(page)) == []
+def test_pages_for_users_say_promises_in_words():
+    for_users = [page for page in PAGES if page.parent.name != "adr" and page.name not in FOR_CONTRIBUTORS]
+    assert [(page.name, id) for page in for_users for id in PROMISE.findall(text_of(page))] == []
 
 
-@pytest.mark.parametrize("page", PAGES, ids=[page.name for page in PAGES])
-def test_nobody_is_sent_to_a_package_index(page):
+def test_nobody_is_sent_to_a_package_index():
     """The name `quorate` belongs to somebody else there."""
-    assert not re.search(r"(pip|uv|pipx) (add|install)( -\S+)* quorate", page.read_text(encoding="utf-8"))
+    install = re.compile(r"(pip|uv|pipx) (add|install)( -\S+)* quorate")
+    assert [page.name for page in PAGES if install.search(page.read_text(encoding="utf-8"))] == []
 
 
 def test_the_messages_that_troubleshooting_quotes_are_those_of_the_program():

@@ -20,11 +20,13 @@ def known():
     return [(module, names.split()) for module, _, names in (line.partition(":") for line in text.splitlines())]
 
 
-@pytest.mark.parametrize(("module", "names"), known(), ids=lambda value: value if isinstance(value, str) else "")
-def test_a_module_is_found_with_its_names(module, names):
-    found = import_module(module)
+def test_every_earlier_module_has_its_names():
+    missing = []
+    for module, names in known():
+        found = import_module(module)
+        missing += [f"{module}.{name}" for name in names if not hasattr(found, name)]
 
-    assert [name for name in names if not hasattr(found, name)] == []
+    assert missing == []
 
 
 @pytest.mark.parametrize(
