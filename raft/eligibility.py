@@ -129,16 +129,31 @@ class Eligibility:
     def must_wait_until(self, now: int) -> "int | None":
         """Return until when the node must not campaign, or None if it may campaign now."""
         node = self._node
-        if now < self.promised_until_ms:
-            return self.promised_until_ms
-        if now < self._rival_until_ms:
-            return self._rival_until_ms
+        if now < self.promised_until_ms or now < self._rival_until_ms:
+            return self.slot_after(now)
         if self.may_have_lost_disk:
             # Random, so that members that wait for the same silent one do not all campaign at once.
             return now + 1 + node.prng.below(node.config.election_timeout_ms)
         if self.disk_is_stalled(now) or node.snapshots.restoring is not None:
             return now + node.config.election_timeout_ms
         return None
+
+    def slot_after(self, earliest_ms: int) -> int:
+        """Return when to campaign after a wait that ends at the same instant on several members (contract E13).
+
+        One broadcast starts everyone's promise, or everyone's wait for a rival. To avoid a split vote at its end, the
+        members campaign a heartbeat interval apart, by priority and then by id. The first leaves half an interval for
+        the others' waits to end, which latency and clock drift may delay.
+        """
+        node = self._node
+        configuration = node.configuration
+        interval_ms = node.config.heartbeat_interval_ms
+        slot_ms = max(earliest_ms, max(self.promised_until_ms, self._rival_until_ms) + interval_ms // 2)
+        own = (-configuration.priority(node.id), node.id)
+        for id in configuration.voters:
+            if id != node.role.leader and configuration.may_lead(id) and (-configuration.priority(id), id) < own:
+                slot_ms += interval_ms
+        return slot_ms
 
     def draw_timeout(self) -> int:
         """Draw a random election timeout from [E, 2E), so that members rarely time out together (paper section 5.2).

@@ -34,10 +34,9 @@ class Succession:
         self._set_back_ms: "int | None" = None  # what `heard_ms` of the role was set to last
 
     def on_member_down(self, message: MemberDown, now: int) -> None:
-        """Take the leader for silent as soon as two heartbeats are missing, not only after an election timeout.
+        """Treat the leader as down after two missed heartbeats instead of an election timeout.
 
-        All followers learn of the end at the same time. So they campaign in turns, a heartbeat interval apart: those of
-        higher priority first.
+        All followers get this report at the same time, so each campaigns in its own slot.
         """
         node, role = self._node, self._node.role
         if (
@@ -50,15 +49,8 @@ class Succession:
         interval_ms = node.config.heartbeat_interval_ms
         if node.eligibility.may_campaign and role.deadline is not None:
             silent_ms = max(now, role.heard_ms + 2 * interval_ms)
-            role.deadline = min(role.deadline, silent_ms + self._turn(message.member) * interval_ms)
+            role.deadline = min(role.deadline, node.eligibility.slot_after(silent_ms))
         self._set_back_ms = role.heard_ms = role.heard_ms + 2 * interval_ms - node.config.election_timeout_ms
-
-    def _turn(self, lost: str) -> int:
-        """Return how many members campaign before this one."""
-        configuration = self._node.configuration
-        heirs = [id for id in configuration.voters if configuration.may_lead(id) and id != lost]
-        heirs.sort(key=lambda id: (-configuration.priority(id), id))
-        return heirs.index(self._node.id) if self._node.id in heirs else len(heirs)
 
 
 def messages(node: "Node"):

@@ -17,6 +17,20 @@ WANTED = f"{SCENARIOS}::test_leadership_does_not_go_round_because_who_is_wanted_
 NEXT_FOLLOWER = "            last = self.sendable_to(follower)\n"
 
 PROGRESS = (
+    _in_core(
+        "followers of a killed leader all campaign when their promise ends",
+        "eligibility",
+        "        return slot_ms\n",
+        "        return self.promised_until_ms if node.now < self.promised_until_ms else slot_ms\n",
+        "tests/transport_sim/test_scenarios_ended_leader.py",
+    ),
+    _in_core(
+        "members that granted a pre-vote all campaign when their wait ends",
+        "eligibility",
+        "            return self.slot_after(now)\n",
+        "            return max(self.promised_until_ms, self._rival_until_ms)\n",
+        "tests/raft/test_campaign_slots.py",
+    ),
     Mutation(
         "a leader whose disk is slow steps down, whoever is quicker",
         (

@@ -359,7 +359,7 @@ def test_a_voter_does_not_campaign_before_its_promise_is_over():
         member.node.role.deadline = member.now + 10  # as if the timer had been about to run out
         member.time_out()
         assert member.role == "follower"
-        assert member.node.deadline == promised_until_ms
+        assert promised_until_ms <= member.node.deadline < promised_until_ms + member.node.config.heartbeat_interval_ms
         member.time_out()
         assert member.role == "pre-candidate"
 
@@ -414,7 +414,8 @@ def test_a_voter_that_restarts_does_not_campaign_for_a_promise():
         assert member.node.deadline >= ELECTION_TIMEOUT_MS
         member.node.role.deadline = 10  # as if less than a promise had been drawn
         member.time_out()
-        assert (member.role, member.node.deadline) == ("follower", ELECTION_TIMEOUT_MS)
+        assert member.role == "follower"
+        assert member.node.deadline >= ELECTION_TIMEOUT_MS
 
 
 @pytest.mark.contract("E10")

@@ -34,6 +34,20 @@ def test_a_killed_leader_is_replaced_after_some_heartbeats(nodes):
     assert max(took_ms) < 3 * E
 
 
+@pytest.mark.contract("E13", "L2")
+@pytest.mark.parametrize(("nodes", "promise_ms"), [(3, E), (5, E), (3, 3 * HEARTBEAT), (5, 4 * HEARTBEAT)])
+def test_with_leases_a_killed_leader_is_replaced_in_one_term_soon_after_the_promise(nodes, promise_ms):
+    for seed in range(6):
+        with Scenario(nodes=nodes, seed=seed, lease_promise_ms=promise_ms) as cluster:
+            cluster.elect("n1")
+            cluster.run(3 * HEARTBEAT + seed * 17)
+            term = cluster.node("n1").term
+            cluster.kill("n1")
+
+            assert takes_over_in_ms(cluster, "n1") < promise_ms + 2 * HEARTBEAT
+            assert cluster.node(cluster.leader()).term == term + 1
+
+
 @pytest.mark.contract("E13")
 def test_a_leader_that_is_heard_stays_whatever_is_said_of_it():
     with Scenario(nodes=3) as cluster:
