@@ -15,6 +15,7 @@ from .members_and_reads import MEMBERS_AND_READS
 from .moving import MOVING
 from .mutation import Mutation, in_actors, in_core
 from .progress import PROGRESS
+from .races import RACES
 from .restored import RESTORED
 from .restoring import RESTORING
 from .saving import SAVING
@@ -241,13 +242,6 @@ MUTATIONS = (
         "self._node.log.compact(self._node.log.applied_index)",
     ),
     in_core("snapshot taken below the commit index", "follower", "if snapshot.index <= log.commit_index or", "if"),
-    in_core(
-        "entries are taken while a snapshot is being installed",
-        "follower",
-        "        if node.snapshots.installing is not None:\n            return  # the log is about to be",
-        "        if False:\n            return  # the log is about to be",
-        "tests/transport_sim/test_scenarios_snapshots.py",
-    ),
     in_core("chunks are taken at any offset", "snapshots", "if chunk.offset == download.size_bytes:", "if True:"),
     in_core(
         "snapshot acknowledged before it is installed",
@@ -394,4 +388,5 @@ MUTATIONS = (
     *PROGRESS,
     *UPGRADES,
     *SESSIONS,
+    *RACES,
 )

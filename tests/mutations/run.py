@@ -1,74 +1,48 @@
-"""Apply each deliberate bug to a copy of the sources and hunt for it with the simulator, or with the test it names.
+"""Hunt for the planted bugs with the simulator, or with the test that a bug names.
 
-    python tests/mutations/run.py             every mutation
-    python tests/mutations/run.py stickiness  those whose name contains a word
-    python tests/mutations/run.py --record    bring up to date what is tried first: the seed or test that found each
+    python tests/mutations/run.py                  how many fresh seeds it takes to find each bug
+    python tests/mutations/run.py stickiness       only the bugs whose name contains a word
+    python tests/mutations/run.py --group races    only the bugs of races.py
+    python tests/mutations/run.py --record         update found.json: the seed or test that finds each bug
 
-Recording tries that again, and hunts only for those that it finds no longer, on every core.
+A seed runs 6 seconds of faults, with 3 members if it is odd and 5 if it is even. Recording tries the known seed first,
+then seeds with the same rare features. It saves every find at once, so it can be interrupted and run again.
 
-Exit code 0 only if every mutation was found.
+The exit code is 0 only if every bug was found.
 """
 
 from __future__ import annotations
 
 import argparse
+import importlib
 import json
+import math
 import os
+import random
 import shutil
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
-
-from rich.console import Console
-from rich.progress import track
-from rich.table import Table
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
+from tests.mutations.hunter import edited  # noqa: E402
 from tests.mutations.mutations import MUTATIONS, Mutation  # noqa: E402
 
-SEEDS = 200
-SHARE = 10  # how many of them one process tries at a time when seeds are recorded
-HUNT_TIMEOUT_S = 900
+SEEDS = 400
+POOL = 1000  # recording chooses among this many seeds
+HUNT_TIMEOUT_S = 3600
 REMEMBERED = Path(__file__).with_name("found.json")
 LAST_FAILED = ".pytest_cache/v/cache/lastfailed"
 PACKAGES = ("quorate", "raft", "micro", "actors", "transport_sim", "transport_zmq", "tests")
-SEED_TIMEOUT_S = 20  # of processor time: a bug may make a run go on without end, and the next seed find it at once
 OWN_ERRORS = (AttributeError, ImportError, NameError, SyntaxError, TypeError)  # of a bug that is badly written
-HUNT = f"""
-import json, re, signal, sys
-from transport_sim import Simulation
-
-class EndlessError(BaseException):
-    pass
-
-def give_up(*_):
-    raise EndlessError
-
-signal.signal(signal.SIGPROF, give_up)
-own_error = ""
-for seed in json.loads(sys.argv[1]):
-    signal.setitimer(signal.ITIMER_PROF, {SEED_TIMEOUT_S})
-    try:
-        violation = Simulation(seed).run().violation
-    except EndlessError:
-        continue
-    if violation is None:
-        continue
-    # A promise of the contract, or an assertion of a check; what else ends a run is an error of the bug's own making.
-    if re.fullmatch("[A-Z][0-9]+", violation.invariant) or (violation.place or "").startswith("AssertionError"):
-        print(json.dumps([seed, violation.invariant, violation.message]))
-        break
-    own_error = own_error or violation.message
-else:
-    print(json.dumps([None, "", own_error]))
-"""
 
 
 @dataclass(frozen=True)
@@ -76,8 +50,7 @@ class Catch:
     """What the hunt for a mutation came to.
 
     Attributes:
-        seed: the one that found it, or None when none did. Seeds are tried from 0 on, so it took one more than that.
-            When a test found it, 0.
+        seed: the one that found it, or None when none did; 0 when a test found it.
         invariant, message: the promise that it broke; or "test", and the first test that failed. Where neither was
             seen, "" and the error that the bug itself raises, if any: that shows no check at work.
         test: the first test that failed, if tests were run.
@@ -104,15 +77,10 @@ def apply(mutation: Mutation, folder: Path, *, shared: bool = False) -> None:
     for package in PACKAGES:
         shutil.copytree(ROOT / package, folder / package, copy_function=_share if shared else shutil.copy2)
     shutil.copy(ROOT / "pyproject.toml", folder)
-    for file, before, after in mutation.edits:
+    for file, source in edited(mutation.edits).items():
         path = folder / file
-        source = path.read_text()
-        if source.count(before) != 1:
-            raise ValueError(
-                f"mutation {mutation.name!r} fits {source.count(before)} times in {file}: bring it up to date"
-            )
         path.unlink()  # it may be the file of the sources, too
-        path.write_text(source.replace(before, after))
+        path.write_text(source)
         for compiled in path.parent.glob(f"__pycache__/{path.stem}.*"):
             compiled.unlink()  # it is told from its source by size and second only
 
@@ -126,13 +94,18 @@ def _share(source: str, target: str) -> None:
 
 def hunt(mutation: Mutation, seeds: Iterable[int]) -> Catch:
     """Simulate the mutated sources, seed after seed, until a promise is broken; or run the test that the bug names."""
-    with _applied(mutation) as folder:
-        if mutation.test:
-            return _hunt_by_test(mutation, folder)
-        ran = _run(folder, ["-P", "-c", HUNT, json.dumps(list(seeds))])
-        if ran.returncode:
-            raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stderr}")
-        return Catch(mutation, *json.loads(ran.stdout))
+    if not mutation.test:
+        return Catch(mutation, *_ask_hunter("hunt", mutation.edits, list(seeds)))
+    with tempfile.TemporaryDirectory() as folder:
+        apply(mutation, Path(folder), shared=True)
+        return _hunt_by_test(mutation, Path(folder))
+
+
+def _ask_hunter(*request: object) -> list:
+    ran = _run(ROOT, ["-m", "tests.mutations.hunter", json.dumps(request)])
+    if ran.returncode:
+        raise RuntimeError(f"the hunter failed on {request!r}:\n{ran.stderr}")
+    return json.loads(ran.stdout)
 
 
 def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
@@ -140,7 +113,7 @@ def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
     last_failed = folder / LAST_FAILED
     last_failed.parent.mkdir(parents=True)
     last_failed.write_text(json.dumps({str(remembered().get(mutation.name)): True}))
-    ran = _run(folder, ["-P", "-m", "pytest", "-x", "-q", "--failed-first", mutation.test])
+    ran = _run(folder, ["-P", "-m", "pytest", "-x", "-q", "-p", "no:random_order", "--failed-first", mutation.test])
     if ran.returncode not in (0, 1):
         raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stdout}{ran.stderr}")
     if not ran.returncode:
@@ -152,20 +125,13 @@ def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
     return Catch(mutation, 0, "test", failed.partition(" ")[2][:200], test)
 
 
-@contextmanager
-def _applied(mutation: Mutation) -> Iterator[Path]:
-    """A folder with the mutated sources, for a while."""
-    with tempfile.TemporaryDirectory() as folder:
-        apply(mutation, Path(folder), shared=True)
-        yield Path(folder)
-
-
 def _run(folder: Path, arguments: list[str]) -> subprocess.CompletedProcess[str]:
     """Run Python with the sources in a folder."""
     return subprocess.run(
         [sys.executable, *arguments],
         cwd=folder,
-        env={**os.environ, "PYTHONPATH": str(folder), "COLUMNS": "500"},  # so that errors are told whole
+        # Cached bytecode saves each process seconds; with wide lines pytest does not shorten errors.
+        env={**os.environ, "PYTHONPATH": str(folder), "PYTHONDONTWRITEBYTECODE": "", "COLUMNS": "500"},
         capture_output=True,
         text=True,
         check=False,
@@ -179,57 +145,110 @@ def remembered() -> dict[str, int | str]:
     return found
 
 
-def record(chosen: Sequence[Mutation], most: int) -> list[str]:
-    """Bring up to date what is remembered, and return which mutations are found by none.
+@cache
+def _features() -> list[list[str]]:
+    return _ask_hunter("features", POOL)
+
+
+def likely_seeds(known: int | str | None) -> list[int]:
+    """Return the seeds of the pool, those first that are most likely to find the bug that `known` once found.
+
+    A change of the code gives a seed another course, but the same settings. A bug that is hard to find usually needs
+    rare ones, such as a second cluster or the real storage. Every third seed is taken in plain order, in case the bug
+    needs none of them.
+    """
+    if not isinstance(known, int) or known >= POOL:
+        return list(range(POOL))
+    features = _features()
+    runs = Counter(feature for each in features for feature in each)
+    rarity = {feature: math.log(POOL / runs[feature]) for feature in features[known]}
+    alike = sorted(range(POOL), key=lambda seed: -sum(rarity.get(feature, 0) for feature in features[seed]))
+    mixed = [seed for plain in range(POOL) for seed in (*alike[2 * plain : 2 * plain + 2], plain)]
+    return list(dict.fromkeys([known, *mixed]))
+
+
+def _hunts(tasks: Sequence[tuple[Mutation, Sequence[int]]], jobs: int | None) -> Iterator[Catch]:
+    """Hunt in parallel, and yield each result as soon as it is known."""
+    pool = ThreadPoolExecutor(jobs or os.cpu_count())
+    try:
+        for done in as_completed([pool.submit(hunt, *task) for task in tasks]):
+            yield done.result()
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def record(chosen: Sequence[Mutation], most: int, jobs: int | None = None) -> list[str]:
+    """Update what finds each bug, and return the names of those that nothing finds.
+
+    A recorded test is not run again: unlike a seed, it does not go stale with every change.
 
     Args:
-        chosen: those to look at; what is remembered of others stays.
-        most: how many seeds to try.
+        chosen: the bugs to look at; the records of others stay.
+        most: how many seeds to try for each.
+        jobs: how many processes to run at once; None for one per core.
     """
-    known = remembered()
-    found: dict[str, int | str] = {}
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
-
-        def look(tasks: list[tuple[Mutation, Sequence[int]]], title: str) -> None:
-            hunts = pool.map(lambda task: None if task[0].name in found else hunt(*task), tasks)
-            for catch in track(hunts, title, len(tasks), console=Console(stderr=True), transient=True):
-                if catch is not None and catch.seed is not None:
-                    found[catch.mutation.name] = catch.test or catch.seed
-
-        seeds_of = {name: [seed] for name, seed in known.items() if isinstance(seed, int)}
-        look([(each, seeds_of.get(each.name, [])) for each in chosen], "what found them")
-        lost = [each for each in chosen if each.name not in found and not each.test]
-        for first in range(0, most, SHARE):  # few seeds of each, since most are found soon
-            seeds = range(first, min(first + SHARE, most))
-            look([(each, seeds) for each in lost if each.name not in found], f"seeds from {first} on")
     names = {mutation.name for mutation in MUTATIONS}
-    kept = {name: by for name, by in {**known, **found}.items() if name in names}
-    REMEMBERED.write_text(json.dumps(kept, indent=1, sort_keys=True) + "\n")
-    return [mutation.name for mutation in chosen if mutation.name not in found]
+    known = {name: by for name, by in remembered().items() if name in names}
+    lost = [each for each in chosen if not (each.test and str(known.get(each.name)).startswith(each.test))]
+    seeds = {each.name: likely_seeds(known.get(each.name))[:most] for each in lost}
+    tasks = lost
+    start, stop = 0, 8
+    while tasks and start < most:  # in rounds, so that the few hard bugs do not delay the many easy ones
+        print(f"{len(tasks)} bugs, attempts {start + 1} to {min(stop, most)}", flush=True)
+        for catch in _hunts([(each, seeds[each.name][start:stop]) for each in tasks], jobs):
+            if catch.seed is not None:
+                lost = [each for each in lost if each is not catch.mutation]
+                known[catch.mutation.name] = catch.test or catch.seed
+                REMEMBERED.write_text(json.dumps(known, indent=1, sort_keys=True) + "\n")
+                print(f"{len(lost):4} left  {catch.mutation.name}: {catch.test or catch.seed}", flush=True)
+        tasks = [each for each in lost if not each.test]
+        print("".join(f"     still lost: {each.name}\n" for each in tasks), end="", flush=True)
+        start, stop = stop, 2 * stop
+    return [each.name for each in lost]
+
+
+def measure(chosen: Sequence[Mutation], seeds: range, jobs: int | None = None) -> list[str]:
+    """Print how many of these seeds it takes to find each bug, and return the names of those that nothing finds."""
+    print(f"Seeds {seeds[0]} to {seeds[-1]}; repeat with --first {seeds[0]}.\nseeds  broke  bug", flush=True)
+    lost = []
+    for catch in _hunts([(each, seeds) for each in chosen], jobs):
+        name = catch.mutation.name
+        if catch.seed is None:
+            lost.append(name)
+        took = "-" if catch.seed is None else "" if catch.test else seeds.index(catch.seed) + 1
+        print(f"{took:>5}  {catch.invariant:5}  {name}\n{'':16}{catch.message[:140] or 'not found'}", flush=True)
+    return lost
+
+
+def _group(name: str) -> Sequence[Mutation]:
+    try:
+        return getattr(importlib.import_module(f"tests.mutations.{name}"), name.upper())
+    except (ImportError, AttributeError):
+        raise argparse.ArgumentTypeError(f"tests/mutations/{name}.py is not a file of planted bugs") from None
 
 
 def main() -> int:
-    """Hunt for the mutations named on the command line and print what it took."""
+    """Hunt for the bugs named on the command line and print what it took."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("words", nargs="*", help="only mutations whose name contains one of these words")
+    parser.add_argument("words", nargs="*", help="only bugs whose name contains one of these words")
+    parser.add_argument("--group", type=_group, default=MUTATIONS, help="only the bugs of this file, such as races")
     parser.add_argument("--seeds", type=int, default=SEEDS, help=f"how many seeds to try (default {SEEDS})")
-    parser.add_argument("--record", action="store_true", help=f"write what found them to {REMEMBERED.name}")
+    parser.add_argument("--first", type=int, help="the first seed (default: a random one)")
+    parser.add_argument("--jobs", type=int, help="how many processes to run at once (default: one per core)")
+    parser.add_argument("--record", action="store_true", help=f"write what finds them to {REMEMBERED.name}")
     options = parser.parse_args()
-    chosen = [m for m in MUTATIONS if not options.words or any(word in m.name for word in options.words)]
+    chosen = [m for m in options.group if not options.words or any(word in m.name for word in options.words)]
+    if not chosen:
+        parser.error("no bug has one of these words in its name")
+    if options.seeds < 1 or (options.jobs is not None and options.jobs < 1):
+        parser.error("--seeds and --jobs must be at least 1")
     if options.record:
-        lost = record(chosen, options.seeds)
-        print("".join(f"not found: {name}\n" for name in lost) + f"{REMEMBERED.name} is up to date.")
-        return 1 if lost else 0
-    table = Table("mutation", "seeds", "broke", "seen as", title="deliberate bugs in the core")
-    catches = []
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
-        found = pool.map(lambda mutation: hunt(mutation, range(options.seeds)), chosen)
-        for catch in track(found, total=len(chosen), console=Console(stderr=True), transient=True):
-            catches.append(catch)
-            seeds = "[red]not found[/red]" if catch.seed is None else str(catch.seed + 1)
-            table.add_row(catch.mutation.name, seeds, catch.invariant, catch.message)
-    Console().print(table)
-    return 1 if any(catch.seed is None for catch in catches) else 0
+        lost = record(chosen, options.seeds, options.jobs)
+    else:
+        first = random.randrange(POOL, 10**9) if options.first is None else options.first
+        lost = measure(chosen, range(first, first + options.seeds), options.jobs)
+    print("".join(f"not found: {name}\n" for name in lost) + f"Found {len(chosen) - len(lost)} of {len(chosen)}.")
+    return 1 if lost else 0
 
 
 if __name__ == "__main__":

@@ -20,16 +20,27 @@ def hunted(monkeypatch, tmp_path):
         return run.Catch(mutation, next((seed for seed in seeds if seed >= 25), None))
 
     monkeypatch.setattr(run, "hunt", hunt)
+    monkeypatch.setattr(run, "_features", lambda: [["rare"] * (seed in (5, 700, 900)) for seed in range(run.POOL)])
     monkeypatch.setattr(run, "REMEMBERED", tmp_path / "found.json")
     return tried
 
 
-@pytest.mark.parametrize(("known", "most", "tried", "found"), [(30, 200, 1, 30), (7, 200, 31, 25), (7, 20, 21, 7)])
-def test_a_known_seed_is_tried_first_and_others_only_when_it_finds_nothing(hunted, known, most, tried, found):
-    run.REMEMBERED.write_text(json.dumps({NAME: known, "forgotten": 1}))
+@pytest.mark.parametrize(
+    ("known", "most", "tried", "found"), [(30, 200, 8, 30), (7, 200, 32, 25), (7, 20, 20, 7), (5, 200, 8, 700)]
+)
+def test_recording_tries_the_known_seed_then_similar_ones_then_the_rest(hunted, known, most, tried, found):
+    run.REMEMBERED.write_text(json.dumps({NAME: known}))
 
     lost = run.record([mutation for mutation in MUTATIONS if mutation.name == NAME], most)
 
     assert len(hunted) == tried
     assert json.loads(run.REMEMBERED.read_text()) == {NAME: found}
     assert lost == ([] if found >= 25 else [NAME])
+
+
+def test_recording_drops_bugs_that_no_longer_exist(hunted):
+    run.REMEMBERED.write_text(json.dumps({NAME: 30, "deleted": 1}))
+
+    run.record([mutation for mutation in MUTATIONS if mutation.name == NAME], 1)
+
+    assert json.loads(run.REMEMBERED.read_text()) == {NAME: 30}

@@ -1,0 +1,114 @@
+"""The process that simulates one planted bug. `run.py` passes it a request as JSON, and reads the answer.
+
+The bug is applied as its modules are imported, so nothing of the product may be imported before.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import signal
+import sys
+from collections.abc import Iterable, Sequence
+from importlib.machinery import SourceFileLoader
+from importlib.util import spec_from_file_location
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+SECONDS = 6
+SEED_TIMEOUT_S = 10  # of CPU time: a bug may make one run endless, and the next seed find it at once
+
+
+def edited(edits: Iterable[Sequence[str]]) -> dict[str, str]:
+    """Return the source of each file after the edits.
+
+    Raises:
+        ValueError: an edit does not fit exactly once.
+    """
+    sources: dict[str, str] = {}
+    for file, before, after in edits:
+        source = sources.get(file) or (ROOT / file).read_text()
+        if source.count(before) != 1:
+            raise ValueError(f"{before!r} occurs {source.count(before)} times in {file}: update the planted bug")
+        sources[file] = source.replace(before, after)
+    return sources
+
+
+class EditedModules:
+    """An import hook that loads some modules from edited sources, past the bytecode cache."""
+
+    def __init__(self, sources: dict[str, str]) -> None:
+        self._sources = sources
+
+    def find_spec(self, name, path=None, target=None):
+        file = name.replace(".", "/") + ".py"
+        if file not in self._sources:
+            return None
+        loader = SourceFileLoader(name, str(ROOT / file))
+        loader.get_code = lambda _: compile(self._sources[file], loader.path, "exec", dont_inherit=True)
+        return spec_from_file_location(name, loader.path, loader=loader)
+
+
+class EndlessError(BaseException):
+    """A run has used up its CPU time."""
+
+
+def _give_up(*_):
+    raise EndlessError
+
+
+def _simulation(seed):
+    from transport_sim import Simulation
+
+    return Simulation(seed, nodes=3 if seed % 2 else 5, seconds=SECONDS)
+
+
+def hunt(edits, seeds):
+    """Return the first seed that breaks a promise, the promise, and the message; the seed is None if none does."""
+    sys.meta_path.insert(0, EditedModules(edited(edits)))
+    signal.signal(signal.SIGPROF, _give_up)
+    own_error = ""
+    for seed in seeds:
+        try:
+            signal.setitimer(signal.ITIMER_PROF, SEED_TIMEOUT_S)
+            violation = _simulation(seed).run().violation
+            signal.setitimer(signal.ITIMER_PROF, 0)
+        except EndlessError:
+            continue
+        if violation is None:
+            continue
+        # Only a promise of the contract or an assertion counts. Any other error shows no check at work.
+        if re.fullmatch("[A-Z][0-9]+", violation.invariant) or (violation.place or "").startswith("AssertionError"):
+            return seed, violation.invariant, violation.message
+        own_error = own_error or violation.message
+    return None, "", own_error
+
+
+def features(count):
+    """Return, for each of the first seeds, the optional parts of the simulator and the product that its run uses."""
+    return [_features(_simulation(seed)) for seed in range(count)]
+
+
+def _features(simulation):
+    setting, profile, neighbour = simulation.cluster.setting, simulation._profile, simulation.neighbour
+    present = {
+        setting.storage: True,
+        setting.policy.text.partition("(")[0]: True,
+        f"neighbour {neighbour and neighbour._origin}": neighbour,
+        "moves": setting.may_move,
+        "upgrades": setting.programs,
+        "witnesses": setting.witnesses,
+        "leases": setting.config.lease_promise_ms,
+        "lease attacks": setting.config.lease_promise_ms and profile.usurper,
+        "snapshots": setting.config.snapshot_entries <= 100,
+        "corrupt disks": profile.rot and "crash" in profile.struck,
+        "torn writes": profile.tearing and "crash" in profile.struck,
+        "disk errors": "disk-error" in profile.struck,
+        "product client": any(type(client).__name__ == "ProductClient" for client in simulation.session_clients),
+    }
+    return [feature for feature in present if present[feature]]
+
+
+if __name__ == "__main__":
+    command, *arguments = json.loads(sys.argv[1])
+    print(json.dumps({"hunt": hunt, "features": features}[command](*arguments)))
