@@ -29,6 +29,7 @@ from raft.membership import Configuration
 from raft.messages import Message
 from raft.node import Node
 from raft.requests import LINEARIZABLE, STALE
+from transport_sim.faults.refusals import RECONNECT_US
 from transport_sim.workloads.reader import Readings
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
@@ -44,9 +45,6 @@ from .recovery import Recovery
 
 TIMEOUTS = 20
 """Default timeout of a script's conditions, in election timeouts."""
-
-REFUSED_US = 100_000
-"""How long after the end of a process other members try to connect to it again."""
 
 TOLD = 40
 """Maximum number of past events that an error lists."""
@@ -308,7 +306,7 @@ class Scenario:
         for id in ids:
             self._tell(f"{id} is killed")
             self.host(id).crash(loses_power=False)
-            self._cluster.scheduler.after(REFUSED_US, self._refuse, id)
+            self._cluster.scheduler.after(RECONNECT_US, self._refuse, id)
 
     def _refuse(self, id: str) -> None:
         """Let members that reach a machine learn that no node runs there."""

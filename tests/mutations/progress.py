@@ -22,7 +22,7 @@ PROGRESS = (
         "eligibility",
         "        return slot_ms\n",
         "        return self.promised_until_ms if node.now < self.promised_until_ms else slot_ms\n",
-        "tests/transport_sim/test_scenarios_ended_leader.py",
+        "",
     ),
     _in_core(
         "members that granted a pre-vote all campaign when their wait ends",

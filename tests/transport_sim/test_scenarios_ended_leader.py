@@ -6,7 +6,6 @@ import pytest
 
 from transport_sim.scenario import Scenario
 from transport_sim.simulation import Simulation
-from transport_sim.world.rng import RandomSource
 
 E = 1000
 HEARTBEAT = 100
@@ -102,34 +101,13 @@ def test_members_that_hear_nothing_of_it_delay_the_election_no_longer_than_befor
             assert takes_over_in_ms(cluster, "n1") < 2.2 * E
 
 
-class Rumours:
-    """Tells members that their leader's process has ended, at any moment, whether it has or not."""
-
-    def __init__(self, simulation, seed):
-        self.told = 0
-        self._simulation = simulation
-        self._rng = RandomSource(seed)
-        self._again()
-
-    def _again(self):
-        self._simulation.scheduler.after(self._rng.between(1_000, 400_000), self._tell)
-
-    def _tell(self):
-        hosts = self._simulation.hosts
-        for host in hosts if self._rng.happens(0.5) else [self._rng.pick(hosts)]:
-            if host.actor is not None and host.node.role.leader is not None:
-                host.learn_of_end(host.node.role.leader)
-                self.told += 1
-        self._again()
-
-
-@pytest.mark.contract("E13", "S1", "E6", "L2")
-@pytest.mark.parametrize("seed", [2, 3, 4, 6])
-def test_no_promise_is_broken_by_rumours_under_all_faults(seed):
-    simulation = Simulation(seed, nodes=3 + 2 * (seed % 2), seconds=4)
-    rumours = Rumours(simulation, seed)
-
-    result = simulation.run()
-
-    assert result.violation is None, result.violation
-    assert rumours.told > 5
+@pytest.mark.contract("E13", "E6")
+def test_random_runs_kill_leaders_and_report_live_ones_as_down():
+    reached = set()
+    for seed in range(20):
+        result = Simulation(seed, nodes=3, faults="crash", climate="hostile", seconds=4).run()
+        assert result.violation is None, result.violation
+        reached |= set(result.situations)
+        if {"fast-failover", "live-leader-reported-down"} <= reached:
+            return
+    pytest.fail(f"20 runs reached only {sorted(reached)}")

@@ -88,6 +88,7 @@ class Coverage:
         self._candidates: dict[int, set[str]] = {}  # by term
         self._died_quiet: dict[int, Host] = {}  # quiescent leaders that crashed, by term
         self._started: dict[str, tuple[int, str | None, int]] = {}  # term, vote and time at the start of each node
+        self._refused: dict[str, tuple[int, int]] = {}  # term and time at which each member's leader first refused it
         self._committed = 0
         self._commands: set[bytes] = set()  # session and sequence number of every committed command
         self._joint_term = 0  # term of the last joint configuration that was committed
@@ -152,6 +153,13 @@ class Coverage:
         if host.disk.is_overtaken:
             self._reach("crash-behind-overtaken")
 
+    def told_down(self, host: Host, member: str) -> None:
+        """Look at the report that a member refuses connections."""
+        if any(other.id == member and other.actor is not None for other in self._hosts):
+            self._reach("live-leader-reported-down")
+        elif self._refused.get(host.id, (0, 0))[0] != host.node.term:
+            self._refused[host.id] = (host.node.term, host.now_ms)
+
     def _is_quiet(self, deadline: int, host: Host) -> bool:
         return deadline - host.node.now > self._timeout_ms
 
@@ -196,6 +204,9 @@ class Coverage:
 
     def _campaign_won(self, host: Host, event: CampaignWon) -> None:
         self._leaders[event.term] = host.id
+        term, refused_ms = self._refused.get(host.id, (-1, 0))
+        if term == event.term - 1 and host.now_ms - refused_ms < self._timeout_ms // 2:
+            self._reach("fast-failover")
         configuration = host.node.configuration
         if configuration.joint:
             self._reach("elected-when-joint")

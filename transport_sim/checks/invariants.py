@@ -28,6 +28,7 @@ from transport_sim.world.roll import Roll, Rolls
 
 from .committed import CommittedLog, Heritage
 from .durability import Durability, Election
+from .failover import check_campaign_slot
 from .parts import check_may_lead, check_step, check_takes_part, check_understood, in_force, votes_for
 from .quorums import is_quorum
 from .session_model import SessionModel
@@ -153,8 +154,7 @@ class Checker:
             state.other_terms.add(message.term)
         if isinstance(message, (Heartbeat, Append)):
             state.hearing = message.term
-            if message.sender == state.down:
-                state.down = None
+            state.down_spoke = state.down_spoke or message.sender == state.down
         elif isinstance(message, VoteReply) and message.granted:
             state.granted.add((message.sender, message.term, message.incarnation))
         elif isinstance(message, HeartbeatEcho) and message.term == state.leads:
@@ -162,7 +162,8 @@ class Checker:
 
     def told_down(self, host: Host, member: str) -> None:
         """Record that a node is told that the process of a member has ended (contract E13)."""
-        self._states[host.id].down = member
+        state = self._states[host.id]
+        state.down, state.down_spoke = member, False
 
     # Turns
 
@@ -183,7 +184,11 @@ class Checker:
         if state.hearing is not None:
             if state.hearing == node.term:
                 state.heard_ms = node.now
+                if state.down_spoke:  # not on arrival: a vote request ahead of it in the mailbox may still be granted
+                    state.down = None
             state.hearing = None
+        if state.down is not None:
+            check_campaign_slot(host, state.down)
         self._check_reported(host, state)
         state.asked.clear()
         state.vote_terms.clear()

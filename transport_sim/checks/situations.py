@@ -21,6 +21,8 @@ SITUATIONS = {
     "leader-disk-stalled": "a leader stepped down because its disk was stalled (D4)",
     "leader-freed-returning-node": "a returning node with a higher term made the leader step down (E6)",
     "quiet-leader-found-dead": "a quiescent leader crashed, and a follower campaigned (L4)",
+    "fast-failover": "a member was elected within half an election timeout of being refused by its leader (E13)",
+    "live-leader-reported-down": "a follower was told, falsely or late, that its running leader had ended (E13)",
     # Replication
     "leader-lost-entries": "a former leader's uncommitted entries were truncated from its own log",
     "truncation-of-several": "a conflict truncated more than one entry (R1)",

@@ -16,6 +16,7 @@ from transport_sim.world.stored_disk import StoredDisk
 
 from . import partitions
 from .fault_profile import FaultProfile
+from .refusals import Refusals
 from .replacement import Replacement
 from .rolling import RollingRestart
 
@@ -64,6 +65,7 @@ class Injector:
         self._leader = leader
         self._replacement = replacement
         self._rolling = RollingRestart(scheduler, hosts, timeout_us)
+        self._refusals = Refusals(scheduler, rng.fork(" refusals"), network, hosts, timeout_us)
         self._faults = rng.decision_log.faults
         self._stopped = False
         self.held = False
@@ -93,6 +95,8 @@ class Injector:
         if self._actions:
             if profile.rot and profile.worst_moments:
                 self._actions += [self._lose_disk] * _WEIGHTS["bit-rot"]
+            if "crash" in profile.struck:
+                self._actions.append(lambda: self._refusals.refuse_falsely(leader()))
             if network.places is not None:
                 self._actions += [self._move] * _WEIGHTS["crash"]
             if "crash" in profile.struck and isinstance(hosts[0].disk, StoredDisk):
@@ -131,6 +135,7 @@ class Injector:
 
     def storage_failed(self, host: Host) -> None:
         """Schedule the restart of a node that stopped because its disk failed."""
+        self._refusals.process_ended(host)
         self._scheduler.after(self._duration(), self._restart, host)
 
     # Faults at the worst moments
@@ -276,7 +281,7 @@ class Injector:
         if self._forget:
             self._forgotten(host)
             return
-        host.crash()
+        self._refusals.crash(host)
         self._scheduler.after(duration_us, self._restart, host)
 
     def _forgotten(self, host: Host) -> None:

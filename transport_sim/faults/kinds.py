@@ -14,7 +14,7 @@ FAULTS = {
     "bridge": "two halves are connected only through one member",
     "ring": "each member is connected only to its two neighbours",
     # Machines
-    "crash": "machines are switched off and on again, in some runs at another address",
+    "crash": "machines lose power or processes are killed; they restart, in some runs at another address",
     "rolling-restart": "all machines are restarted one after another, cleanly or not, or upgraded",
     "busy": "actors are delayed before a turn, or have no time left in it",
     "pause": "a node is suspended for up to a second",

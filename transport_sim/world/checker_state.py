@@ -67,6 +67,7 @@ class CheckerState:
         self.leads: int | None = None  # the term that it led at the end of the last turn
         self.heard_ms: int | None = None  # when a leader of its term was last heard, before this turn
         self.down: str | None = None  # whose process is said to have ended, unless it was heard since
+        self.down_spoke = False  # whether a heartbeat or an append of it has arrived since
         self.granted: set[tuple[str, int, int]] = set()  # votes received: (voter, term, incarnation)
         self.led_since_ms = 0
         self.echoes: dict[str, int] = {}  # arrival of each member's last heartbeat reply in the term it leads

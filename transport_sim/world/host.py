@@ -337,6 +337,7 @@ class Host:
         """Tell the node that the process of a member seems to have ended, whether it has or not (contract E13)."""
         if self.actor is not None:
             self._world.checker.told_down(self, member)
+            self._world.coverage.told_down(self, member)
             self.tell(MemberDown(member))
 
     def propose(self, data: bytes, reply: Reply) -> bool:
