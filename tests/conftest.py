@@ -1,8 +1,9 @@
 """What every test of the project shares."""
 
 import gc
+import signal
 
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 from tests.micropython.interpreters import any_micropython, micropython
 
@@ -11,8 +12,14 @@ __all__ = ["any_micropython", "micropython"]
 pytest_plugins = ["tests.tiers"]
 
 # A slow machine is no bug: properties fail for what they find, never for how long they took.
-settings.register_profile("quorate", deadline=None, print_blob=True)
+settings.register_profile("quorate", deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("quorate")
+
+
+def pytest_configure():
+    """A script's background jobs ignore SIGINT, and pass that on to the processes that tests want to interrupt."""
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_collection_finish():

@@ -4,7 +4,7 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 
 1. its folder or file, by `PATHS`; a path that is not listed is fast;
 2. a marker, `system` or `long`;
-3. a fixture that starts MicroPython or a browser makes it a system test;
+3. a fixture that starts MicroPython or a browser makes it a system test, and so does the marker `real_time`;
 4. a test with a parameter `seed` is a sweep, and all its seeds but the first two are long.
 
 Without `--tier`, pytest runs every test that it is given.
@@ -45,10 +45,14 @@ PATHS = {
     "transport_zmq/test_processes.py": LONG,
     "transport_zmq/test_watch_processes.py": LONG,
     "transport_sim/explore/test_mutations.py": LONG,
+    "transport_sim/traces/test_shrinking.py": LONG,
     # Measurements.
     "bench": LONG,
     "transport_sim/histories/test_performance.py": LONG,
-    # Daemons, sockets, boards, docs and packaging.
+    # Processes, sockets, boards, docs and packaging.
+    "actors/test_examples.py": SYSTEM,
+    "actors/test_gevent_settings.py": SYSTEM,
+    "architecture/test_core_compiles_for_micropython.py": SYSTEM,
     "containers": SYSTEM,
     "contract/test_boards.py": SYSTEM,
     "docs": SYSTEM,
@@ -58,6 +62,16 @@ PATHS = {
     "micropython": SYSTEM,
     "ops": SYSTEM,
     "packaging": SYSTEM,
+    "test_command_line.py": SYSTEM,
+    "test_completion.py": SYSTEM,
+    "test_patience.py": SYSTEM,
+    "test_quorate_package.py": SYSTEM,
+    "transport_sim/explore/test_command.py": SYSTEM,
+    "transport_sim/explore/test_walk.py": SYSTEM,
+    "transport_sim/test_hash_seeds.py": SYSTEM,
+    "transport_sim/test_pytest_plugin.py": SYSTEM,
+    "transport_sim/test_soak.py": SYSTEM,
+    "transport_sim/test_workers.py": SYSTEM,
     "transport_zmq": SYSTEM,
     # Wire formats need no socket.
     "transport_zmq/test_client_codec.py": FAST,
@@ -80,7 +94,7 @@ def tiers_of(items):
     sweeps = defaultdict(list)
     for item in items:
         tiers = [paths[item.path], *(marker.name for marker in item.iter_markers() if marker.name in TIERS)]
-        if SYSTEM_FIXTURES.intersection(item.fixturenames):
+        if SYSTEM_FIXTURES.intersection(item.fixturenames) or item.get_closest_marker("real_time"):
             tiers.append(SYSTEM)
         parameters = item.callspec.params if hasattr(item, "callspec") else {}
         if "seed" in parameters:

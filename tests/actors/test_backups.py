@@ -46,6 +46,7 @@ def writer(cluster, acknowledged, name):
 
 
 @pytest.mark.contract("L1")
+@pytest.mark.long
 def test_what_was_acknowledged_before_a_backup_is_in_it_whatever_is_written_meanwhile(tmp_path):
     acknowledged = {}
     with LocalCluster(3, directory=tmp_path / "old", config=SOON_SNAPSHOTS) as cluster:
@@ -133,6 +134,7 @@ def test_index_and_term_go_on_and_never_back(tmp_path):
 
 
 @pytest.mark.contract("M9")
+@pytest.mark.long
 def test_members_of_the_old_cluster_are_refused(tmp_path):
     with LocalCluster(4, directory=tmp_path / "old") as cluster:
         cluster.put("key", "old", T)

@@ -155,6 +155,7 @@ gevent.sleep(60)
 """
 
 
+@pytest.mark.system
 def test_a_process_that_was_stopped_says_so():
     with subprocess.Popen([sys.executable, "-c", WATCHED], stdout=-1, stderr=-1, text=True) as watched:
         try:

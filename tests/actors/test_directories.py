@@ -16,6 +16,7 @@ from raft.storage.identity import read_identity
 from tests.actors.clusters import T, leader_status, level, raft_status, voters, wait_until
 
 
+@pytest.mark.long
 def test_a_cluster_goes_on_where_the_last_one_with_its_directory_was(tmp_path):
     with LocalCluster(3, directory=tmp_path) as cluster:
         cluster.put("key", "first")
@@ -85,6 +86,7 @@ def test_members_and_witnesses_are_found_again(tmp_path):
     assert not (tmp_path / added).exists()
 
 
+@pytest.mark.long
 def test_a_long_history_is_found_again_from_a_snapshot(tmp_path):
     config = Config(election_timeout_ms=300, heartbeat_interval_ms=50, snapshot_entries=20, snapshot_tail_entries=2)
     for life in range(3):

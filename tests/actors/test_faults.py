@@ -110,6 +110,7 @@ class Writer:
 @pytest.mark.contract("S1", "S4", "S5")
 @pytest.mark.parametrize("config", [None, OFTEN], ids=["usual snapshots", "many snapshots"])
 @pytest.mark.parametrize("nodes", [3, 5])
+@pytest.mark.long
 def test_nothing_acknowledged_is_lost_whatever_fails(nodes, config, monkeypatch):
     leaders = {}  # by term
     observe = Leadership.observe

@@ -183,6 +183,7 @@ def range_of(store, start=b"", end=None, limit=1000):
 
 @settings(suppress_health_check=[HealthCheck.too_slow], deadline=None, max_examples=200)
 @given(st.lists(steps, max_size=30), keys, keys)
+@pytest.mark.long
 def test_it_behaves_like_the_model_on_every_member(sequence, start, end):
     """One member applies everything; the other is restored from snapshots now and then, cut into pieces."""
     store, other, model = KeyValue(), KeyValue(), Model()
@@ -303,6 +304,7 @@ def test_however_many_keys_there_are_only_those_are_looked_at_that_come_and_go()
 
 
 @pytest.mark.parametrize("run", [16, 4096])
+@pytest.mark.long
 def test_keys_are_in_order_however_they_come_and_go(run, monkeypatch):
     monkeypatch.setattr(kv_ranges, "_BLOCK", 8)
     monkeypatch.setattr(kv_ranges, "_RUN", run)
@@ -539,6 +541,7 @@ def test_keys_in_any_order_come_back_in_theirs():
 
 
 @pytest.mark.parametrize("counted", [False, True])
+@pytest.mark.long
 def test_a_key_takes_little_memory_and_little_work_in_a_snapshot(counted):
     store = KeyValue()
     for command in [BEGIN] * counted + [put(b"%06d" % number, bytes(128)) for number in range(10_000)]:

@@ -180,6 +180,7 @@ def used_as_a_queue(store):
 
 
 @pytest.mark.contract("N10")
+@pytest.mark.long
 def test_removed_keys_do_not_pile_up_before_a_snapshot():
     store = KeyValue()
     values = used_as_a_queue(store)
@@ -188,6 +189,7 @@ def test_removed_keys_do_not_pile_up_before_a_snapshot():
     assert values.looks < 10_000
 
 
+@pytest.mark.long
 def test_queries_soon_cease_to_pass_over_removed_keys():
     store = KeyValue()
     for number in range(100_000):

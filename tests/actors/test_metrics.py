@@ -73,6 +73,7 @@ def test_a_value_is_in_the_bucket_whose_bound_it_does_not_exceed():
     assert sizes.sum == 1 + 2 + 3 + 4096 + 4097
 
 
+@pytest.mark.long
 def test_a_cluster_tells_what_happens(tmp_path):
     metrics = Metrics()
     with LocalCluster(3, metrics=metrics, directory=tmp_path) as cluster:
@@ -278,6 +279,7 @@ def received(daemon, sink):
 
 
 @pytest.mark.parametrize("tags", [False, True])
+@pytest.mark.system
 def test_statsd_gets_increases_gauges_and_means(daemon, tags):
     times = Histogram("raft_commit_duration_seconds")
     registry = Registry()
@@ -309,6 +311,7 @@ def test_statsd_gets_increases_gauges_and_means(daemon, tags):
     sink.close()
 
 
+@pytest.mark.system
 def test_statsd_gets_only_the_chosen_metrics(daemon):
     times = Histogram("raft_commit_duration_seconds")
     times.observe(1.0)
@@ -325,6 +328,7 @@ def test_statsd_gets_only_the_chosen_metrics(daemon):
 
 
 @pytest.mark.parametrize("tags", [False, True])
+@pytest.mark.system
 def test_nothing_in_a_label_can_forge_a_line(daemon, tags):
     registry = Registry()
     registry.add(STRANGE, Fixed(Sample("raft_term", 2)))
@@ -336,12 +340,14 @@ def test_nothing_in_a_label_can_forge_a_line(daemon, tags):
     sink.close()
 
 
+@pytest.mark.system
 def test_a_cluster_sends_to_statsd_while_it_is_open(daemon):
     host, port = daemon.getsockname()
     with LocalCluster(1, metrics=Metrics(f"{host}:{port}")), gevent.Timeout(T):
         assert daemon.recv(65536).startswith(b"quorate.")
 
 
+@pytest.mark.system
 def test_what_was_counted_last_is_sent_at_the_end(daemon):
     host, port = daemon.getsockname()
     with LocalCluster(1, metrics=Metrics(f"{host}:{port}")) as cluster:

@@ -100,6 +100,7 @@ def test_a_member_that_goes_takes_its_own_files_only(sync, tmp_path):
     assert (tmp_path / "n2" / "notes.part").read_text() == "mine"
 
 
+@pytest.mark.long
 def test_a_cluster_without_syncs_deletes_all_members_or_none(tmp_path):
     with LocalCluster(2, directory=tmp_path) as cluster:
         cluster.put("key", "value", T)
@@ -148,6 +149,7 @@ def test_a_member_of_another_name_is_not_deleted(tmp_path):
         assert files_in(tmp_path / "n2") == before
 
 
+@pytest.mark.long
 def test_a_member_that_was_prepared_outlives_calls_that_fail(tmp_path):
     with LocalCluster(1, directory=tmp_path / "cluster") as cluster:
         cluster.put("key", "value", T)
@@ -175,6 +177,7 @@ def test_a_member_that_was_prepared_outlives_calls_that_fail(tmp_path):
         assert not prepared.exists()
 
 
+@pytest.mark.long
 def test_a_member_of_another_cluster_is_refused_and_stays(tmp_path):
     with LocalCluster(2, directory=tmp_path / "other") as other:
         other.put("key", "value", T)

@@ -177,6 +177,7 @@ log.close(20.0)
 """
 
 
+@pytest.mark.system
 def test_what_a_full_disk_did_not_take_is_counted_when_it_has_space_again(tmp_path):
     with open(tmp_path / "log", "wb") as file:
         subprocess.run([sys.executable, "-c", FULL_DISK], stdout=file, check=True, timeout=30)
@@ -227,6 +228,7 @@ fail()
 """
 
 
+@pytest.mark.system
 def test_all_that_a_process_reports_comes_by_its_log():
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False, timeout=60)
 

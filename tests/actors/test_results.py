@@ -31,6 +31,7 @@ def test_what_is_encoded_comes_back_with_its_types(value):
 
 
 @given(st.dictionaries(keys, plain), st.randoms())
+@pytest.mark.long
 def test_equal_dicts_have_equal_bytes(items, chance):
     pairs = list(items.items())
     chance.shuffle(pairs)
@@ -39,6 +40,7 @@ def test_equal_dicts_have_equal_bytes(items, chance):
 
 
 @given(st.binary(max_size=30) | values.map(result_codec.encode))
+@pytest.mark.long
 def test_a_result_has_one_encoding(data):
     try:
         value = result_codec.decode(data)
@@ -48,6 +50,7 @@ def test_a_result_has_one_encoding(data):
 
 
 @given(values, st.binary(min_size=1, max_size=3))
+@pytest.mark.long
 def test_nothing_may_be_missing_and_nothing_follow(value, more):
     data = result_codec.encode(value)
     for end in range(len(data)):

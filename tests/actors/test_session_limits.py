@@ -113,6 +113,7 @@ def test_what_is_no_limit_and_no_session_changes_nothing(data):
 # Too many sessions
 
 
+@pytest.mark.long
 def test_many_short_clients_that_never_close_lock_nobody_out():
     """A loop of commands of a client that knows nothing of closing, four a second for three hours."""
     member = Member(KeyValue)
@@ -310,6 +311,7 @@ def test_other_limits_take_nothing_from_what_was_applied_before(tmp_path):
         assert [missing(cluster, node) for node in ("n1", "n2", joined)] == [[], [], []]
 
 
+@pytest.mark.long
 def test_a_backup_rests_on_the_limits_with_which_the_log_began(tmp_path):
     missing = with_a_log_of_level_1(tmp_path / "old", 1100, window=2048)
 

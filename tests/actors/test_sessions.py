@@ -309,6 +309,7 @@ logs = st.lists(st.tuples(st.integers(0, 40), commands), max_size=40)
 @pytest.mark.contract("C5", "N4")
 @settings(max_examples=500)
 @given(logs, st.sets(st.integers(0, 39)), st.integers(1, 50))
+@pytest.mark.long
 def test_a_snapshot_at_any_moment_changes_nothing_and_all_decide_as_promised(log, restarts, cut):
     limits = {"timeout_ms": 100, "sessions": 2, "window": 4, "session_reply_bytes": 150, "reply_bytes": 300}
     steady, restarted = Member(**limits), Member(**limits)

@@ -111,6 +111,7 @@ def test_a_machine_without_snapshots_works_and_keeps_its_whole_log():
 
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("on_disk", [True, False], ids=["directory", "memory"])
+@pytest.mark.long
 def test_a_member_that_is_killed_in_the_middle_of_a_download_goes_on_where_it_was(on_disk, tmp_path):
     events = []
     config = Config(election_timeout_ms=500, snapshot_entries=60, snapshot_tail_entries=0, snapshot_chunk_bytes=5_000)

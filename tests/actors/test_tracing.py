@@ -288,6 +288,7 @@ def collector(monkeypatch):
         yield listening
 
 
+@pytest.mark.system
 def test_a_collector_that_fails_is_reported_once_until_it_works_again(collector, logged, caplog):
     sending = Reporting(endpoint_of(collector.url))
     traced = Traced()

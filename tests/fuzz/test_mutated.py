@@ -69,6 +69,7 @@ def steps_of(function, *arguments):
 
 
 @pytest.mark.parametrize("name", TARGETS)
+@pytest.mark.long
 def test_a_parser_takes_or_refuses_whatever_it_is_given(name):
     target = importlib.import_module(f"tests.fuzz.{name}")
     chance = random.Random(name)

@@ -1,5 +1,7 @@
 """What counts as the find of a deliberate bug."""
 
+import pytest
+
 from tests.mutations.mutation import Mutation, in_core
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import ROOT, apply, hunt
@@ -7,6 +9,7 @@ from tests.mutations.run import ROOT, apply, hunt
 PLACE = "        if node.snapshots.installing is not None:\n            return  # the log is about to be"
 
 
+@pytest.mark.system
 def test_a_bug_that_dies_of_an_error_of_its_own_is_not_found():
     catch = hunt(in_core("misspelt", "follower", PLACE, "        node.misspelt()\n" + PLACE), [0])
 
@@ -14,6 +17,7 @@ def test_a_bug_that_dies_of_an_error_of_its_own_is_not_found():
     assert "no attribute 'misspelt'" in catch.message
 
 
+@pytest.mark.system
 def test_nor_is_one_of_which_a_test_dies():
     edits = (("raft/follower.py", PLACE, "        node.misspelt()\n" + PLACE),)
     catch = hunt(Mutation("misspelt", edits, "tests/raft/test_follower.py"), [])
@@ -22,6 +26,7 @@ def test_nor_is_one_of_which_a_test_dies():
     assert "no attribute 'misspelt'" in catch.message
 
 
+@pytest.mark.system
 def test_a_broken_promise_is_a_find():
     catch = hunt(
         in_core(

@@ -383,6 +383,7 @@ ANYTHING = st.one_of(
 
 @settings(max_examples=150, suppress_health_check=[HealthCheck.too_slow], deadline=None)
 @given(st.sampled_from([follower, pre_candidate, candidate, leader]), st.lists(ANYTHING, max_size=25), st.data())
+@pytest.mark.long
 def test_no_flood_of_anything_crashes_a_node_or_breaks_its_invariants(role, flood, data):
     member = role()
     for thing in flood:

@@ -382,6 +382,7 @@ def test_a_message_of_a_speaker_that_is_none_can_be_shown(field, garbage):
 
 
 @given(messages_full_of_garbage())
+@pytest.mark.long
 def test_what_passes_the_check_has_the_types_that_a_codec_needs(message):
     if message.problem() is not None:
         return

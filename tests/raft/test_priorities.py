@@ -126,6 +126,7 @@ def test_a_leader_hands_over_to_nobody_who_lags_behind():
 
 
 @pytest.mark.contract("E12")
+@pytest.mark.long
 def test_leadership_does_not_go_to_and_fro_because_of_a_member_that_fails_again_and_again():
     cluster = Cluster(parts={"priorities": {"c": 9}})
     cluster.run_until_leader()
@@ -183,6 +184,7 @@ def test_attempts_that_fail_are_repeated_ever_more_rarely():
 
 
 @pytest.mark.contract("E12")
+@pytest.mark.long
 def test_who_is_wanted_most_leads_in_the_end_and_stays():
     for seed in range(10):
         cluster = Cluster("abcde", seed=seed, parts={"priorities": {"b": 1, "d": 3, "e": 2}})

@@ -79,6 +79,7 @@ def crash_after(steps, **arguments):
 
 @pytest.mark.contract("M1", "M3")
 @pytest.mark.parametrize("steps", range(0, 60, 2))
+@pytest.mark.long
 def test_when_the_leader_crashes_at_any_step_a_successor_finishes_the_change_or_it_never_was(steps):
     cluster, last_seen = crash_after(steps)
 
@@ -101,6 +102,7 @@ def test_when_the_leader_crashes_at_any_step_a_successor_finishes_the_change_or_
 
 
 @pytest.mark.contract("M1")
+@pytest.mark.long
 def test_the_crashes_above_meet_every_step_of_the_way():
     seen = {crash_after(steps)[1] for steps in range(0, 60, 2)}
 

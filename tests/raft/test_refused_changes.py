@@ -237,6 +237,7 @@ def test_ids_and_addresses_that_an_earlier_program_has_let_in_can_be_changed_and
 
 
 @pytest.mark.contract("A4")
+@pytest.mark.long
 def test_what_a_new_id_must_not_hold_is_what_cannot_be_printed():
     refused = [letter for letter in map(chr, range(sys.maxunicode + 1)) if not is_plain(letter)]
 

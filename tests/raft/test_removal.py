@@ -57,6 +57,7 @@ def test_a_member_that_was_removed_while_it_was_down_is_told_and_falls_silent():
 @pytest.mark.contract("M13")
 @pytest.mark.parametrize("away", ["down", "cut off"])
 @pytest.mark.parametrize("part", ["learner", "witness"])
+@pytest.mark.long
 def test_who_never_campaigns_asks_when_it_hears_no_leader(part, away):
     cluster = Cluster("abc", bound=True, programs=dict.fromkeys("abcd", 2))
     cluster.join("d", witnesses="d" if part == "witness" else "")

@@ -733,6 +733,7 @@ class Fleet:
 
 @pytest.mark.contract("N1", "N6")
 @pytest.mark.parametrize("loss", [0, 5], ids=["no loss", "every fifth chunk or answer is lost"])
+@pytest.mark.long
 def test_a_slow_follower_catches_up_by_snapshot_while_writes_go_on(loss):
     settings = {"snapshot_entries": 20, "snapshot_tail_entries": 5, "snapshot_chunk_bytes": 150}
     fleet = Fleet(**settings)

@@ -238,10 +238,12 @@ def run(machine, examples):
 
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "R1", "R9")
+@pytest.mark.long
 def test_the_invariants_hold_whatever_happens():
     run(AnythingHappens, 100)
 
 
 @pytest.mark.contract("S1", "S4", "S5", "S8", "L1", "L2", "L3", "M1", "M2", "M3", "M7", "M8", "E10")
+@pytest.mark.long
 def test_the_invariants_hold_whatever_happens_while_members_change():
     run(MembersChangeToo, 50)

@@ -336,6 +336,7 @@ def test_a_witness_that_is_quicker_than_the_other_full_voter_does_not_keep_it_fr
 
 @pytest.mark.contract("M8", "S4")
 @pytest.mark.parametrize("lost", ["leader", "other", "w"])
+@pytest.mark.long
 def test_in_normal_mode_any_one_of_two_full_voters_and_a_witness_may_be_lost_for_good(lost):
     for seed in range(25):
         # Arrange: commands are on their way; messages travel and disks complete in any order.

@@ -66,6 +66,7 @@ def restored(file, folder):
         return dict(cluster.machine("n1").items()), json.loads(ran.stdout)
 
 
+@pytest.mark.long
 def test_a_member_that_is_down_is_backed_up_and_becomes_a_cluster(made, tmp_path):
     file = tmp_path / "backup"
     ran = run("backup", made / "data" / "n1", file, *STORE, "--json")
@@ -104,6 +105,7 @@ with LocalCluster(1, directory=sys.argv[1], config=often) as cluster:
 """
 
 
+@pytest.mark.system
 def test_a_member_that_runs_is_backed_up_and_not_disturbed(tmp_path):
     command = [sys.executable, "-c", COUNTER, str(tmp_path / "data")]
     process = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
@@ -289,6 +291,7 @@ def test_what_only_a_later_program_can_read_is_told(made, tmp_path):
         refused(run(*command), 2, f"{source}: {problem}")
 
 
+@pytest.mark.long
 def test_every_flipped_byte_is_exit_code_1_or_a_newer_version(tmp_path):
     content = (ROOT / "tests" / "golden" / "version_1" / "cluster.backup").read_bytes()
     file = tmp_path / "backup"

@@ -71,6 +71,7 @@ def stop_at(disk, number, rng):
 
 
 @pytest.mark.contract("D1", "D2", "D3", "N2")
+@pytest.mark.long
 def test_whatever_stops_the_process_a_reboot_takes_nothing_that_the_next_one_acknowledged():
     disk = FaultyDisk()
     life = Life(3, disk)
@@ -375,6 +376,7 @@ def test_a_failed_attempt_to_clear_the_segment_before_is_made_good_though_the_ca
 
 
 @pytest.mark.contract("D1", "N2")
+@pytest.mark.long
 def test_what_was_only_shown_may_be_gone_from_the_cache_as_soon_as_a_start_has_read_it():
     disk = FaultyDisk()
     life = Life(3, disk)

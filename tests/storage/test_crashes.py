@@ -34,6 +34,7 @@ def go_on(disk):
 
 
 @pytest.mark.contract("D1", "D3", "D5", "N2", "N3")
+@pytest.mark.long
 def test_a_crash_at_every_operation_loses_nothing_that_was_acknowledged():
     disk = FaultyDisk()
     life = Life(SEED, disk)

@@ -63,6 +63,7 @@ def test_a_crash_at_every_operation_leaves_all_or_no_data_directory():
 
 
 @pytest.mark.contract("D3", "D5", "M9")
+@pytest.mark.system
 def test_a_restore_that_is_killed_at_any_operation_leaves_all_members_or_none(tmp_path):
     file = tmp_path / "backup"
     write_backup(file, SNAPSHOT, CONTENT)

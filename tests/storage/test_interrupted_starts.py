@@ -97,6 +97,7 @@ def check_earlier_programs(disk):
 
 
 @pytest.mark.contract("D1", "D2", "D3", "D5")
+@pytest.mark.long
 def test_whatever_is_broken_off_the_next_start_finds_all_that_was_acknowledged():
     stops = 0
     for seed in range(SEED, SEED + LIVES):

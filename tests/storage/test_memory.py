@@ -82,6 +82,7 @@ def opened(disk, directory):
 
 @pytest.mark.contract("N1", "D1")
 @pytest.mark.parametrize(("snapshots", "must_hold"), [(None, 288 * MIB), (32, 2 * MIB)], ids=["kept", "snapshots"])
+@pytest.mark.long
 def test_a_start_takes_the_memory_of_what_must_be_held(snapshots, must_hold, disk, tmp_path):
     write(disk, 288, snapshots)
 
@@ -94,6 +95,7 @@ def test_a_start_takes_the_memory_of_what_must_be_held(snapshots, must_hold, dis
 
 
 @pytest.mark.contract("D1")
+@pytest.mark.system
 def test_a_torn_tail_is_looked_at_through_a_window(disk, tmp_path):
     write(disk, 1)
     name = file_name(1)

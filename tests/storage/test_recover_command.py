@@ -38,6 +38,7 @@ def files_of(folder):
 
 
 @pytest.mark.contract("M9", "M14")
+@pytest.mark.long
 def test_a_survivor_becomes_a_cluster_and_stays_as_it_is(made, tmp_path):
     survivor = made / "data" / "n1"
     before = files_of(survivor)
@@ -124,6 +125,7 @@ def test_nothing_is_made_within_the_survivor(made, tmp_path):
 
 
 @pytest.mark.contract("M9")
+@pytest.mark.long
 def test_a_member_that_runs_is_no_survivor(made, tmp_path):
     shutil.copytree(made / "data", tmp_path / "data")
     with LocalCluster(directory=tmp_path / "data") as cluster:
@@ -172,6 +174,7 @@ def answered(text, survivor, new):
     return process.returncode, told
 
 
+@pytest.mark.system
 def test_it_asks_before_it_makes_anything(made, tmp_path):
     survivor, new = made / "data" / "n1", tmp_path / "new"
     refused(run("recover", survivor, new), 2, "there is no terminal to ask for confirmation; use --yes")

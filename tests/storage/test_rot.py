@@ -64,6 +64,7 @@ def named(disk):
 @pytest.mark.contract("D1", "D3")
 @settings(max_examples=EXAMPLES)
 @given(rots())
+@pytest.mark.long
 def test_what_rots_is_named_or_does_not_matter(rot):
     life, name, content = rot
     disk = copy.deepcopy(life.disk)

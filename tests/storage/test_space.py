@@ -78,6 +78,7 @@ def put(member, batch):
 
 @given(before=st.lists(batches, max_size=12), after=st.lists(batches, min_size=30, max_size=60), refills=st.booleans())
 @settings(deadline=None)
+@pytest.mark.long
 def test_all_that_was_promised_room_for_can_be_written(before, after, refills):
     member = Member()
     for batch in before:

@@ -3,6 +3,7 @@
 import os
 from collections import Counter
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -156,7 +157,7 @@ class AnySchedule(RuleBasedStateMachine):
                 self.simulation.close()
 
 
-TestAnySchedule = AnySchedule.TestCase
+TestAnySchedule = pytest.mark.long(AnySchedule.TestCase)
 TestAnySchedule.settings = settings(
     max_examples=75 * int(os.environ.get("QUORATE_EXAMPLES", "1")),
     stateful_step_count=40,

@@ -123,6 +123,7 @@ def _use(add, read, climb, local, constant):
 
 
 @pytest.mark.parametrize("function", [use_dataclass, use_tuples, use_inheritance, use_closures()])
+@pytest.mark.system
 def test_another_process_gets_the_same(function):
     ran = subprocess.run(
         [sys.executable, "-c", CALL],

@@ -70,6 +70,7 @@ def runs(machine, seeds):
 
 @pytest.mark.parametrize("machine", [Clocked, Alarm])
 @pytest.mark.contract("S5")
+@pytest.mark.system
 def test_time_may_be_part_of_the_state(machine):
     results = [result.check() for result in runs(machine, range(25))]
     assert sum(result.snapshots_installed for result in results) > 5
@@ -79,6 +80,7 @@ def test_time_may_be_part_of_the_state(machine):
     ("machine", "told"),
     [(Forgetful, "Forgetful.restore does not restore what snapshot saved"), (Counting, "Counting is not determin")],
 )
+@pytest.mark.system
 def test_a_time_that_differs_between_members_is_found(machine, told):
     violation = next(result.violation for result in runs(machine, range(40)) if result.violation is not None)
     assert violation.invariant == "machine"

@@ -1,5 +1,7 @@
 """Traces and failures show commands as the user's machine describes them."""
 
+import pytest
+
 from transport_sim import Simulation
 
 
@@ -54,6 +56,7 @@ def test_traces_show_what_clients_ask_and_get():
     }
 
 
+@pytest.mark.long
 def test_without_a_description_that_works_the_bytes_are_shown_and_shortened():
     for machine in (Queue, Misdescribed):
         result, lines = recorded(machine, submit)

@@ -101,6 +101,7 @@ def test_no_keys_give_a_run_without_faults_and_commands_until_it_heals(seed):
 
 
 @pytest.mark.parametrize("place", [0.1, 0.5, 0.9])
+@pytest.mark.long
 def test_leaving_one_decision_out_changes_nothing_before_it(place):
     simulation, _, lines = run(2)
     keys = simulation.decisions

@@ -25,6 +25,7 @@ def digests(hash_seed):
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout
 
 
+@pytest.mark.system
 def test_a_seed_gives_the_same_digest_in_different_processes():
     first = digests("0")
     assert len(first.splitlines()) == 8
@@ -36,10 +37,12 @@ def test_a_second_run_in_one_process_is_the_same_too(storage):
     assert Simulation(3, seconds=5, storage=storage).run() == Simulation(3, seconds=5, storage=storage).run()
 
 
+@pytest.mark.long
 def test_seeds_differ():
     assert len({Simulation(seed, seconds=2).run().digest for seed in range(5)}) == 5
 
 
+@pytest.mark.long
 def test_the_digest_of_a_series_does_not_depend_on_the_number_of_processes():
     plan = Plan(3, ("drop", "crash"), 3)
     alone = run_seeds(range(6), plan, 1, lambda summary: None)

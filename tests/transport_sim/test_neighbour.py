@@ -17,6 +17,7 @@ def run_beside(monkeypatch, origin, seed, **settings):
 
 
 @pytest.mark.contract("M9")
+@pytest.mark.long
 def test_messages_stray_both_ways_and_both_clusters_work(monkeypatch):
     run, _ = run_beside(monkeypatch, FOUNDED, 1, faults=("crash",))
 

@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from transport_sim import Simulation
 
 
@@ -60,6 +62,7 @@ def most_costly(machine, client):
     return max(cost, key=cost.get)
 
 
+@pytest.mark.long
 def test_the_part_that_takes_longest_is_named():
     assert most_costly(SlowApply, ask) == "apply"
     assert most_costly(SlowSnapshot, ask) == "snapshot"

@@ -21,6 +21,7 @@ def writes_done(cluster, timeouts):
 @pytest.mark.contract("D4", "E7")
 @pytest.mark.parametrize("sync_ms", [1500, 5000])
 @pytest.mark.parametrize("nodes", [1, 3, 5])
+@pytest.mark.long
 def test_where_all_disks_are_slow_somebody_is_elected_and_stays(nodes, sync_ms):
     with Scenario(nodes, seed=nodes) as cluster:
         for id in [f"n{number + 1}" for number in range(nodes)]:
@@ -45,6 +46,7 @@ def test_slow_disks_do_not_make_votes_split_again_and_again(seed):
 
 
 @pytest.mark.contract("D4", "E12")
+@pytest.mark.long
 def test_a_member_of_higher_priority_with_a_slow_disk_does_not_send_leadership_round():
     with Scenario(3, seed=5) as cluster:
         cluster.elect("n1")

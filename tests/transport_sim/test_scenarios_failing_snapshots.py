@@ -64,6 +64,7 @@ def test_entries_that_a_failed_snapshot_was_to_replace_still_count_for_the_next(
 
 
 @pytest.mark.parametrize("storage", [MODEL, REAL])
+@pytest.mark.long
 def test_random_faults_and_failing_snapshots_break_no_promise(storage):
     failed = taken = 0
     for seed in range(8):

@@ -84,6 +84,7 @@ def test_members_of_a_very_large_state_that_are_in_step_take_turns_again():
         assert min(second - first, third - second) > 3
 
 
+@pytest.mark.long
 def test_large_commands_after_many_small_ones_do_not_let_the_log_pass_its_bound():
     with Scenario(3, snapshot_entries=100, snapshot_bytes=20_000, snapshot_growth_percent=1000) as cluster:
         cluster.elect("n1")

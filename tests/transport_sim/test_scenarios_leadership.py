@@ -28,6 +28,7 @@ def restart_one_after_the_other(cluster, transfers):
 
 @pytest.mark.contract("L3")
 @pytest.mark.parametrize("lease_promise_ms", [0, E])
+@pytest.mark.long
 def test_a_rolling_restart_by_transfers_causes_no_election_timeout(lease_promise_ms):
     for seed in range(5):
         with Scenario(nodes=5, seed=seed, lease_promise_ms=lease_promise_ms) as cluster:
@@ -139,21 +140,21 @@ def test_nobody_is_handed_to_who_could_not_lead():
 
 
 @pytest.mark.contract("D4")
-def test_leadership_moves_away_from_a_disk_that_stands_still():
-    for seed in range(5):
-        with Scenario(seed=seed) as cluster:
-            cluster.elect("n1")
-            cluster.stall_disk("n1", 20 * E)
-            began = cluster.now_ms
-            first = cluster.propose()
+@pytest.mark.parametrize("seed", range(5))
+def test_leadership_moves_away_from_a_disk_that_stands_still(seed):
+    with Scenario(seed=seed) as cluster:
+        cluster.elect("n1")
+        cluster.stall_disk("n1", 20 * E)
+        began = cluster.now_ms
+        first = cluster.propose()
 
-            cluster.run_until(lambda: cluster.leader() in ("n2", "n3"))
+        cluster.run_until(lambda: cluster.leader() in ("n2", "n3"))
 
-            assert cluster.now_ms - began < 2 * E
-            cluster.expect_success(*[cluster.propose() for _ in range(10)])
-            cluster.expect_settled(first)
-            cluster.run(10 * E)
-            assert cluster.leader() in ("n2", "n3")
+        assert cluster.now_ms - began < 2 * E
+        cluster.expect_success(*[cluster.propose() for _ in range(10)])
+        cluster.expect_settled(first)
+        cluster.run(10 * E)
+        assert cluster.leader() in ("n2", "n3")
 
 
 @pytest.mark.contract("D4")

@@ -131,9 +131,9 @@ def lease_under_drift(seed, allowed_ppm):
 
 
 @pytest.mark.contract("L2")
-def test_no_stale_read_under_drift():
-    for seed in range(10):
-        assert len(lease_under_drift(seed, DRIFT_PPM)) > 50
+@pytest.mark.parametrize("seed", range(10))
+def test_no_stale_read_under_drift(seed):
+    assert len(lease_under_drift(seed, DRIFT_PPM)) > 50
 
 
 @pytest.mark.contract("L2")
@@ -164,9 +164,9 @@ def lease_over_a_pause(seed):
 
 
 @pytest.mark.contract("L2")
-def test_a_leader_that_paused_for_longer_than_its_lease_reads_nothing_stale():
-    for seed in range(10):
-        lease_over_a_pause(seed)
+@pytest.mark.parametrize("seed", range(10))
+def test_a_leader_that_paused_for_longer_than_its_lease_reads_nothing_stale(seed):
+    lease_over_a_pause(seed)
 
 
 @pytest.mark.contract("L2")
@@ -196,9 +196,9 @@ def lease_while_voters_restart(seed):
 
 
 @pytest.mark.contract("L2", "E10")
-def test_a_voter_that_restarts_keeps_the_promise_that_it_may_have_given():
-    for seed in range(10):
-        assert len(lease_while_voters_restart(seed)) > 10
+@pytest.mark.parametrize("seed", range(10))
+def test_a_voter_that_restarts_keeps_the_promise_that_it_may_have_given(seed):
+    assert len(lease_while_voters_restart(seed)) > 10
 
 
 @pytest.mark.contract("L2", "E10")
@@ -229,6 +229,7 @@ def test_a_restarted_voter_neither_grants_nor_campaigns_for_a_promise_period():
 
 @pytest.mark.contract("L2")
 @pytest.mark.parametrize("links", ["n1 is not heard", "n1 hears nobody", "n1 hears n2 only", "n2 hears n1 only"])
+@pytest.mark.long
 def test_no_stale_read_in_a_partition_with_late_messages(links):
     cut = {
         "n1 is not heard": [("n1", "n2"), ("n1", "n3")],

@@ -72,6 +72,7 @@ def test_long_snapshots_cost_no_election_timeout(nodes, seed, growth_percent):
         assert writer.longest_ms < TIMEOUT_MS, "no member was missed"
 
 
+@pytest.mark.long
 def test_members_that_all_need_one_at_the_same_entry_take_it_one_after_the_other():
     """As after a raise of the machine's version, when perhaps no more commands come."""
     with Scenario(3, **SETTINGS) as cluster:
@@ -95,6 +96,7 @@ def test_members_that_all_need_one_at_the_same_entry_take_it_one_after_the_other
         assert max(at_once) == 1
 
 
+@pytest.mark.long
 def test_a_cluster_that_can_spare_nobody_takes_long_snapshots_all_the_same():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
@@ -122,6 +124,7 @@ def test_a_leader_that_dies_while_it_takes_one_is_replaced_like_any_other():
         cluster.slow_snapshots("n1", 0)
 
 
+@pytest.mark.long
 def test_random_faults_and_long_snapshots_break_no_promise():
     long = 0
     for seed in range(10):

@@ -98,6 +98,7 @@ def crash_during(change, seed, events):
 
 @pytest.mark.contract("M1")
 @pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.long
 def test_a_successor_finishes_what_the_leader_began_wherever_it_crashes(change):
     for seed in (1, 2):
         runs = []

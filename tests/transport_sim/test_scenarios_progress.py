@@ -53,6 +53,7 @@ def write_on(cluster, every, slowest=0.0):
 @pytest.mark.parametrize("victim", ["n1", "n2"], ids=["leader", "follower"])
 @pytest.mark.parametrize("trouble", TROUBLES)
 @pytest.mark.parametrize(("nodes", "witnesses"), [(3, ()), (3, ("n3",)), (5, ("n4", "n5"))])
+@pytest.mark.long
 def test_one_machine_in_trouble_holds_nobody_up(nodes, witnesses, trouble, victim):
     with Scenario(nodes, witnesses=witnesses, seed=3, reserve_bytes=2000) as cluster:
         cluster.elect("n1")
@@ -66,6 +67,7 @@ def test_one_machine_in_trouble_holds_nobody_up(nodes, witnesses, trouble, victi
 @pytest.mark.contract("P1", "P2")
 @pytest.mark.parametrize("slow", [0.4, 0.9, 1.5, 3, 5])
 @pytest.mark.parametrize("nodes", [1, 3, 5])
+@pytest.mark.long
 def test_slow_disks_make_a_cluster_slow_and_do_not_stop_it(nodes, slow):
     with Scenario(nodes, seed=3) as cluster:
         cluster.elect("n1")
@@ -78,6 +80,7 @@ def test_slow_disks_make_a_cluster_slow_and_do_not_stop_it(nodes, slow):
 
 @pytest.mark.contract("P1", "P2")
 @pytest.mark.parametrize("slow", [1.5, 5])
+@pytest.mark.long
 def test_a_leader_is_elected_where_every_vote_takes_long_to_write(slow):
     with Scenario(3, seed=3) as cluster:
         for id in ("n1", "n2", "n3"):
@@ -90,6 +93,7 @@ def test_a_leader_is_elected_where_every_vote_takes_long_to_write(slow):
 @pytest.mark.contract("P1", "P2", "E12")
 @pytest.mark.parametrize("slow", [0.4, 1.5, 5])
 @pytest.mark.parametrize("every", [0.5, 5])
+@pytest.mark.long
 def test_leadership_does_not_go_round_because_who_is_wanted_most_has_a_slow_disk(slow, every):
     with Scenario(3, seed=5, priorities={"n1": 5}) as cluster:
         cluster.elect("n1")

@@ -15,6 +15,7 @@ ALL_NEW = {f"n{number}": 3 for number in range(1, 7)}
 @pytest.mark.contract("M13", "L4")
 @pytest.mark.parametrize("away", ["down", "cut off"])
 @pytest.mark.parametrize("quiescent", [0, 10], ids=["beating", "quiescent"])
+@pytest.mark.long
 def test_who_was_removed_meanwhile_is_told_when_it_comes_back(away, quiescent):
     with Scenario(4, programs=ALL_NEW, quiescent_timeouts=quiescent) as cluster:
         cluster.elect("n1")

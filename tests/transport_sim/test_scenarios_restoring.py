@@ -42,6 +42,7 @@ def begin_to_restore(cluster, id):
 
 
 @pytest.mark.contract("M4", "N6", "N7")
+@pytest.mark.long
 def test_a_new_voter_that_restores_for_long_is_waited_for_and_stores_all_writes_meanwhile():
     with Scenario(3, spares=1, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
@@ -144,6 +145,7 @@ def test_whoever_restores_does_not_lead_and_serves_no_reads():
 
 
 @pytest.mark.contract("L3", "N7")
+@pytest.mark.long
 def test_nobody_hands_over_to_a_member_that_restores():
     with Scenario(3, priorities={"n2": 5}, **SETTINGS) as cluster:
         with_a_snapshot(cluster, 60)

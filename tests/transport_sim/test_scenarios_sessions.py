@@ -87,6 +87,7 @@ def test_limits_that_a_client_of_an_older_member_has_put_into_the_log_are_none()
 
 
 @pytest.mark.contract("C1")
+@pytest.mark.long
 def test_exactly_once_holds_where_sessions_are_closed_pushed_out_and_lose_replies(monkeypatch):
     monkeypatch.setattr(Config, "program_level", 2)
     wanted = {"session-closed", "session-expired", "reply-dropped", "command-repeated"}

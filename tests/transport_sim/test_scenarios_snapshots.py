@@ -10,6 +10,7 @@ CHUNK_BYTES = 100
 
 
 @pytest.mark.contract("N3", "N6")
+@pytest.mark.long
 def test_a_snapshot_that_takes_longer_than_two_snapshots_are_apart_arrives_all_the_same():
     settings = {"snapshot_entries": 100, "snapshot_tail_entries": 20, "snapshot_chunk_bytes": 8}
     with Scenario(seed=3, election_timeout_ms=300, heartbeat_interval_ms=50, **settings) as cluster:

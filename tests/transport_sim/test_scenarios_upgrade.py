@@ -127,6 +127,7 @@ def test_a_joining_machine_that_cannot_tell_its_level_is_given_up():
         cluster.expect_success(cluster.promote("n4"))
 
 
+@pytest.mark.long
 def test_random_runs_upgrade_their_members():
     """Of the runs with different programs some raise the level more than once, and some meet a program too old."""
     rises = set()
@@ -145,6 +146,7 @@ def test_random_runs_upgrade_their_members():
     assert too_old
 
 
+@pytest.mark.long
 def test_members_whose_programs_differ_keep_their_disks_when_they_start_again():
     # Whose program is too old stops. Seed 81005: with its disk it would lose the incarnation that it was added by.
     for seed in range(2_000):

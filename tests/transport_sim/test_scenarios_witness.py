@@ -49,6 +49,7 @@ def lose_at(events, victim, seed, slow, writes=6):
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize("victim", ["n1", "n2", "n3"])
 @pytest.mark.parametrize("slow", SLOW_DISKS, ids=lambda slow: "slow: " + (" ".join(slow) or "none"))
+@pytest.mark.long
 def test_in_normal_mode_any_one_machine_may_be_lost_for_good_at_any_moment(victim, slow):
     events = 0
     while lose_at(events, victim, 1 + events % 3, slow):
@@ -134,6 +135,7 @@ def test_the_mode_is_normal_again_when_the_other_full_member_has_caught_up():
 
 
 @pytest.mark.contract("M8")
+@pytest.mark.long
 def test_whenever_the_mode_is_normal_again_the_leader_may_be_lost():
     """After each event since the other full member came back, if only the mode is normal."""
     normal = 0
@@ -154,6 +156,7 @@ def test_whenever_the_mode_is_normal_again_the_leader_may_be_lost():
 
 
 @pytest.mark.contract("M8")
+@pytest.mark.long
 def test_a_new_leader_is_in_normal_mode_only_when_it_may_be_lost():
     """What n1 and the witness acknowledged is new to n2, and n1 crashes and leads again; only then n2 is heard."""
     normal = 0
@@ -188,6 +191,7 @@ CHANGES = {
 
 @pytest.mark.contract("M8", "M1")
 @pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.long
 def test_a_joint_change_with_witnesses_outlives_a_crash_at_any_moment(change):
     joint = 0
     for events in range(1, 70, 2):
@@ -227,6 +231,7 @@ def is_blocked(seed):
 
 
 @pytest.mark.contract("M8")
+@pytest.mark.long
 def test_without_modes_a_fast_witness_would_block_nearly_every_election(monkeypatch):
     seeds = range(100)
     with_modes = sum(is_blocked(seed) for seed in seeds)

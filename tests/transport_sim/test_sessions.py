@@ -46,6 +46,7 @@ def replies(monkeypatch):
 
 
 @pytest.mark.contract("N4")
+@pytest.mark.long
 def test_clients_meet_every_answer_and_send_again_what_is_in_doubt(replies):
     retries = installs = 0
     for seed in range(30):
@@ -60,6 +61,7 @@ def test_clients_meet_every_answer_and_send_again_what_is_in_doubt(replies):
     assert installs > 10
 
 
+@pytest.mark.long
 def test_without_faults_commands_of_sessions_are_acknowledged_too():
     simulation = Simulation(1, faults=(), seconds=5)
 
@@ -68,6 +70,7 @@ def test_without_faults_commands_of_sessions_are_acknowledged_too():
     assert all(client.acknowledged for client in [*simulation.clients, *simulation.session_clients])
 
 
+@pytest.mark.long
 def test_the_client_of_users_has_its_commands_done_through_restarts(monkeypatch):
     monkeypatch.setattr(simulation, "ASKER", 1.0)
     run = Simulation(1, nodes=3, faults=("crash", "drop"), seconds=5)
@@ -81,6 +84,7 @@ def test_the_client_of_users_has_its_commands_done_through_restarts(monkeypatch)
 
 
 @pytest.mark.contract("C3", "L1", "L2", "L5")
+@pytest.mark.long
 def test_what_the_client_of_users_reads_is_judged_with_all_else(monkeypatch):
     monkeypatch.setattr(simulation, "ASKER", 1.0)
     run = Simulation(2, nodes=3, faults=("partition", "drop"), seconds=5)

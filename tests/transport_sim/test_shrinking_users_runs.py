@@ -63,6 +63,7 @@ def failing(machine=Wrong, **settings):
     raise AssertionError("no seed fails")
 
 
+@pytest.mark.system
 def test_few_commands_are_left_and_told_as_the_machine_describes_them():
     whole = failing(faults="latency,drop")
 
@@ -91,6 +92,7 @@ def test_a_long_replay_is_shown_without_its_keys():
     assert text.endswith("replay: Simulation(1, 3, clients=[work], only=[…]).run(), in full in the attribute `replay`")
 
 
+@pytest.mark.system
 def test_a_run_that_does_not_fail_is_refused():
     simulation = Simulation(1, 3, seconds=1, machine=Locks, clients=[work])
     with pytest.raises(NothingToShrink, match="seed 1 breaks no promise"):
@@ -124,6 +126,7 @@ def test_a_long_story_shows_its_end():
 # Forks
 
 
+@pytest.mark.system
 def test_forks_answer_in_order_and_change_nothing_here():
     seen = []
 
@@ -136,6 +139,7 @@ def test_forks_answer_in_order_and_change_nothing_here():
     assert seen == []
 
 
+@pytest.mark.system
 def test_every_task_of_a_fork_gets_an_answer():
     def work(task):
         if task == "hangs":

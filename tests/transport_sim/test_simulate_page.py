@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 CHECKOUT = Path(__file__).resolve().parents[2]
 PIECES = re.findall(r"```python\n(.*?)```", (CHECKOUT / "docs" / "simulate.md").read_text(encoding="utf-8"), re.DOTALL)
 
@@ -23,6 +25,7 @@ def run(folder, *command):
     )
 
 
+@pytest.mark.system
 def test_the_piece_with_the_invariant_fails_when_the_machine_is_wrong(tmp_path):
     (right,) = [piece for piece in PIECES if "invariant=never_negative\n" in piece]
     wrong = right.replace("if self.balance + amount < 0:", "if False:")

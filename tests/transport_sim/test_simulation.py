@@ -6,6 +6,7 @@ from transport_sim.faults.kinds import KINDS, parse_kinds
 
 
 @pytest.mark.parametrize("nodes", range(1, 10))
+@pytest.mark.long
 def test_any_number_of_nodes_works(nodes):
     result = Simulation(1, nodes=nodes, seconds=3).run()
     assert result.violation is None
@@ -20,6 +21,7 @@ def test_every_climate_is_survived(climate):
         assert result.violation is None
 
 
+@pytest.mark.long
 def test_a_run_is_the_same_whether_its_climate_is_drawn_or_given():
     simulation = Simulation(5, seconds=3)
     lines = []
@@ -28,17 +30,19 @@ def test_a_run_is_the_same_whether_its_climate_is_drawn_or_given():
     assert Simulation(5, seconds=3, climate=lines[0]["climate"]).run() == result == again.run()
 
 
-def test_in_a_calm_climate_nothing_strikes():
-    for seed in range(5):
-        faults = Simulation(seed, seconds=5, climate="calm").run().faults
-        assert not set(faults) & {*STRUCK, "worst-moment", "bit-rot", "torn-write", "usurper", "restart"}
+@pytest.mark.parametrize("seed", range(5))
+def test_in_a_calm_climate_nothing_strikes(seed):
+    faults = Simulation(seed, seconds=5, climate="calm").run().faults
+    assert not set(faults) & {*STRUCK, "worst-moment", "bit-rot", "torn-write", "usurper", "restart"}
 
 
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.long
 def test_any_single_kind_of_fault_is_survived(kind):
     assert Simulation(1, faults=(kind,), seconds=5, climate="hostile").run().violation is None
 
 
+@pytest.mark.long
 def test_without_faults_there_is_one_election_and_no_fault():
     elections = []
     for seed in range(5):
@@ -49,6 +53,7 @@ def test_without_faults_there_is_one_election_and_no_fault():
     assert elections == [1] * 5
 
 
+@pytest.mark.long
 def test_all_kinds_of_faults_strike():
     kinds = {
         "drop", "duplicate", "reorder", "cut", "partition", "one-way", "bridge", "ring", "crash", "rolling-restart",
@@ -70,6 +75,7 @@ def test_kinds_are_parsed():
         parse_kinds("drop,gremlins")
 
 
+@pytest.mark.long
 def test_nothing_is_left_behind():
     from pykka import ActorRegistry
 

@@ -31,6 +31,7 @@ def test_an_undisturbed_cluster_comes_to_hardly_any():
         assert not reached(cluster)
 
 
+@pytest.mark.long
 def test_a_run_counts_what_it_comes_to_and_only_what_is_on_the_list():
     result = Simulation(3, seconds=10).run()
     assert result.situations

@@ -81,12 +81,14 @@ def test_a_damaged_disk_keeps_its_node_down():
         cluster.recover(without=[follower])
 
 
+@pytest.mark.long
 def test_a_snapshot_of_many_small_pieces_arrives_once_messages_are_lost_no_more():
     # Its 528 pieces take longer than leaders last while one message of ten is lost.
     assert Simulation(1912, nodes=3).run().violation is None
 
 
 @pytest.mark.contract("M6")
+@pytest.mark.long
 def test_machines_whose_disks_rot_are_replaced():
     replaced = back = 0
     for seed in range(60):
@@ -111,6 +113,7 @@ def test_machines_whose_disks_rot_are_replaced():
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
+@pytest.mark.long
 def test_healing_restarts_a_node_that_has_not_yet_heard_of_its_failed_disk(storage):
     # Seed 25400768: it stopped after the healing, nobody started it again, and the run blamed the cluster.
     run = Simulation(1, 1, seconds=4, faults=(), storage=storage)

@@ -255,6 +255,7 @@ def test_snapshots_are_saved_read_received_and_installed():
 
 
 @pytest.mark.contract("D1")
+@pytest.mark.long
 def test_what_rots_is_named_or_costs_nothing():
     seen = Counter()
     for number in range(60):
@@ -384,6 +385,7 @@ def found(monkeypatch):
 
 
 @pytest.mark.contract("D1", "D3", "D5")
+@pytest.mark.long
 def test_clusters_on_the_real_storage_keep_every_promise(found):
     faults = Counter()
     seeds = iter(range(30))
@@ -395,6 +397,7 @@ def test_clusters_on_the_real_storage_keep_every_promise(found):
         faults += result.faults
 
 
+@pytest.mark.long
 def test_the_storage_of_a_quarter_of_all_runs_is_real_and_of_the_others_as_it_was():
     drawn = {seed: Simulation(seed, nodes=3, seconds=1).cluster.setting for seed in range(200)}
     assert 30 < sum(setting.storage == "real" for setting in drawn.values()) < 70
@@ -445,6 +448,7 @@ def test_a_member_without_space_for_a_snapshot_votes_and_receives_it_when_there_
 
 
 @pytest.mark.contract("M6")
+@pytest.mark.long
 def test_machines_whose_disks_rot_on_the_real_storage_are_replaced():
     replaced = rotten = 0
     for seed in range(60):

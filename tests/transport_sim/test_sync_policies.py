@@ -268,6 +268,7 @@ def test_a_run_is_the_same_whether_its_policy_is_drawn_or_given(seed, kind):
     assert eval(given.replay, {"Simulation": Simulation}).digest == drawn.digest
 
 
+@pytest.mark.system
 def test_machines_of_users_meet_other_policies_only_when_they_are_asked_for():
     lines = []
     Simulation(0, 3, seconds=1, machine=KeyValue, trace=lines.append).run().check()
@@ -287,15 +288,14 @@ def run(seed, sync, power_loss=None, **options):
     return simulation.run().check()
 
 
-def test_at_intervals_random_crashes_of_processes_break_no_promise():
-    for seed in range(20):
-        result = run(
-            seed, "interval(1000)", power_loss=0.0, storage="model"
-        )  # the real one loses a little power at least
-        assert result.faults["power-loss"] == 0
-        assert result.lost is None
+@pytest.mark.parametrize("seed", range(20))
+def test_at_intervals_random_crashes_of_processes_break_no_promise(seed):
+    result = run(seed, "interval(1000)", power_loss=0.0, storage="model")  # the real one loses a little power at least
+    assert result.faults["power-loss"] == 0
+    assert result.lost is None
 
 
+@pytest.mark.long
 def test_at_intervals_random_power_losses_take_no_more_than_they_may():
     losses = lost = 0
     for seed in range(30):
@@ -307,6 +307,7 @@ def test_at_intervals_random_power_losses_take_no_more_than_they_may():
     assert 0 < lost < 15
 
 
+@pytest.mark.long
 def test_at_intervals_the_real_storage_loses_no_more_than_it_may():
     losses = lost = 0
     for seed in range(16):
@@ -330,6 +331,7 @@ def test_an_interval_is_drawn_for_either_storage_and_told_by_the_command_that_ru
         Simulation(seed, storage="real", sync="never")
 
 
+@pytest.mark.long
 def test_without_syncs_random_crashes_lose_machines_and_nothing_that_was_committed():
     lost = 0
     for seed in range(20):

@@ -65,6 +65,7 @@ def simulation(seed, machine=KeyValue, **settings):
 
 
 @pytest.mark.contract("C1", "S5")
+@pytest.mark.system
 def test_transactions_and_leases_hold_under_faults():
     for seed in SEEDS:
         result = simulation(seed).run()
@@ -80,6 +81,7 @@ class LongMemory(KeyValue):
             self._leases._leases[id].until_ms = until_ms + ttl_ms
 
 
+@pytest.mark.system
 def test_a_lease_that_a_restored_member_keeps_longer_is_found():
     assert any(simulation(seed, LongMemory).run().violation is not None for seed in range(40))
 

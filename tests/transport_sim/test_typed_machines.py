@@ -44,10 +44,12 @@ def runs(machine, *clients, invariant=None, seeds=6):
         Simulation(seed, 3, seconds=5, machine=machine, clients=clients, invariant=invariant).run().check()
 
 
+@pytest.mark.system
 def test_calls_are_yielded_and_the_machine_holds():
     runs(Stock, one_at_a_time, one_at_a_time, invariant=adds_up)
 
 
+@pytest.mark.system
 def test_a_process_can_wait_for_a_query():
     told = []
 
@@ -72,6 +74,7 @@ def test_traces_show_calls_and_answers_as_in_source_code():
     assert "Reservation(count=1, customer='one_at_a_time1')" in results
 
 
+@pytest.mark.long
 def test_a_bug_of_the_machine_is_found():
     with pytest.raises(SimulationFailed):
         runs(Forgetful, one_at_a_time, one_at_a_time, invariant=adds_up, seeds=30)
@@ -99,6 +102,7 @@ class New(Second):
     limit: int = 1000
 
 
+@pytest.mark.long
 def test_a_rolling_upgrade_brings_what_is_new_to_every_member_at_once():
     seen = set()
 

@@ -95,6 +95,7 @@ def test_forgotten_old_behaviour_is_told_with_both_versions_and_results():
     assert "see version_in_force and since=" in message
 
 
+@pytest.mark.long
 def test_snapshots_of_two_versions_that_differ_are_told_as_such():
     message = found(First, Saves)
     assert f"version 2 (Saves in {__name__})" in message
@@ -117,6 +118,7 @@ def test_versions_must_rise(versions):
 
 @pytest.mark.contract("M15")
 @pytest.mark.parametrize("versions", [(First, Second), (First, Second, Third)])
+@pytest.mark.long
 def test_at_the_end_every_member_runs_the_last_version_and_it_is_in_force(versions):
     def is_upgraded(counter):
         return type(counter) is versions[-1] and counter.version_in_force == versions[-1].version

@@ -70,6 +70,7 @@ def test_a_right_machine_passes():
     assert snapshots > 3
 
 
+@pytest.mark.long
 def test_a_run_is_decided_by_its_seed():
     runs = [[simulation.run() for simulation in simulations(Account, seeds=range(3))] for _ in range(2)]
     assert [run.digest for run in runs[0]] == [run.digest for run in runs[1]]
@@ -173,6 +174,7 @@ class Numeric(Account):
     ids=lambda value: getattr(value, "__name__", ""),
 )
 @pytest.mark.contract("S5")
+@pytest.mark.long
 def test_a_machine_that_breaks_its_contract_is_named(machine, told):
     violation = found(machine)
     assert violation.invariant == "machine"
@@ -186,6 +188,7 @@ def test_nondeterminism_names_who_differs_and_where():
     assert "b'" in message
 
 
+@pytest.mark.long
 def test_a_machine_without_snapshots_runs_too():
     class Diary:
         def __init__(self):
@@ -205,6 +208,7 @@ def test_a_machine_without_snapshots_runs_too():
         assert simulation.run().check().snapshots_installed == 0
 
 
+@pytest.mark.long
 def test_commands_are_bytes_of_any_kind_also_in_snapshots():
     class Diary:
         def __init__(self):
@@ -229,6 +233,7 @@ def test_commands_are_bytes_of_any_kind_also_in_snapshots():
 
 
 @pytest.mark.contract("C1")
+@pytest.mark.long
 def test_calls_take_effect_once_and_answers_are_those_of_their_commands():
     class Tally:
         def __init__(self):
@@ -263,6 +268,7 @@ def test_calls_take_effect_once_and_answers_are_those_of_their_commands():
     assert retries > 50
 
 
+@pytest.mark.long
 def test_what_goes_wrong_is_raised_into_the_process():
     seen = {}
 
@@ -285,6 +291,7 @@ def test_what_goes_wrong_is_raised_into_the_process():
     assert "s (" in seen[Unavailable]
 
 
+@pytest.mark.long
 def test_reads_of_every_consistency():
     seen = []
 
@@ -305,6 +312,7 @@ def test_reads_of_every_consistency():
     assert {balance for balance, _ in seen} > {0, 50}
 
 
+@pytest.mark.system
 def test_the_seed_decides_what_a_process_leaves_to_chance():
     drawn = []
 
@@ -319,6 +327,7 @@ def test_the_seed_decides_what_a_process_leaves_to_chance():
     assert len(set(drawn)) == 4
 
 
+@pytest.mark.system
 def test_a_process_that_dies_of_the_clusters_errors_begins_anew():
     begun = []
 
@@ -391,6 +400,7 @@ def test_what_a_process_raises_is_a_finding(process, told):
     assert told in violation.message
 
 
+@pytest.mark.system
 def test_results_that_cannot_be_kept_are_told():
     class Odd(Account):
         def apply(self, command):
@@ -427,11 +437,13 @@ def test_a_command_that_is_too_large_is_refused_into_the_process():
         ({"storage": "tape"}, "storage is 'tape'; it must be one of model, real, or None"),
     ],
 )
+@pytest.mark.system
 def test_bad_arguments_are_named(arguments, told):
     with pytest.raises(InvalidConfig, match=told):
         Simulation(**{"seed": 1, "machine": Account, "clients": [trade], **arguments})
 
 
+@pytest.mark.long
 def test_without_a_machine_clients_use_the_key_value_store():
     from actors import KeyValue
     from raft.machines.kv_commands import cas, get
@@ -463,6 +475,7 @@ def test_shrinking_can_leave_commands_out():
     assert 0 < len(part.processes[0].caller.acknowledged) < len(whole.processes[0].caller.acknowledged)
 
 
+@pytest.mark.system
 def test_a_trace_of_a_machine_of_users_is_read_but_not_replayed_without_it(tmp_path):
     from transport_sim.replay.replaying import replay
     from transport_sim.traces.reading import MalformedTrace, opened
@@ -502,6 +515,7 @@ class Hoarding(Account):
         return super().apply(command), self.count
 
 
+@pytest.mark.system
 def test_what_snapshots_lack_is_a_cause_only_after_a_restore():
     assert "or on something that a snapshot lacks" in found(Hoarding).message
     assert "a snapshot lacks" not in found(Chancy).message

@@ -57,6 +57,7 @@ def simulate(seed, clients, machine=Mailbox, **settings):
     return result, simulation.processes[-1].client
 
 
+@pytest.mark.system
 def test_no_letter_is_lost_or_read_twice_under_faults():
     read = crashes = 0
     for seed in range(10):
@@ -68,6 +69,7 @@ def test_no_letter_is_lost_or_read_twice_under_faults():
     assert read > 50
 
 
+@pytest.mark.system
 def test_an_answer_that_never_comes_ends_with_the_timeout():
     told = []
 
@@ -123,6 +125,7 @@ def test_without_a_watcher_clients_cannot_wait():
     assert "Deaf has no method watcher(query)" in violation.message
 
 
+@pytest.mark.system
 def test_what_clients_share_is_new_in_each_run():
     seen = []
 

@@ -4,6 +4,8 @@ import re
 import sys
 from pathlib import Path
 
+import pytest
+
 from examples.compared.counter_quorate import Counter
 from examples.compared.locks_quorate import Locks
 from quorate import Simulation
@@ -17,6 +19,7 @@ SERVICES = ("counter", "locks")
 TRUE_CLOCKS = [kind for kind in KINDS if kind not in ("drift", "clock-jump")]  # else a lease may end at any time
 
 
+@pytest.mark.system
 def test_both_services_answer_as_those_of_other_libraries():
     command = [sys.executable, str(COMPARED / "same.py"), "quorate"]
 
@@ -26,6 +29,7 @@ def test_both_services_answer_as_those_of_other_libraries():
     assert ran.stdout.splitlines() == ["quorate: Counter is right", "quorate: Locks is right"]
 
 
+@pytest.mark.system
 def test_the_counter_counts_once_under_faults():
     def count(client):
         counter, shared = Counter.on(client), client.shared
@@ -41,6 +45,7 @@ def test_the_counter_counts_once_under_faults():
         Simulation(seed, 3, seconds=5, machine=Counter, clients=[count, count]).run().check()
 
 
+@pytest.mark.system
 def test_nobody_takes_a_lock_before_its_time_is_over():
     # Nobody releases it here: a release whose outcome is unknown may come late, and end the next time.
     def work(client):

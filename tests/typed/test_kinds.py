@@ -153,6 +153,7 @@ foreign = st.recursive(
 
 @settings(max_examples=500)
 @given(st.integers(0, len(ANNOTATIONS) - 1), foreign, st.binary(max_size=3))
+@pytest.mark.long
 def test_no_foreign_bytes_stop_a_member(number, plain, junk):
     machine = Complete()
     request = b"1 take_%d(value)" % number + pack([plain])

@@ -282,6 +282,7 @@ def test_a_snapshot_does_not_change_with_later_commands():
     assert saved(copy(machine)) == saved(machine)
 
 
+@pytest.mark.long
 def test_a_large_state_is_taken_in_a_moment_and_comes_in_pieces():
     machine = First()
     machine.jobs = {f"job-{number}": Job(f"job-{number}", "somebody") for number in range(50_000)}

@@ -266,6 +266,7 @@ def test_a_new_cluster_has_one_past():
 
 
 @pytest.mark.parametrize("terms", [1, 2])
+@pytest.mark.long
 def test_pasts_keep_the_rules(terms):
     worlds = Worlds(Space(bounds(past_terms=terms)))
     seen = {worlds.digest(world) for world in worlds.space.first_worlds()}

@@ -21,6 +21,7 @@ def three_nodes():
     return worlds, walk_all(worlds, most=60_000)
 
 
+@pytest.mark.long
 def test_worlds_that_differ_by_names_only_are_one(two_nodes):
     worlds, seen = two_nodes
     digests = {worlds.digest(world) for world in seen}
@@ -35,6 +36,7 @@ def test_worlds_that_differ_by_names_only_are_one(two_nodes):
 
 
 @pytest.mark.parametrize("explored", ["two_nodes", "three_nodes"])
+@pytest.mark.long
 def test_the_core_takes_the_same_steps_under_other_names(explored, request):
     worlds, _ = request.getfixturevalue(explored)
     space = worlds.space
@@ -76,6 +78,7 @@ class Doubting(Space):
     ],
     ids=["commands", "crashes", "past"],
 )
+@pytest.mark.long
 def test_members_that_are_taken_for_equal_do_the_same(within):
     space = Doubting(within)
     walk_all(Worlds(space), most=20_000)
@@ -90,6 +93,7 @@ def test_members_that_are_taken_for_equal_do_the_same(within):
     assert compared > 1000
 
 
+@pytest.mark.long
 def test_lost_messages_lead_nowhere_that_delayed_ones_do_not():
     found = []
     for drops in (0, 2):

@@ -86,6 +86,7 @@ def test_people_see_that_nothing_more_is_known(run, monkeypatch):
     assert "near line 2; locating the conflict took too long" in " ".join(told.split())
 
 
+@pytest.mark.long
 def test_an_undecided_history(run):
     operations = with_stale_result(executed(1, "kv", 3000, values=3, unknown=0.1))
 

@@ -61,6 +61,7 @@ def test_a_value_from_nowhere_needs_no_company():
     assert [each.line for each in explanation.core] == [3]
 
 
+@pytest.mark.long
 def test_in_a_long_history_it_is_found_where_it_is():
     operations = with_stale_result(executed(3, "register", 1000, ops=("get", "put")))
 
@@ -103,6 +104,7 @@ def counted(monkeypatch):
     return budgets
 
 
+@pytest.mark.long
 def test_where_looking_for_the_operation_takes_too_long_there_is_no_core(stale):
     stuck_at = check(stale, "kv").keys[0].stuck_at
     for most in (0, 2000, 4000, 8000):
@@ -124,6 +126,7 @@ def test_what_can_be_explained_is_not_blamed_because_the_search_was_stuck_there(
     assert explanation.operation is not first
 
 
+@pytest.mark.long
 def test_looking_for_the_operation_costs_as_much_as_is_said(stale, counted, monkeypatch):
     monkeypatch.setattr(checker, "LOCATING", 100)
 
@@ -134,6 +137,7 @@ def test_looking_for_the_operation_costs_as_much_as_is_said(stale, counted, monk
     assert [budget.spent for budget in counted] == [verdict.configurations, 100 + 3 * verdict.configurations + 1]
 
 
+@pytest.mark.long
 def test_looking_for_a_core_costs_as_much_as_is_said(stale, counted, monkeypatch):
     monkeypatch.setattr(core, "ALL_TRIES", 10_000)
 
@@ -144,6 +148,7 @@ def test_looking_for_a_core_costs_as_much_as_is_said(stale, counted, monkeypatch
     assert explanation.operation in explanation.core
 
 
+@pytest.mark.long
 def test_a_try_that_takes_too_long_does_not_end_the_others(stale, counted, monkeypatch):
     monkeypatch.setattr(core, "TRY", 5000)
 
@@ -155,6 +160,7 @@ def test_a_try_that_takes_too_long_does_not_end_the_others(stale, counted, monke
 
 
 @pytest.mark.parametrize("most", [1, 30, 300])
+@pytest.mark.long
 def test_what_took_too_long_is_not_taken_for_a_contradiction(most, monkeypatch):
     operations = with_stale_result(executed(3, "register", 300, ops=("get", "put")))
     monkeypatch.setattr(core, "TRY", most)

@@ -59,6 +59,7 @@ def small_histories(draw, stale=False):
 @pytest.mark.parametrize("dive", [0, DIVE], ids=["breadth first", "depth first"])
 @settings(max_examples=400)
 @given(small_histories())
+@pytest.mark.long
 def test_all_orders_tried_one_by_one_give_the_same_verdict(dive, drawn):
     model, operations = drawn
     order = Search(problem_of(operations, model), Budget(), dive).run().order
@@ -67,6 +68,7 @@ def test_all_orders_tried_one_by_one_give_the_same_verdict(dive, drawn):
 
 @settings(max_examples=200)
 @given(small_histories(stale=True))
+@pytest.mark.long
 def test_the_same_with_stale_reads(drawn):
     model, operations = drawn
     assert check(operations, model).linearizable is is_linearizable(model, operations)
@@ -74,6 +76,7 @@ def test_the_same_with_stale_reads(drawn):
 
 @settings(max_examples=300)
 @given(small_histories(), st.integers(-1000, 1000), st.permutations([0, 1, 2]), st.sampled_from([0.5, 1, 4]))
+@pytest.mark.long
 def test_neither_the_clock_nor_the_names_of_processes_change_the_verdict(drawn, shift, names, pace):
     model, operations = drawn
     moved = [
@@ -119,6 +122,7 @@ def test_an_order_is_a_proof(drawn):
 
 @settings(max_examples=300)
 @given(small_histories())
+@pytest.mark.long
 def test_an_explanation_is_one(drawn):
     model, operations = drawn
     explanation = check(operations, model).explanation
@@ -140,6 +144,7 @@ def test_an_explanation_is_one(drawn):
 
 
 @pytest.mark.parametrize("model", sorted(MODELS))
+@pytest.mark.long
 def test_verdicts_do_not_depend_on_the_order_of_lines(model):
     operations = with_stale_result(executed(5, model, 200), back=5, older=12)
     other_way_round = [replace(each, line=line) for line, each in enumerate(reversed(operations), 1)]

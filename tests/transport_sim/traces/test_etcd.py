@@ -152,6 +152,7 @@ def test_what_is_received_was_sent_and_handed_over_before(translated):
             assert event["msg"] in sent
 
 
+@pytest.mark.system
 def test_the_scripts_of_etcd_keep_the_order(translated, trace, tmp_path):
     with opened(trace) as reader:
         lines = list(translate(reader))

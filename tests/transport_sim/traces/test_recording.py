@@ -41,6 +41,7 @@ def runs(tmp_path_factory):
     return found
 
 
+@pytest.mark.long
 def test_recording_does_not_change_a_run(runs):
     for seed, (_, result, *_) in zip(SEEDS, runs, strict=True):
         assert Simulation(seed, seconds=5).run() == result
@@ -63,6 +64,7 @@ def ask(client):
     yield client.call(get(b"key"))
 
 
+@pytest.mark.long
 def test_every_event_of_the_document_is_reached_and_no_other(runs):
     wanted = set(described()) - {"violation"}
     seen = {event["event"] for *_, events, end in runs for event in [*events, end]}
@@ -171,6 +173,7 @@ def test_decisions_are_those_of_the_run_and_marked_faults_follow_theirs(runs):
                 assert (before["event"], before["kind"], before["key"]) == ("decision", event["fault"], event["key"])
 
 
+@pytest.mark.long
 def test_lines_come_back_from_json_as_they_went(runs):
     for seed, (_, _, path, *_) in zip(SEEDS, runs, strict=True):
         lines = []

@@ -52,6 +52,7 @@ def test_the_same_run_does_the_same(recorded):
 
 
 @pytest.mark.parametrize("hash_seed", ["1", "random"])
+@pytest.mark.system
 def test_another_process_with_another_hash_seed_does_the_same(recorded, hash_seed):
     path, result = recorded
     ran = mutated.quorate(ROOT, "sim", "replay", path, "--json", hash_seed=hash_seed)
@@ -204,6 +205,7 @@ def test_a_bad_header_is_a_typed_error_and_exit_code_2(changed, fields, error, c
     assert ran.stdout == ""
 
 
+@pytest.mark.system
 def test_other_code_parts_where_it_does_something_else(tmp_path):
     """The trace is of our code; replayed by a copy that forgets a no-op, it parts where that would be appended."""
     folder = mutated.sources("no no-op at the start of a term", tmp_path / "sources")
@@ -306,6 +308,7 @@ def test_help_teaches():
     assert "quorate sim replay run.ndjson" in ran.stdout
 
 
+@pytest.mark.system
 def test_a_violation_is_told_too(tmp_path):
     folder = mutated.sources("vote reply before it is durable", tmp_path / "sources")
     path = tmp_path / "run.ndjson"
