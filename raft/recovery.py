@@ -20,7 +20,7 @@ from .snapshot import Snapshot
 SKIPPED = 100_000_000
 """How many indexes and terms a restored cluster skips, to leave room for what the lost one did after the backup.
 
-Indexes identify sessions, and terms and indexes serve as fencing tokens, so they must never repeat.
+Unlike the numbers of the state machine they do not follow the wall clock, because boards need them below 2**30.
 """
 
 

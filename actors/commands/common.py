@@ -42,7 +42,7 @@ GAP = click.option(
     type=int,
     default=SKIPPED,
     metavar="N",
-    help="How many indexes, terms, revisions and leases to skip: more than the old cluster has used since the backup.  "
+    help="How many indexes and terms to skip, and at least how many revisions and leases.  "
     f"[default and minimum: {SKIPPED:,}]",
 )
 HELP_ON_MACHINES = "as in --machine actors:KeyValue, or --machine my_module:MyMachine"

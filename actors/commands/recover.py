@@ -63,8 +63,8 @@ def command(
     entries that the cluster had not committed. SURVIVOR is only read; keep it until the new cluster works.
 
     The new cluster has an id of its own and refuses members of the old one, which must join with empty directories.
-    Indexes, terms, revisions and leases continue after a gap, as after quorate restore; give a larger --gap if you
-    recover the same SURVIVOR again. DIRECTORY must be empty or not exist.
+    Revisions and leases skip ahead to this host's clock, as after quorate restore, so make sure that it is right.
+    DIRECTORY must be empty or not exist.
 
     Exit code 0 when DIRECTORY is complete, 1 when SURVIVOR is damaged, 2 when SURVIVOR is in use or belongs to a
     witness, the confirmation is refused, or a file cannot be read or written.

@@ -47,10 +47,10 @@ def command(
     of its own and refuses members of the old cluster, which must join with empty directories. Make sure that the old
     cluster serves no clients.
 
-    Indexes, terms, revisions and leases continue after a gap of 100,000,000, so that no number of the old cluster is
-    given out again. Give a larger --gap if the old cluster may have made more changes since the backup, or if you
-    restore the same backup again: 200,000,000 the second time. A client that watches keys from a revision before the
-    gap gets the error Compacted and must read them again.
+    Indexes, terms, revisions and leases continue after a gap of 100,000,000. Revisions and leases also skip ahead to
+    this host's clock, in microseconds, so that none is given out again, even if another backup was restored before.
+    Make sure that the clock is right. A client that watches keys from an earlier revision gets the error Compacted and
+    must read them again.
 
     DIRECTORY must be empty or not exist. It appears only when it is complete. All members are voters; add witnesses and
     learners when the cluster runs.

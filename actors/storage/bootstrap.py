@@ -6,19 +6,25 @@ from which a node would start.
 A new cluster must not give out a number again that the old one gave out after the backup: a revision, a fencing token
 or the id of a lease. Only the state machine knows these numbers. So it is restored from the backup here, skips some
 numbers, and is saved again. All members of the new cluster begin with that snapshot and need not know about the gap.
+
+Nor may it repeat the numbers of a cluster that was restored earlier, perhaps from a newer backup. Two restores share
+nothing but the wall clock, so the numbers also skip ahead to that.
 """
 
 from __future__ import annotations
 
 import errno
+import inspect
 import secrets
 import shutil
 import tempfile
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeGuard
 
+from actors.log import logger
 from actors.machine import make_machine, with_sessions
 from actors.moved import names_of
 from actors.runtime.gevent_actor import describe
@@ -52,6 +58,9 @@ Saved = Callable[[], Iterable[bytes]]
 
 LARGEST_GAP = 1_000_000_000_000
 """More than any cluster writes in years. Revisions end at 2**63, which leaves room for a million restores."""
+
+EPOCH_S = 1_577_836_800  # 2020-01-01 UTC
+MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON readers and floats begin to round
 
 
 class NotImportable(StorageError):
@@ -129,8 +138,9 @@ def restore(
         cluster = LocalCluster(directory="new")
 
     Each member gets a directory, named after its id. State, client sessions and log time are those of the backup.
-    Index, term and the numbers that the state machine gives out continue after a gap, so that none is given out twice
-    (contract M14). The cluster has a new id, and refuses members of the old one (contract M9).
+    Index, term and the numbers that the state machine gives out continue after a gap, the machine's numbers also
+    after this host's clock in microseconds, so that none is given out twice (contract M14). The cluster has a new id,
+    and refuses members of the old one (contract M9).
 
     Args:
         file: a backup, or an exported snapshot.
@@ -140,8 +150,8 @@ def restore(
         machine: makes a fresh state machine of the kind that the cluster runs. Needed only if it has a method
             `skip_numbers` (see `raft.machines.protocols.NumberingMachine`). A key-value store is recognized without
             this, unless it is empty.
-        gap: how many numbers of each kind to skip, `SKIPPED` or more. The old cluster must not have used more of any
-            kind since the backup.
+        gap: how many numbers of each kind to skip, `SKIPPED` or more; more than the old cluster has used since the
+            backup.
 
     Returns:
         The snapshot with which every member begins.
@@ -150,13 +160,14 @@ def restore(
         DirectoryInTheWay: the directory is not empty.
         DamagedBackup, NewerFormat, ProgramTooOld: the file cannot be used.
         MachineFailed: the state machine cannot be restored from the backup.
-        InvalidConfig: a member, the machine or the gap is invalid.
+        InvalidConfig: a member, the machine or the gap is invalid, or the clock is more than a century ahead.
         OSError: the disk fails or is full, or the directory may not be written.
     """
     for node in members:
         _check_id(node)
     if type(gap) is not int or not SKIPPED <= gap <= LARGEST_GAP:
         raise InvalidConfig("gap", gap, f"an integer from {SKIPPED} to {LARGEST_GAP}")
+    floor = floor_at(time.time())
     incarnations = {node: _drawn() for node in sorted(members)}
     addresses = {node: address for node, address in members.items() if address}
     with opened_backup(file) as source:
@@ -164,7 +175,7 @@ def restore(
         snapshot = found_new_cluster_with_a_backup(source.snapshot, incarnations, addresses, _drawn(), skipped=gap)
         first = snapshot.configuration.encode()
         with _complete_or_absent(directory) as folder:
-            content = with_numbers_skipped(source.pieces, gap, machine)
+            content = with_numbers_skipped(source.pieces, gap, machine, floor)
             for position, node in enumerate(sorted(members)):
                 place = folder / node
                 place.mkdir(mode=0o700)
@@ -220,7 +231,23 @@ def _drawn() -> int:
     return 1 + secrets.randbelow(LARGEST_INCARNATION)
 
 
-def with_numbers_skipped(saved: Saved, count: int, machine: Callable[[], StateMachine] | None = None) -> Saved:
+def floor_at(unix_time_s: float) -> int:
+    """Return the number after which a cluster that is restored at this time continues, at the least.
+
+    The unit is the microsecond because no cluster sustains a million changes a second: the clock stays ahead of it.
+
+    Raises:
+        InvalidConfig: the clock is so far ahead that the numbers could never be brought back below 2**53.
+    """
+    floor = max(0, int((unix_time_s - EPOCH_S) * 1_000_000))
+    if floor >= MAX_FLOOR:
+        raise InvalidConfig("clock", time.ctime(unix_time_s), "the present time; set this host's clock and try again")
+    return floor
+
+
+def with_numbers_skipped(
+    saved: Saved, count: int, machine: Callable[[], StateMachine] | None = None, floor: int = 0
+) -> Saved:
     """Return the content of a backup after its state machine has skipped some numbers.
 
     Args:
@@ -228,6 +255,7 @@ def with_numbers_skipped(saved: Saved, count: int, machine: Callable[[], StateMa
         count: how many numbers to skip.
         machine: makes a fresh state machine of the cluster's kind. When None, a key-value store is recognized by the
             form of its content, unless it is empty; any other content stays as it is.
+        floor: the least number after which to continue, see `floor_at`.
 
     Raises:
         MachineFailed: the state machine raised an error.
@@ -236,26 +264,53 @@ def with_numbers_skipped(saved: Saved, count: int, machine: Callable[[], StateMa
     if machine is None:
         store = KeyValue()
         try:
-            skipped = skipped_by(store, saved, count)
+            core = _restore(store, saved)
+            if store.revision <= FIRST_REVISION and not len(store):
+                return saved
+            store.skip_numbers(count, floor)
         except (MalformedCommand, MalformedSnapshot, MachineDiffers):
             return saved
         except OutOfBounds as error:
             raise MachineFailed(error) from error
-        return skipped if store.revision > FIRST_REVISION + count or len(store) else saved
+        return lambda: _content(core)
     try:
-        return skipped_by(make_machine(machine), saved, count)
+        made = make_machine(machine)
+        if _gives_numbers(made) and "floor" not in inspect.signature(made.skip_numbers).parameters:
+            return _skipped_without_floor(machine, saved, count, floor)
+        return skipped_by(made, saved, count, floor)
     except (DamagedStorage, InvalidConfig):
         raise
     except Exception as error:
         raise MachineFailed(error) from error
 
 
-def skipped_by(machine: StateMachine, saved: Saved, count: int) -> Saved:
+def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, count: int, floor: int) -> Saved:
+    """Skip as many numbers as the clock shows, or just the gap if the machine cannot hold numbers that large."""
+    try:
+        skipped = skipped_by(make_machine(machine), saved, max(count, floor))
+        for _ in skipped():  # a narrow counter overflows only when it is saved
+            pass
+    except Exception as error:
+        skipped = skipped_by(make_machine(machine), saved, count)
+        logger.warning(
+            "the state machine cannot skip {} numbers ({}), so it skips {}; if you have restored this cluster before, "
+            "use a larger gap than then, or numbers will repeat",
+            floor,
+            describe(error.__cause__ or error),
+            count,
+        )
+    return skipped
+
+
+def skipped_by(machine: StateMachine, saved: Saved, count: int, floor: int | None = None) -> Saved:
     """Return a content after a fresh machine has skipped some numbers; unchanged if it gives out none."""
     if not _gives_numbers(machine):
         return saved
     core = _restore(machine, saved)
-    machine.skip_numbers(count)
+    if floor is None:
+        machine.skip_numbers(count)
+    else:
+        machine.skip_numbers(count, floor=floor)
     return lambda: _content(core)
 
 

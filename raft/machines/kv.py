@@ -408,7 +408,7 @@ class KeyValue:
         self._history = history
         self._views = []  # those of before have the former contents, which no longer change
 
-    def skip_numbers(self, count: int) -> None:
+    def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids, see `protocols.NumberingMachine`; all changes so far count as compacted.
 
         Raises:
@@ -419,8 +419,8 @@ class KeyValue:
             allowed = f"at most {kv_transactions.MAX_NUMBER - count}"
             raise OutOfBounds("newest revision or lease id", str(newest), allowed)
         self._count()
-        self.revision += count
-        self._leases.last += count
+        self.revision = max(self.revision + count, floor)
+        self._leases.last = max(self._leases.last + count, floor)
         self._history = History(self.revision + 1)
 
 

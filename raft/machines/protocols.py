@@ -25,7 +25,7 @@ class StateMachine(Protocol):
     - `command_name(command)`, a short name for each kind of command, without its arguments, for logs and metrics.
     - `describe(command)` returns a command with its arguments as text, for the simulator's traces and failures only.
     - `use_version(version)`, see `VersionedMachine`. Without it the machine must never change what it does.
-    - `skip_numbers(count)`, see `NumberingMachine`. Without it a restored cluster may issue a number twice.
+    - `skip_numbers(count, floor)`, see `NumberingMachine`. Without it a restored cluster may issue a number twice.
     """
 
     def apply(self, command: bytes) -> Any:
@@ -146,8 +146,12 @@ class VersionedMachine(StateMachine, Protocol):
 class NumberingMachine(SnapshotMachine, Protocol):
     """A state machine that issues numbers which must never repeat, such as fencing tokens."""
 
-    def skip_numbers(self, count: int) -> None:
-        """Skip the next `count` numbers: the lost cluster may have issued them after the backup.
+    def skip_numbers(self, count: int, floor: int = 0) -> None:
+        """Continue after `max(last + count, floor)`, where `last` is the last number that was issued.
+
+        The lost cluster may have issued `count` numbers after the backup. `floor` is the wall clock in microseconds,
+        below 2**52, and keeps this cluster ahead of those that were restored earlier. A method without a parameter
+        named `floor` gets the greater of the two as `count`.
 
         `quorate restore` and `quorate recover` call it once, between `restore` and `snapshot`. Members never do.
         """

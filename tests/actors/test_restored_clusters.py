@@ -1,6 +1,10 @@
 """Time does not run backwards at a restore (contract M14): revisions, tokens and leases go on behind a gap."""
 
 import json
+import shutil
+import struct
+import time
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,6 +12,7 @@ from actors import Compacted, InvalidConfig, KeyValue, LeaseExpired, LocalCluste
 from actors.client import watches
 from actors.client.watches import Reach, Watch
 from actors.recipes import Lock
+from actors.storage import bootstrap
 from actors.storage.bootstrap import MachineFailed
 from actors.storage.real_disk import DirectoryInUse
 from actors.storage.survivor import recover
@@ -15,6 +20,16 @@ from raft.recovery import SKIPPED
 from tests.actors.clusters import T
 
 ONE = {"n1": ""}
+
+
+@pytest.fixture
+def set_clock(monkeypatch):
+    """Returns a function that sets the Unix time at which `restore` runs."""
+
+    def set_clock(now_s):
+        monkeypatch.setattr(bootstrap, "time", SimpleNamespace(time=lambda: now_s, ctime=time.ctime))
+
+    return set_clock
 
 
 def backed_up(tmp_path, work=lambda cluster: None, lost=lambda cluster: None, machine=None):
@@ -55,7 +70,9 @@ def test_holders_and_watchers_of_the_lost_cluster_are_told_and_no_number_comes_t
 
 
 @pytest.mark.contract("M14")
-def test_a_store_that_had_not_begun_to_count_begins_behind_the_gap(tmp_path):
+def test_with_a_clock_that_is_behind_a_store_that_had_not_counted_begins_after_the_gap(tmp_path, set_clock):
+    set_clock(bootstrap.EPOCH_S + 1)
+
     def count(cluster):
         return cluster.txn().put("b", "1").commit(T).revision
 
@@ -71,21 +88,51 @@ def test_a_store_that_had_not_begun_to_count_begins_behind_the_gap(tmp_path):
 
 
 @pytest.mark.contract("M14")
-def test_a_backup_that_is_restored_again_needs_a_larger_gap(tmp_path):
-    """Nothing tells the second restore of what the first new cluster has given out."""
+@pytest.mark.parametrize("how", ["restore", "recover"])
+def test_tokens_and_leases_grow_whichever_backup_is_restored_next(how, tmp_path):
+    def draw(cluster):
+        return [(cluster.txn().put("a", "1").commit(T).revision, cluster.grant(60, T).id) for _ in range(3)]
+
+    for day in ("sunday", "monday"):
+        with LocalCluster(1, directory=tmp_path / "lost") as cluster:
+            numbers = draw(cluster)
+            cluster.backup(tmp_path / f"{day}.backup", T)
+        shutil.copytree(tmp_path / "lost" / "n1", tmp_path / day)
+
+    for attempt, day in enumerate(("monday", "sunday", "sunday")):
+        new = tmp_path / f"new-{attempt}"
+        if how == "restore":
+            restore(tmp_path / f"{day}.backup", new, ONE)
+        else:
+            recover(tmp_path / day, new, ONE)
+        with LocalCluster(directory=new) as cluster:
+            numbers += draw(cluster)
+            assert cluster.status()[0].raft.last_index < 2**30
+
+    for kind in zip(*numbers, strict=True):
+        assert list(kind) == sorted(set(kind))
+        assert kind[-1] < 2**53
+
+
+@pytest.mark.contract("M14")
+def test_all_members_get_the_same_snapshot_while_the_clock_runs(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
-    tokens = []
-    for name, gap in (("first", SKIPPED), ("again", SKIPPED), ("larger", 2 * SKIPPED)):
-        restore(file, tmp_path / name, ONE, gap=gap)
-        with LocalCluster(directory=tmp_path / name) as cluster:
-            tokens.append(cluster.txn().put("b", "1").commit(T).revision)
+    restore(file, tmp_path / "new", {"n1": "", "n2": "", "n3": ""})
 
-    first, again, larger = tokens
-    assert again == first
-    assert larger == first + SKIPPED
+    snapshots = [path.read_bytes() for path in (tmp_path / "new").rglob("*.snap")]
+    assert snapshots == [snapshots[0]] * 3
 
 
-def test_an_empty_state_is_known_to_be_a_store_only_when_that_is_said(tmp_path):
+def test_a_clock_that_is_centuries_ahead_is_rejected(tmp_path, set_clock):
+    file, _, _ = backed_up(tmp_path)
+    set_clock(time.time() + 300 * 365 * 86_400)
+    with pytest.raises(InvalidConfig, match="set this host's clock"):
+        restore(file, tmp_path / "new", ONE)
+    assert not (tmp_path / "new").exists()
+
+
+def test_an_empty_state_is_known_to_be_a_store_only_when_that_is_said(tmp_path, set_clock):
+    set_clock(0)
     file, _, _ = backed_up(tmp_path)
     for name, machine, revision in (("any", None, 0), ("store", KeyValue, 1 + SKIPPED)):
         restore(file, tmp_path / name, ONE, machine=machine)
@@ -133,9 +180,45 @@ def test_a_machine_of_ones_own_skips_its_numbers_when_it_is_named(tmp_path):
     restore(file, tmp_path / "unnamed", ONE)
 
     with LocalCluster(directory=tmp_path / "named", machine=Tickets) as cluster:
-        assert cluster.propose(b"", T) == SKIPPED + 2 > last
+        assert cluster.propose(b"", T) > SKIPPED + last
     with LocalCluster(directory=tmp_path / "unnamed", machine=Tickets) as cluster:
         assert cluster.propose(b"", T) == last == 2, "nobody else can know what its numbers are"
+
+
+class TicketsWithFloor(Tickets):
+    def skip_numbers(self, count, floor):
+        self.last = max(self.last + count, floor)
+
+
+class NarrowTickets(Tickets):
+    """Saves its counter in 32 bits."""
+
+    def snapshot(self):
+        return [struct.pack(">I", self.last)]
+
+    def restore(self, chunks):
+        (self.last,) = struct.unpack(">I", b"".join(chunks))
+
+
+@pytest.mark.contract("M14")
+@pytest.mark.parametrize("machine", [Tickets, TicketsWithFloor])
+def test_a_users_machine_repeats_no_number_when_a_backup_is_restored_twice(machine, tmp_path):
+    file, _, _ = backed_up(tmp_path, lambda cluster: cluster.propose(b"", T), machine=machine)
+    tickets = []
+    for name in ("first", "again"):
+        restore(file, tmp_path / name, ONE, machine=machine)
+        with LocalCluster(directory=tmp_path / name, machine=machine) as cluster:
+            tickets.append(cluster.propose(b"", T))
+
+    assert tickets[0] < tickets[1]
+
+
+def test_a_machine_with_a_32_bit_counter_skips_only_the_gap(tmp_path):
+    file, _, _ = backed_up(tmp_path, lambda cluster: cluster.propose(b"", T), machine=NarrowTickets)
+    restore(file, tmp_path / "new", ONE, machine=NarrowTickets)
+
+    with LocalCluster(directory=tmp_path / "new", machine=NarrowTickets) as cluster:
+        assert cluster.propose(b"", T) == SKIPPED + 2
 
 
 class Words:

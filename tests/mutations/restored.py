@@ -10,12 +10,12 @@ _LOCAL = "tests/actors/test_restored_clusters.py"
 RESTORED = (
     Mutation(
         "a restored cluster gives out revisions again",
-        (("raft/machines/kv.py", "        self.revision += count\n", ""),),
+        (("raft/machines/kv.py", "        self.revision = max(self.revision + count, floor)\n", ""),),
         _SIMULATED,
     ),
     Mutation(
         "a restored cluster gives out leases again",
-        (("raft/machines/kv.py", "        self._leases.last += count\n", ""),),
+        (("raft/machines/kv.py", "        self._leases.last = max(self._leases.last + count, floor)\n", ""),),
         _SIMULATED,
     ),
     Mutation(
@@ -23,11 +23,26 @@ RESTORED = (
         (
             (
                 "raft/machines/kv.py",
-                "        self._count()\n        self.revision += count\n",
-                "        if not self.revision:\n            return\n        self.revision += count\n",
+                "        self._count()\n        self.revision = max(",
+                "        if not self.revision:\n            return\n        self.revision = max(",
             ),
         ),
         _SIMULATED,
+    ),
+    Mutation(
+        "a restore does not read the clock",
+        (("actors/storage/bootstrap.py", "    floor = floor_at(time.time())\n", "    floor = 0\n"),),
+        _LOCAL,
+    ),
+    Mutation(
+        "a restore trusts a clock that is behind",
+        (("raft/machines/kv.py", "max(self.revision + count, floor)", "floor or self.revision + count"),),
+        _LOCAL,
+    ),
+    Mutation(
+        "a machine whose skip_numbers has no floor skips only the gap",
+        (("actors/storage/bootstrap.py", "saved, max(count, floor))", "saved, count)"),),
+        _LOCAL,
     ),
     Mutation(
         "a watch waits for revisions that only the lost cluster had",

@@ -54,7 +54,7 @@ def test_a_survivor_becomes_a_cluster_and_stays_as_it_is(made, tmp_path):
     with LocalCluster(directory=tmp_path / "new") as cluster:
         assert cluster.members == ("n1",)
         assert cluster.get("49", T) == b"value"
-        assert cluster.txn().put("counted", "on").commit(T).revision == 2 + SKIPPED + 1
+        assert cluster.txn().put("counted", "on").commit(T).revision > 2 + SKIPPED
         assert cluster.status()[0].raft.term > SKIPPED
         cluster.add(timeout=T)
         cluster.put("and", "on", T)
@@ -153,7 +153,7 @@ def test_a_recovered_cluster_can_be_recovered_again(made, tmp_path):
     recover(made / "data" / "n1", tmp_path / "one", {"n1": ""})
     recover(tmp_path / "one" / "n1", tmp_path / "two", {"n1": ""}, machine=KeyValue)
     with LocalCluster(directory=tmp_path / "two") as cluster:
-        assert cluster.prefix("counted", timeout=T).revision == 2 + 2 * SKIPPED
+        assert cluster.prefix("counted", timeout=T).revision >= 2 + 2 * SKIPPED
         cluster.backup(tmp_path / "backup", T)
     restore(tmp_path / "backup", tmp_path / "three", {"n1": ""})
 

@@ -80,7 +80,9 @@ def test_todays_program_restores_a_backup_of_the_released_one_and_both_serve_it(
         start(again, program)
 
         client = closing(connected(again, keys))
-        assert contents(client) == (told["revision"] + SKIPPED, told["items"])
+        revision, items = contents(client)
+        assert revision > told["revision"] + SKIPPED
+        assert items == told["items"]
         with client.watch(prefix="", from_revision=told["revision"], timeout=WAIT_S) as watch, pytest.raises(Compacted):
             watch.next(WAIT_S)
 
