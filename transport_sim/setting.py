@@ -74,7 +74,7 @@ def draw_setting(
         storage = REAL if may_be_real and rng.fork("storage").happens(REAL_SHARE) else MODEL
     # Users' commands must never be too large, and each of their clients must get a session.
     largest, sessions = (1 << 23, 10_000) if of_users else (300, 6)
-    election_timeout_ms = rng.pick((150, 300, 1000))
+    election_timeout_ms = rng.pick((150, 300, 300 if profile.themes else 1000))  # a race takes several timeouts
     # Leases assume a bounded clock drift (L2), so no run with jumping clocks uses them.
     least_ms, most_ms = election_timeout_ms // 4, election_timeout_ms
     promises_ms = (0,) if "clock-jump" in profile.struck else (0, least_ms, most_ms, most_ms)
@@ -98,6 +98,10 @@ def draw_setting(
         quiescent_timeouts=rng.pick((0, 0, 0, 2)),
         may_lose_acknowledged=int(policy.may_lose_acknowledged),
     )
+    if "replication" in profile.themes:
+        config = config.replaced(max_append_entries=min(config.max_append_entries, 4))
+    if "snapshots" in profile.themes:
+        config = config.replaced(snapshot_entries=10, snapshot_tail_entries=0)
     ids = [f"n{number}" for number in range(1, nodes + 1 + (SPARES if "membership" in kinds else 0))]
     witnesses = _draw_witnesses(rng.fork("witnesses"), ids, nodes, kinds)
     first = tuple(ids[:nodes])

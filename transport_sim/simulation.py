@@ -124,7 +124,7 @@ class Simulation:
         root = RandomSource(seed, DecisionLog(only))
         rng = root.fork("run")
         drawn = draw_climate(root.fork("climate"))
-        self._profile = profile = draw_profile(root.fork("mix"), drawn if climate is None else climate, self._kinds)
+        self._profile = profile = draw_profile(root.fork("mix"), climate or drawn, self._kinds, not user_test)
         application = user_test.application() if user_test else Application(VERSIONS)
         newest = machine[-1] if isinstance(machine, Sequence) else machine
         self._hash_seeds = HashSeedCheck(application, newest) if newest is not None and second_process else None
@@ -185,16 +185,8 @@ class Simulation:
         self._injector = Injector(
             scheduler, root.fork("injector"), self.network, hosts, profile, timeout_us, self.leader, self._replacement
         )
-        if profile.worst_moments:
-            targeted = TargetedFaults(
-                scheduler,
-                root.fork("aim"),
-                self._injector,
-                profile.worst_moments,
-                timeout_us,
-                self.leader,
-                self.reader.read_by_lease,
-            )
+        if profile.worst_moments or profile.themes:
+            targeted = TargetedFaults(cluster, profile, self._injector, self.operator, self._read_at, self._propose_to)
             cluster.looked_at = targeted.turn_ended
         self._lasting: Lasting | None = None
         if profile.lasting and not hosts[0].disk.forgets:
@@ -418,6 +410,9 @@ class Simulation:
         """Suspend or resume all other faults."""
         self._injector.held = held
         self.operator.held = held
+
+    def _read_at(self, host: Host, consistency: str) -> None:
+        self.reader.readings.read(host, consistency, lambda error, result: None)
 
     def _propose_to(self, host: Host) -> Callable[[], None]:
         """Start a client that proposes commands to one host; return the function that stops it."""

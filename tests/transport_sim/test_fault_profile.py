@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from transport_sim import Simulation
-from transport_sim.faults.fault_profile import CLIMATES, STRUCK, draw_climate, draw_profile
+from transport_sim.faults.fault_profile import CLIMATES, STRUCK, THEMES, draw_climate, draw_profile
 from transport_sim.faults.kinds import FAULTS, KINDS
 from transport_sim.world.rng import RandomSource
 
@@ -50,3 +50,11 @@ def test_every_kind_of_fault_says_what_it_is():
     assert tuple(FAULTS) == KINDS
     assert all(FAULTS.values())
     assert set(STRUCK) <= set(KINDS)
+
+
+def test_runs_differ_in_their_themes_and_many_have_none():
+    drawn = Counter(draw_profile(RandomSource(seed), "flaky", KINDS).themes for seed in range(300))
+    assert 100 < drawn[()] < 200
+    assert all((theme,) in drawn for theme in THEMES)
+    without = [kind for kind in KINDS if kind != "worst-moment"]
+    assert not any(draw_profile(RandomSource(seed), "flaky", without).themes for seed in range(30))

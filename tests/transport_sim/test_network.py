@@ -1,6 +1,6 @@
 from types import SimpleNamespace
 
-from raft.messages import Heartbeat
+from raft.messages import Append, Heartbeat
 from transport_sim.world.network import Network, Weather
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
@@ -122,3 +122,33 @@ def test_late_messages_of_worse_weather_are_known_until_they_have_arrived():
 
     wire.scheduler.run_until(2_100_000)
     assert (wire.network.has_strays_beyond(0.02), wire.network.has_strays_of("a")) == (False, True)
+
+
+def test_held_messages_arrive_in_order_once_they_are_released():
+    wire = Wire(Weather())
+    wire.send(3)  # in flight when the hold begins
+    wire.send(1, receiver="c")
+    hold = wire.network.hold([("a", "b")], [Heartbeat])
+    wire.network.hold([("a", "c")], [Append])
+    wire.scheduler.run_until(1_000_000)
+    assert wire.arrived == [("c", 1)]
+
+    wire.network.release(hold)
+    wire.network.release(hold)
+    wire.scheduler.run_until(2_000_000)
+    assert wire.rounds() == [1, 2, 3]
+
+
+def test_a_replayed_message_arrives_again_unless_its_link_is_cut():
+    wire = Wire(Weather())
+    wire.network.remember()
+    wire.send(2)
+    wire.scheduler.run_until(1_000_000)
+    first, second = wire.network.past("b", Heartbeat)
+
+    wire.network.replay(first)
+    wire.scheduler.run_until(2_000_000)
+    wire.network.cut = {("a", "b")}
+    wire.network.replay(second)
+    wire.scheduler.run_until(3_000_000)
+    assert wire.rounds() == [1, 2, 1]

@@ -12,6 +12,7 @@ from raft.requests import STALE
 from transport_sim.world.checker_state import InvariantError
 
 from .ages import Ages
+from .evidence import Evidence
 from .health import Health
 from .invariants import Checker
 from .membership_requests import MembershipRequests
@@ -43,6 +44,7 @@ class Audit:
         longest_pause_ms: int,
     ) -> None:
         self._ages = Ages(now_us, checker.committed, timeout_ms)
+        self._evidence = Evidence(now_us, hosts, checker.rolls)
         self._requests = MembershipRequests(checker.rolls)
         self._transfers = Transfers(timeout_ms)
         self._health = Health(hosts, timeout_ms, longest_pause_ms)
@@ -63,10 +65,16 @@ class Audit:
     def started(self, host: Host) -> None:
         """Start to observe a new run of a node."""
         self._ages.started(host)
+        self._evidence.started(host)
         self._transfers.started(host)
+
+    def sent(self, host: Host, receiver: str, message: Message) -> None:
+        """Look at a message that a node sends."""
+        self._evidence.sent(host, receiver, message)
 
     def delivered(self, host: Host, message: Message) -> None:
         """Look at a message that was put in a node's mailbox."""
+        self._evidence.delivered(host, message)
         look = self._by_message.get(type(message))
         if look is not None:
             look(host, message)
@@ -79,6 +87,7 @@ class Audit:
 
     def turn_ended(self, host: Host) -> None:
         """Check a node at the end of its turn, after the checker."""
+        self._evidence.turn_ended(host)
         self._ages.turn_ended(host)
         self._requests.turn_ended()
         self._transfers.turn_ended(host)
@@ -89,7 +98,7 @@ class Audit:
     def read(self, host: Host, consistency: str, reply: Reply) -> Reply:
         """Observe a read."""
         if consistency != STALE:
-            return reply
+            return reply if host.actor is None else self._evidence.read(host, consistency, reply)
 
         def answered(error: Exception | None, result: object) -> None:
             if error is None:

@@ -76,6 +76,7 @@ class Conditions:
             and 2 * round_trip_us <= self._timeout_us
             and not self._network.late
             and not self._network.is_tapped
+            and not self._network.holds
             and not (self._network.places is not None and self._network.places.lead_astray)
             and not any(host.is_paused for host in self._hosts)
             and not any(host.actor is None and self._network.has_strays_of(host.id) for host in self._hosts)

@@ -31,6 +31,12 @@ STRUCK = (
 LASTING = 0.3
 """Share of the runs with periods of constant conditions, among those without lease attacks."""
 
+THEMES = ("elections", "replication", "snapshots", "reads", "membership")
+"""The parts of the protocol whose races a run may aim at, see `targeted_faults.py`."""
+
+RACING = 0.6
+"""Share of the runs that aim at races, among those without periods of constant conditions."""
+
 
 @dataclass(frozen=True)
 class Climate:
@@ -186,6 +192,7 @@ class FaultProfile:
         past: whether the disks start with logs from earlier terms, where that is possible.
         usurper: whether there are lease attacks, where they are possible.
         lasting: whether there are periods of constant conditions, see `lasting.py`.
+        themes: the `THEMES` that the run aims at.
     """
 
     climate: str
@@ -200,6 +207,7 @@ class FaultProfile:
     past: bool = False
     usurper: bool = False
     lasting: bool = False
+    themes: tuple[str, ...] = ()
 
 
 def draw_climate(rng: RandomSource) -> str:
@@ -212,13 +220,14 @@ def draw_climate(rng: RandomSource) -> str:
     raise AssertionError("the random number must not exceed the sum of all weights")
 
 
-def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str]) -> FaultProfile:
+def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: bool = True) -> FaultProfile:
     """Draw the fault profile of a run.
 
     Args:
         rng: source of the random decisions; each part of the profile has its own fork.
         name: the name of the climate.
         kinds: the kinds of faults that are enabled.
+        may_race: whether the run may aim at races of the protocol, which say nothing about a user's machine.
     """
     climate = CLIMATES[name]
     profile = FaultProfile(name, _draw_weather(rng.fork("weather"), climate, kinds))
@@ -240,6 +249,14 @@ def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str]) -> FaultPro
         possible = [kind for kind in STRUCK if kind in kinds]
         profile.struck = tuple(kind for kind in possible if drawn[kind]) or tuple(possible[:1])
         profile.lasting = "lasting" in kinds and not profile.usurper and rng.fork("lasting").happens(LASTING)
+        races = rng.fork("races")
+        if may_race and "worst-moment" in kinds and not profile.lasting and races.happens(RACING):
+            themes = [theme for theme in THEMES if theme != "membership" or theme in kinds]
+            profile.themes = tuple(sorted(races.shuffle(themes)[: races.between(1, 3)]))
+            profile.usurper = False  # a lease attack suspends all other faults for most of a run
+            if races.happens(0.7):  # a cluster that cannot get on reaches few moments
+                profile.weather.drop = min(profile.weather.drop, 0.01)
+                profile.pace_us *= 3
     return profile
 
 

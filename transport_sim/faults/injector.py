@@ -112,6 +112,8 @@ class Injector:
         self._stopped = True
         self._rolling.stop()
         self._network.heal()
+        for hold in list(self._network.holds):
+            self._network.release(hold)
         waiting = self._replacement.waiting
         down = [host for host in self._hosts if host.disk.is_damaged or host is waiting]
         if "crash" in self._profile.struck and not self._forget and self._rng.happens(0.5):
@@ -145,15 +147,15 @@ class Injector:
         """Whether new faults may be injected now."""
         return not self._stopped and not self.held
 
-    def cut(self, links: partitions.Links) -> None:
-        """Cut links for some time."""
+    def cut(self, links: partitions.Links, duration_us: int | None = None) -> None:
+        """Cut links, by default for a random time."""
         if self.is_active:
-            self._cut(links, self._duration())
+            self._cut(links, duration_us or self._duration())
 
-    def switch_off(self, host: Host) -> None:
-        """Switch off a machine for some time."""
+    def switch_off(self, host: Host, duration_us: int | None = None) -> None:
+        """Switch off a machine, by default for a random time."""
         if self.is_active:
-            self._switch_off(host, self._duration())
+            self._switch_off(host, duration_us or self._duration())
 
     def role_changed(self, host: Host, role: str) -> None:
         """Possibly inject a fault when a node has become candidate or leader."""

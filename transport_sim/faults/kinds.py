@@ -18,7 +18,7 @@ FAULTS = {
     "rolling-restart": "all machines are restarted one after another, cleanly or not, or upgraded",
     "busy": "actors are delayed before a turn, or have no time left in it",
     "pause": "a node is suspended for up to a second",
-    "worst-moment": "faults during elections",
+    "worst-moment": "faults, and held or replayed messages, at critical moments of the protocol",
     # Clocks
     "drift": "clocks run fast or slow, by as much as is allowed",
     "clock-jump": "a clock jumps, far forward or a little back; never with leases, which assume bounded drift (L2)",

@@ -71,6 +71,12 @@ class Operator(Repeated):
         if leader is not None:
             self._rng.pick(self._actions)(leader)
 
+    def prompt(self, kind: str, leader: Host) -> None:
+        """Request a "membership" change or a "transfer" now, if that kind is enabled."""
+        action = self._change if kind == "membership" else self._transfer
+        if action in self._actions:
+            action(leader)
+
     def _transfer(self, leader: Host) -> None:
         target = self._rng.pick([None, *(host.id for host in self._hosts)])
 

@@ -1,87 +1,375 @@
 """Injects faults at moments that random faults seldom hit, because they last only as long as a message or a write.
 
-In a joint configuration, the leader crashes or the links between the halves are cut. While a node receives a snapshot,
-its disk stalls, so that the installation overlaps with appends of another leader. A machine crashes after a write
-finished before an earlier one, or when it leads and has become quiescent. And a leader gets lease reads just before its
-lease ends.
+A *moment* is a state that a node has just entered: it campaigns, has a vote to write, leads a joint configuration,
+installs a snapshot. A *race* pairs a moment with what happens then: chosen messages are held back or replayed, the disk
+stalls, the node restarts, the leader is deposed. Each run draws its own races from those of its themes, because races
+mask each other as faults do. All of it is within Raft's fault model: no message is forged or changed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
 
+from raft.changes import LEARNER, VOTER, Change
+from raft.messages import (
+    Append,
+    AppendAccepted,
+    AppendRejected,
+    Heartbeat,
+    HeartbeatEcho,
+    Message,
+    PreVoteReply,
+    ReadReply,
+    ReadRequest,
+    SnapshotChunk,
+    SnapshotReceived,
+    TimeoutNow,
+    VoteReply,
+    VoteRequest,
+)
+from raft.requests import LEASE, LINEARIZABLE
+from transport_sim.cluster import Cluster
 from transport_sim.world.host import Host
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+from transport_sim.world.network import Hold
 
 from . import partitions
+from .fault_profile import FaultProfile
 from .injector import Injector
+from .operator import Operator
 
-READS = 30  # lease reads around the end of a lease
+CHOSEN = 0.7  # share of a theme's races that a run uses
+LEASE_READS = 30  # around the end of a lease
+READS = 8  # during any other race
+
+Steps = Iterator[float]
+"""A fault of several steps: it yields the pause before the next one, in election timeouts."""
+
+
+@dataclass
+class Race:
+    """What happens at a moment.
+
+    Attributes:
+        moment: see `TargetedFaults._moments_of`.
+        strike: called with the host that has reached it.
+        rest: the most election timeouts until it may happen again, so that the cluster gets on in between.
+        likely: the probability that it happens.
+    """
+
+    moment: str
+    strike: Callable[[Host], Steps | None]
+    rest: float = 0
+    likely: float = 0.6
+    due_us: int = 0
 
 
 class TargetedFaults:
     """Looks for such moments after each turn.
 
     Args:
-        injector: injects the faults.
-        likely: probability of a fault in such a moment.
-        timeout_us: the election timeout.
-        leader: returns the leading host, or None.
-        read: sends a lease read to a host.
+        cluster: the cluster.
+        profile: the themes of the run, and the probability of the faults that need no theme.
+        injector: crashes hosts and cuts links; nothing strikes while it is inactive.
+        operator: changes the members and the leader.
+        read: sends a read of some consistency to a host.
+        propose: starts to propose commands to a host; returns the function that ends it.
     """
 
     def __init__(
         self,
-        scheduler: Scheduler,
-        rng: RandomSource,
+        cluster: Cluster,
+        profile: FaultProfile,
         injector: Injector,
-        likely: float,
-        timeout_us: int,
-        leader: Callable[[], Host | None],
-        read: Callable[[Host], None],
+        operator: Operator,
+        read: Callable[[Host, str], object],
+        propose: Callable[[Host], Callable[[], None]],
     ) -> None:
-        self._scheduler = scheduler
-        self._rng = rng
+        self._cluster = cluster
+        self._scheduler = cluster.scheduler
+        self._network = cluster.network
+        self._rng = cluster.rng.fork("aim")
+        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
         self._injector = injector
-        self._likely = likely
-        self._timeout_us = timeout_us
-        self._leader = leader
+        self._operator = operator
         self._read = read
+        self._propose = propose
         self._read_in = 0  # the last term in which lease reads were sent
-        self._moments: dict[str, str] = {}  # the current moment of each host
-        self._strike_in: dict[str, Callable[[Host], None]] = {
-            "joint": self._part_halves,
-            "download": self._hold_up_install,
-            "overtaken": injector.switch_off,
-            "quiescent": injector.switch_off,
-            "lease": self._read_at_its_end,
+        self._moments: dict[str, dict[str, object]] = {host.id: {} for host in cluster.hosts}
+        self._starved: dict[str, Hold] = {}  # the appends that each follower was last denied
+        races = [
+            Race("joint", self._part_halves, likely=profile.worst_moments),
+            Race("download", self._hold_up_install, likely=profile.worst_moments),
+            Race("overtaken", injector.switch_off, likely=profile.worst_moments),
+            Race("quiescent", injector.switch_off, likely=profile.worst_moments),
+            Race("lease ends", self._read_at_its_end, likely=profile.worst_moments),
+        ]
+        if profile.themes:
+            races.append(Race("elected", self._write, rest=4, likely=1))
+            self._network.remember()
+        choice = cluster.rng.fork("races")
+        for theme in profile.themes:
+            races += [race for race in self._themes()[theme] if choice.happens(CHOSEN)]
+        self._races: dict[str, list[Race]] = {}
+        for race in races:
+            self._races.setdefault(race.moment, []).append(race)
+
+    def _themes(self) -> dict[str, list[Race]]:
+        def replay(*types: type[Message]) -> Callable[[Host], None]:
+            return partial(self._replay, types)
+
+        def hold_to(*types: type[Message]) -> Callable[[Host], None]:
+            return lambda host: self._hold([(other, host.id) for other in self._some_but(host)], types)
+
+        def hold_from(*types: type[Message]) -> Callable[[Host], None]:
+            return lambda host: self._hold([(host.id, other) for other in self._some_but(host)], types)
+
+        transfer = partial(self._operator.prompt, "transfer")
+        change = partial(self._operator.prompt, "membership")
+        return {
+            "elections": [
+                Race("uncommitted", transfer, rest=4),
+                Race("uncommitted", self._strand, rest=12),
+                Race("campaign", hold_from(VoteRequest), rest=4),
+                Race("campaign", hold_to(VoteReply), rest=8),
+                Race("campaign", replay(VoteReply, PreVoteReply)),
+                Race("unsynced vote", replay(VoteRequest)),
+                Race("unsynced vote", self._restart, rest=4),
+                Race("no leader", replay(VoteRequest, TimeoutNow, Append, Heartbeat)),
+                Race("transfer", self._delay_timeout_now, rest=4),
+            ],
+            "replication": [
+                Race("uncommitted", transfer, rest=4),
+                Race("uncommitted", self._strand, rest=10),
+                Race("uncommitted", self._delay_acknowledgements, rest=5),
+                Race("elected", replay(AppendAccepted, AppendRejected, HeartbeatEcho, SnapshotReceived)),
+                Race("elected", hold_from(Append), rest=6),
+                Race("no leader", replay(Append, SnapshotChunk)),
+                Race("unsynced entries", replay(Append), rest=1),
+                Race("unsynced entries", self._restart, rest=8),
+                Race("started", replay(Append, Heartbeat, SnapshotChunk)),
+            ],
+            "snapshots": [
+                Race("uncommitted", self._starve, rest=4),
+                Race("uncommitted", self._strand, rest=10),
+                Race("download", self._hold_up_install, rest=10),
+                Race("download", hold_to(SnapshotChunk), rest=4),
+                Race("download", self._feed, likely=0.3),
+                Race("install", self._feed, likely=1),
+                Race("install", self._interrupt_install),
+                Race("started", replay(SnapshotChunk)),
+                Race("unsynced entries", replay(SnapshotChunk), rest=2),
+            ],
+            "reads": [
+                Race("uncommitted", self._strand, rest=12),
+                Race("uncommitted", self._read_everywhere, rest=3),
+                Race("uncommitted", transfer, rest=6),
+                Race("elected", self._read_everywhere),
+                Race("read", replay(ReadReply, ReadRequest, HeartbeatEcho), rest=1),
+                Race("read", self._delay_confirmation, rest=3),
+                Race("transfer", self._delay_timeout_now, rest=2),
+            ],
+            "membership": [
+                Race("uncommitted", change, rest=2),
+                Race("uncommitted", self._swap_roles, rest=2),
+                Race("elected", change),
+                Race("change", change, rest=2),
+                Race("change", self._strand, rest=8, likely=0.3),
+                Race("change", hold_to(AppendAccepted), rest=4),
+                Race("joint", self._elect_while_joint, rest=4),
+                Race("joint", hold_from(TimeoutNow)),
+                Race("joint campaign", self._favour_one_half, likely=1),
+                Race("configuration", self._restart, rest=6, likely=0.2),
+            ],
         }
+
+    # Moments
 
     def turn_ended(self, host: Host) -> None:
         """Look at a host at the end of its turn."""
-        moment = self._moment(host)
-        if moment == self._moments.get(host.id, ""):
+        before = self._moments[host.id]
+        moments = self._moments[host.id] = self._moments_of(host)
+        if moments == before or not self._injector.is_active:
             return
-        self._moments[host.id] = moment
-        if moment and self._injector.is_active and self._rng.strikes("worst-moment", self._likely):
-            self._scheduler.after(0, self._strike_in[moment], host)
+        now_us = self._scheduler.now_us
+        for moment, occasion in moments.items():
+            if not occasion or occasion == before.get(moment):
+                continue
+            for race in self._races.get(moment, ()):
+                if now_us >= race.due_us and self._rng.strikes("worst-moment", race.likely):
+                    race.due_us = now_us + self._lasts_us(race.rest / 3, race.rest)
+                    self._scheduler.after(0, self._strike, race, host)
 
-    def _moment(self, host: Host) -> str:
+    def _moments_of(self, host: Host) -> dict[str, object]:
+        """Return a value for each moment: false if the node is not in it, and a new one for each new occasion."""
         node = host.node
-        if host.disk.is_overtaken:
-            return "overtaken"
+        log = node.log
         leading = node.leading
+        moments: dict[str, object] = {
+            "started": host.starts,
+            "overtaken": host.disk.is_overtaken,
+            "configuration": log.configurations.newest_index,
+            "read": node.reads.wait,
+        }
         if leading is None:
-            return "" if node.snapshots.download is None else "download"
-        if node.configuration.joint:
-            return "joint"
-        if leading.deadline is not None and leading.deadline - node.now > node.config.election_timeout_ms:
-            return "quiescent"
+            moments["no leader"] = node.role.leader is None and node.term
+            moments["campaign"] = node.role.name == "candidate" and node.term
+            moments["joint campaign"] = node.configuration.joint and moments["campaign"]
+            moments["unsynced vote"] = node.vote not in (None, node.id) and not node.outbox.hard_state_is_durable
+            moments["unsynced entries"] = log.last_index > log.durable_index
+            moments["download"] = node.snapshots.download is not None
+            moments["install"] = node.snapshots.installing is not None
+            return moments
+        timeout_ms = node.config.election_timeout_ms
+        moments["elected"] = node.term
+        moments["uncommitted"] = leading.first_index <= log.commit_index < log.last_index
+        moments["change"] = log.configurations.newest_index > log.commit_index and log.configurations.newest_index
+        moments["joint"] = node.configuration.joint
+        moments["transfer"] = node.transfer is not None
+        moments["quiescent"] = leading.deadline is not None and leading.deadline - node.now > timeout_ms
         if node.config.lease_promise_ms and node.term > self._read_in and leading.lease_holds(node.now):
-            soon_ms = node.now + node.config.election_timeout_ms // 8
-            return "" if leading.lease_holds(soon_ms) else "lease"
-        return ""
+            moments["lease ends"] = not leading.lease_holds(node.now + timeout_ms // 8)
+        return moments
+
+    def _strike(self, race: Race, host: Host) -> None:
+        if host.actor is not None and self._injector.is_active:
+            steps = race.strike(host)
+            if steps is not None:
+                self._step(steps)
+
+    def _step(self, steps: Steps) -> None:
+        pause = next(steps, None) if self._injector.is_active else None
+        if pause is not None:
+            self._scheduler.after(int(pause * self._timeout_us), self._step, steps)
+
+    def _lasts_us(self, least: float, most: float) -> int:
+        """Draw a duration between two numbers of election timeouts."""
+        return self._rng.between(int(least * self._timeout_us), int(most * self._timeout_us))
+
+    def _all_but(self, host: Host) -> list[str]:
+        return [other.id for other in self._cluster.hosts if other is not host]
+
+    def _some_but(self, host: Host) -> list[str]:
+        """Draw all other hosts, or about half of them."""
+        share = self._rng.pick((0.5, 1))
+        return [other for other in self._all_but(host) if self._rng.happens(share)]
+
+    # Messages
+
+    def _hold(
+        self, links: list[tuple[str, str]], types: tuple[type[Message], ...], least: float = 0.2, most: float = 2.5
+    ) -> None:
+        """Hold back messages for some election timeouts, on each link for a time of its own."""
+        for link in links:
+            self._scheduler.after(self._lasts_us(least, most), self._network.release, self._network.hold([link], types))
+
+    def _replay(self, types: tuple[type[Message], ...], host: Host) -> None:
+        """Deliver again, of each type, the latest message and any earlier one."""
+        for kind in types:
+            past = self._network.past(host.id, kind)
+            if past:
+                self._network.replay(past[-1])
+                self._network.replay(self._rng.pick(past))
+
+    def _delay_acknowledgements(self, leader: Host) -> None:
+        """Let the followers get ahead of what the leader knows, so that it sends them entries again."""
+        self._hold([(other, leader.id) for other in self._all_but(leader)], (AppendAccepted, AppendRejected))
+        self._write(leader)
+
+    def _starve(self, leader: Host) -> None:
+        """Hold back the appends to a follower while the others get on, so that it needs a snapshot."""
+        followers = [member for member in leader.node.configuration.members if member != leader.id]
+        if followers:
+            follower = self._rng.pick(followers)
+            hold = self._starved[follower] = self._network.hold([(leader.id, follower)], (Append,))
+            duration_us = self._lasts_us(1, 4)
+            self._scheduler.after(duration_us, self._network.release, hold)
+            self._scheduler.after(duration_us // 2, self._propose(leader))
+
+    def _feed(self, host: Host) -> None:
+        """Deliver the appends that were held back from a follower, now that it has a snapshot instead."""
+        if host.id in self._starved:
+            self._network.release(self._starved.pop(host.id))
+        self._replay((Append,), host)
+
+    def _delay_timeout_now(self, leader: Host) -> Steps:
+        """Let a transfer time out, and its target campaign only after the leader has served reads and writes again."""
+        transfer = leader.node.transfer
+        if transfer is None:
+            return
+        link = [(leader.id, transfer.target)]
+        self._hold(link, (TimeoutNow,), 1.5, 2)
+        yield 1
+        self._hold(link, (Append,), 1, 2)
+        self._write(leader)
+        yield from self._read_for_a_while([leader])
+
+    # Reads
+
+    def _read_for_a_while(self, hosts: list[Host]) -> Steps:
+        for _ in range(READS):
+            self._read(self._rng.pick(hosts), self._rng.pick((LINEARIZABLE, LEASE)))
+            yield self._rng.pick((0.005, 0.05, 0.3))
+
+    def _read_everywhere(self, leader: Host) -> Steps:
+        members = leader.node.configuration.members
+        return self._read_for_a_while([host for host in self._cluster.hosts if host.id in members])
+
+    def _delay_confirmation(self, host: Host) -> Steps:
+        """Hold back what would confirm a read, while more reads arrive."""
+        self._hold([(other, host.id) for other in self._some_but(host)], (ReadReply, HeartbeatEcho), 0.2, 1)
+        return self._read_for_a_while([host])
+
+    def _read_at_its_end(self, host: Host) -> Steps:
+        """Send lease reads until after the end of the lease, once per term."""
+        self._read_in = host.node.term
+        for _ in range(LEASE_READS):
+            self._read(host, LEASE)
+            yield 0.25 / LEASE_READS
+
+    # Leaders
+
+    def _write(self, leader: Host) -> None:
+        """Propose commands for a short while, sooner than clients would find a new leader."""
+        self._scheduler.after(self._lasts_us(0.3, 1), self._propose(leader))
+
+    def _strand(self, leader: Host) -> Steps:
+        """Cut off a leader, perhaps with one follower, while it takes writes and reads: its log gets a stale tail."""
+        others = self._rng.shuffle(self._all_but(leader))
+        along = self._rng.pick((0, 0, 1))
+        self._injector.cut(partitions.between([leader.id, *others[:along]], others[along:]), self._lasts_us(2, 5))
+        self._scheduler.after(self._lasts_us(0.2, 1.5), self._propose(leader))
+        return self._read_for_a_while([leader])
+
+    # Members
+
+    def _swap_roles(self, leader: Host) -> None:
+        """Demote and promote members, which needs no catching up and usually a joint configuration."""
+        configuration = leader.node.configuration
+        members = [
+            member for member in self._rng.shuffle(configuration.members) if member not in configuration.witnesses
+        ]
+        voters = set(configuration.voters)
+        changes = []
+        for member in members[:3]:
+            if member not in voters or len(voters) > 2:
+                changes.append(Change(member, LEARNER if member in voters else VOTER))
+                voters ^= {member}
+        if not self._operator.is_busy:
+            self._operator.ask(leader, changes)
+
+    def _favour_one_half(self, candidate: Host) -> None:
+        """Hold back the votes of those who are in only one half of a joint configuration."""
+        configuration = candidate.node.configuration
+        half = self._rng.pick(configuration.halves)
+        self._hold([(other, candidate.id) for other in self._all_but(candidate) if other not in half], (VoteReply,))
+
+    def _elect_while_joint(self, leader: Host) -> Steps:
+        """Let a joint configuration spread but not commit, then restart the leader."""
+        self._hold([(other, leader.id) for other in self._all_but(leader)], (AppendAccepted,), 1, 2)
+        yield 0.5
+        self._restart(leader)
 
     def _part_halves(self, host: Host) -> None:
         """Cut the links between the joint configuration's halves, or crash the leader."""
@@ -95,15 +383,21 @@ class TargetedFaults:
         else:
             self._injector.switch_off(host)
 
-    def _hold_up_install(self, host: Host) -> None:
-        """Stall the disk until there may be another leader, and possibly crash the current one."""
-        host.disk.stall(self._rng.between(self._timeout_us // 2, 4 * self._timeout_us))
-        leader = self._leader()
-        if leader is not None and self._rng.happens(0.5):
-            self._scheduler.after(self._rng.between(0, self._timeout_us), self._injector.switch_off, leader)
+    # Machines
 
-    def _read_at_its_end(self, host: Host) -> None:
-        """Send lease reads until after the end of the lease, once per term."""
-        self._read_in = host.node.term
-        for number in range(READS):
-            self._scheduler.after(number * self._timeout_us // (4 * READS), self._read, host)
+    def _restart(self, host: Host) -> None:
+        """Crash a machine, and start it again while the messages for its previous run are still in flight."""
+        self._injector.switch_off(host, self._lasts_us(0.01, 0.2))
+
+    def _hold_up_install(self, host: Host) -> Steps:
+        """Stall the disk until there may be another leader, and possibly crash the current one."""
+        host.disk.stall(self._lasts_us(0.5, 4))
+        leader = self._cluster.leader()
+        if leader is not None and self._rng.happens(0.5):
+            yield self._rng.unit()
+            self._injector.switch_off(leader)
+
+    def _interrupt_install(self, host: Host) -> Steps:
+        """Restart a machine during one of the writes that install a snapshot."""
+        yield self._rng.unit() * 4 * host.disk.speed.usual_us / self._timeout_us
+        self._restart(host)

@@ -408,6 +408,7 @@ class Host:
         """Transport port: check every message, then send it."""
         for receiver, message in messages:
             self._world.checker.sent(self, receiver, message)
+            self._world.audit.sent(self, receiver, message)
         self._world.record(self.id, messages)
         self._world.network.send(self.id, messages)
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, NamedTuple
 
 from raft.messages import REFUSALS, Message, SnapshotChunk
 
@@ -21,6 +22,27 @@ STRAY = 0.5
 
 LARGE_TWICE = 0.5
 """Probability that a snapshot chunk is duplicated, if duplication is enabled: large messages are resent most often."""
+
+REMEMBERED = 32
+"""How many delivered messages of each type and receiver can be replayed."""
+
+
+class Packet(NamedTuple):
+    """A message on its way, with its number in the trace and the address that it was sent to."""
+
+    link: tuple[str, str]
+    message: Message
+    id: int
+    place: str
+
+
+@dataclass(eq=False)
+class Hold:
+    """Messages of some types that wait at the end of some links until they are released."""
+
+    links: Collection[tuple[str, str]]
+    types: Collection[type[Message]]
+    packets: list[Packet] = field(default_factory=list)
 
 
 @dataclass
@@ -56,7 +78,8 @@ class Network:
         filter: called as filter(sender, receiver, message) for every message; if it returns False, the network does not
             send the message. None for no filter.
         is_tapped: whether a script holds or drops single messages.
-        changes: how often links were cut or repaired.
+        holds: the holds in force.
+        changes: how often links were cut or repaired, or messages held or replayed.
         delivered: number of delivered messages.
         places: the addresses of the members, if they may move; None if everyone can always be reached.
         trace: the recorder of the trace, or None.
@@ -74,12 +97,14 @@ class Network:
         self._cut: set[tuple[str, str]] = set()
         self.filter: Callable[[str, str, Message], bool] | None = None
         self.is_tapped = False
+        self.holds: list[Hold] = []
         self.changes = 0
         self.delivered = 0
         self.places: Places | None = None
         self.trace: Recorder | None = None
         self._strays_until_us: dict[str, int] = {}  # by sender: when its last reordered message arrives
         self._weather_until_us: dict[float, int] = {}  # the same, by the share that the weather reordered
+        self._past: dict[tuple[str, type[Message]], deque[Packet]] | None = None
         self._sent = 0
         self._scheduler = scheduler
         self._rng = rng
@@ -185,7 +210,43 @@ class Network:
         """Repair every link."""
         self.cut = set()
 
+    def hold(self, links: Collection[tuple[str, str]], types: Collection[type[Message]]) -> Hold:
+        """Hold back messages as they arrive, including those that are in flight already."""
+        hold = Hold(links, types)
+        self.holds.append(hold)
+        self.changes += 1
+        return hold
+
+    def release(self, hold: Hold) -> None:
+        """End a hold, unless it has ended, and deliver its messages in order."""
+        if hold in self.holds:
+            self.holds.remove(hold)
+            self.changes += 1
+            for packet in hold.packets:
+                self._scheduler.after(0, self._arrive, *packet)
+
+    def remember(self) -> None:
+        """From now on, keep the latest delivered messages for `past`."""
+        self._past = {}
+
+    def past(self, receiver: str, kind: type[Message]) -> Sequence[Packet]:
+        """Return the latest messages of a type that reached a member's machine, oldest first."""
+        return (self._past or {}).get((receiver, kind), ())
+
+    def replay(self, packet: Packet) -> None:
+        """Deliver a message again."""
+        self.changes += 1
+        self._faults["replayed"] += 1
+        if self.trace is not None:
+            self.trace.record("duplicate", node=packet.link[0], to=packet.link[1], id=packet.id)
+        self._scheduler.after(0, self._arrive, *packet)
+
     def _arrive(self, link: tuple[str, str], message: Message, id: int, place: str) -> None:
+        for hold in self.holds:
+            if type(message) in hold.types and link in hold.links:
+                self._faults["held"] += 1
+                hold.packets.append(Packet(link, message, id, place))
+                return
         if link in self._cut:
             self._faults["cut"] += 1
             self._lose(link, id, "cut")
@@ -194,6 +255,9 @@ class Network:
             self._lose(link, id, "astray")
         else:
             self.delivered += 1
+            if self._past is not None:
+                past = self._past.setdefault((link[1], type(message)), deque(maxlen=REMEMBERED))
+                past.append(Packet(link, message, id, place))
             if not self._deliver(link[1], message):
                 self._lose(link, id, "down")
             elif self.trace is not None:
