@@ -191,7 +191,8 @@ class Cluster:
         self._host = {host.id: host for host in self.hosts}
         if setting.may_move:
             founding = setting.configuration.addresses
-            self.network.places = Places(self.scheduler, self.hosts, founding, config.election_timeout_ms * 1000)
+            timeout_us = config.election_timeout_ms * 1000
+            self.network.places = Places(self.scheduler, self.network, self.hosts, founding, timeout_us)
 
     def _drift_ppm(self, id: str) -> int:
         drift_ppm = self.setting.drift_ppm

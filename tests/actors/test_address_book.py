@@ -4,10 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.address_book import AddressBook, Entry
+from actors.address_book import MAX_PEERS, AddressBook, Entry
 from actors.storage import address_file
 from raft.changes import LEARNER, VOTER
 from raft.membership import Configuration
+from raft.messages import Heartbeat, VoteReply, WrongIncarnation
 
 pytestmark = pytest.mark.contract("M11")
 
@@ -37,6 +38,11 @@ def again(before, told, log=(OLD,)):
 def hear(book, **places):
     for id, place in places.items():
         book.hear(id, place, BOUND[id], CLUSTER)
+
+
+def prove(book, **places):
+    for id, place in places.items():
+        book.proofs.setdefault(id, {})[place] = BOUND[id]
 
 
 def places(book):
@@ -111,7 +117,7 @@ def test_a_member_that_moves_before_it_has_heard_of_the_cluster_says_where_it_is
         second.follow(known)
         second.settle(index, known)
         assert second.own == "new c"
-    assert second.is_unsettled
+    assert second.entries["c"].counts
 
     second.follow(configuration(NEW))
     assert second.settle(3, configuration(NEW))
@@ -126,88 +132,103 @@ def test_a_member_that_has_returned_to_where_it_once_was_is_not_misled_by_what_w
     assert back.settle(2, configuration(OLD))
     back.follow(configuration(NEW))
     assert back.own == "old a"
-    assert back.is_unsettled
     assert back.settle(3, configuration(NEW))
     assert again(back, {"a": "old a"}, [NEW]).own == "old a", "after another start, too"
 
     back.follow(configuration(NEW | {"a": "old a"}))
     assert back.settle(4, configuration(NEW | {"a": "old a"}))
-    assert not back.is_unsettled
+    assert not back.entries["a"].counts
 
 
-def test_a_leader_is_answered_where_another_was_that_has_another_disk_since():
-    """The log of this member is behind: it knows neither the swap nor the new disk."""
-    behind = book(OLD, founding=OLD)
-    behind.leader = "b"
-    behind.hear("b", "old c", BOUND["b"], CLUSTER)
-    assert behind.addresses("b")[0] == "old b", "c may be there as well"
-
-    behind.hear("c", "old b", BOUND["c"] + 10, CLUSTER)
-    assert behind.addresses("b")[0] == "old c"
-
-
-def test_what_a_member_says_itself_comes_first():
-    found = book(NEW, founding=OLD)
-    hear(found, b="here")
-
-    assert places(found) == {"b": ["here", "new b"], "c": ["new c"]}
-
-
-def test_another_who_bears_the_id_is_answered_where_it_is_and_draws_nothing_else_there():
-    """The member itself may never speak first: it may have just joined in place of the other one."""
+def test_messages_go_to_all_hints_until_one_is_proven():
     found = book()
-    assert found.hear("b", "impostor", 99, CLUSTER)
-    assert (found.addresses("b"), found.namesake("b")) == (["old b"], "impostor")
-    assert not found.has_heard("b")
+    hear(found, b="reported")
+    found.passed_on["c"] = {"b": (BOUND["b"], "passed on")}
+    assert found.hints("b") == found.addresses("b") == ["reported", "old b", "passed on"]
 
-    hear(found, b="here")
-    assert not found.hear("b", "impostor", 99, CLUSTER), "it is no news"
-    assert (found.addresses("b"), found.namesake("b")) == (["here", "old b"], "impostor")
-    found.hear("b", "here", 99, CLUSTER)
-    assert found.namesake("b") == "", "it is answered where the member is"
+    prove(found, b="old b")
+    assert (found.addresses("b"), found.hints("b")) == (["old b"], ["reported", "old b"])
+    assert found.proven() == {"b": (BOUND["b"], "old b")}
 
-    found.hear("c", "copy", 3, CLUSTER + 1)
-    assert changes(found, lambda id: "copy") == {}
+    prove(found, b="reported")
+    assert found.hints("b") == found.addresses("b") == ["reported"]
 
 
-def test_a_leader_is_answered_where_it_speaks_though_its_id_was_bound_to_another_when_this_member_was_here_last():
+def test_proofs_and_hints_of_another_incarnation_do_not_count():
     found = book()
-    found.hear("b", "new disk, new host", 99, CLUSTER)
+    hear(found, b="reported")
+    found.proofs["b"] = {"old b": 99}
+    found.passed_on["c"] = {"b": (99, "passed on")}
+
+    assert found.addresses("b") == ["reported", "old b"]
+    assert found.proven() == {}
+
+
+REFUSAL, VOTE, REQUEST = WrongIncarnation("a", 1, BOUND["b"]), VoteReply("a", 1, True), Heartbeat("a", 1, 1)
+
+
+def test_a_replaced_node_that_still_runs_gets_refusals_and_nothing_of_its_successor():
+    found = book()
+    found.hear("b", "replaced", 99, CLUSTER, leads=True)
+    assert (found.addresses("b"), found.has_heard("b"), found.is_replaced("b")) == (["old b"], False, True)
+    assert (found.namesake("b", REFUSAL), found.namesake("b", REQUEST)) == ("replaced", "")
+
+    hear(found, b="old b")
+    assert (found.namesake("b", REFUSAL), found.namesake("b", VOTE)) == ("replaced", "")
+    found.hear("b", "old b", 99, CLUSTER)
+    assert found.namesake("b", REFUSAL) == "", "it is answered where the member is"
+
+
+def test_a_vote_goes_to_the_incarnation_that_has_asked_although_the_log_binds_an_earlier_one():
+    found = book()
+    hear(found, b="old b")
+    found.hear("b", "successor", 99, CLUSTER)
+
+    assert found.namesake("b", VOTE) == "successor"
+
+
+def test_the_leader_is_answered_although_the_log_binds_an_earlier_incarnation_that_still_runs():
+    found = book()
+    found.hear("b", "successor", 99, CLUSTER, leads=True)
+    hear(found, b="old b")
+    prove(found, b="old b")
     found.leader = "b"
-    assert (found.addresses("b"), found.namesake("b")) == (["new disk, new host", "old b"], "")
+    assert found.addresses("b") == ["successor", "old b"]
 
     found.leader = "c"
     assert found.addresses("b") == ["old b"]
 
 
-def test_two_that_say_the_same_are_looked_for_where_they_were():
+def test_reports_of_unknown_nodes_are_limited_and_forgotten():
     found = book()
-    hear(found, b="old c")
-    assert found.addresses("b") == ["old b", "old c"], "c has not said that it is elsewhere"
-    hear(found, b="new", c="new")
-    assert places(found) == {"b": ["old b", "new"], "c": ["old c", "new"]}
+    assert sum(found.hear(f"n{number}", "somewhere", 1, CLUSTER) for number in range(1000)) == MAX_PEERS
 
-    hear(found, c="newer")
-    assert places(found) == {"b": ["new", "old b"], "c": ["newer", "old c"]}
+    found.follow(configuration(OLD))
+    assert not found.has_heard("n0")
 
 
-def test_a_program_of_the_base_level_may_only_repeat_where_it_was_founded():
-    found = book(founding=OLD, log=[NEW])
-    hear(found, b="old b")
-    assert found.addresses("b") == ["new b", "old b"]
+def test_a_copy_that_lags_behind_does_not_look_for_a_later_member_where_the_original_is():
+    before_c = Configuration(("a", "b"), addresses={"a": "old a", "b": "old b"}, cluster=CLUSTER)
+    copy = AddressBook("a", NEW, founding=before_c.addresses)
+    copy.begin(before_c, 1)
 
-    found.level = lambda: 2
-    assert found.addresses("b") == ["old b", "new b"]
+    copy.settle(2, before_c)
+    copy.follow(configuration(OLD))
+    assert copy.hints("c") == ["new c"]
+
+    copy.settle(4, before_c.replaced(addresses={"a": "new a", "b": "new b"}))
+    assert not copy.entries["c"].counts, "c is not a member of the copy"
 
 
-def test_the_first_address_counts_when_the_one_in_the_settings_belongs_to_another_member():
-    found = book({"a": "new a", "b": "old c", "c": "new a"}, founding=OLD)
-    hear(found, b="old b", c="old c")
-    assert places(found) == {"b": ["old b", "old c"], "c": ["old c", "new a"]}
+def test_a_copy_of_a_joining_member_does_not_take_the_addresses_of_the_original_from_the_log():
+    original = AddressBook("a", OLD)
+    original.begin(Configuration.unknown(), 0)
+    copy = AddressBook("a", NEW, original.entries)
+    copy.begin(Configuration.unknown(), 0)
 
-    swapped = book({"b": "old c", "c": "old b"}, founding=OLD)
-    hear(swapped, b="old b", c="old c")
-    assert places(swapped) == {"b": ["old c", "old b"], "c": ["old b", "old c"]}, "both may only repeat themselves"
+    copy.follow(configuration(OLD))
+
+    assert places(copy) == {"b": ["new b"], "c": ["new c"]}
 
 
 def test_what_a_member_says_of_itself():
@@ -246,8 +267,15 @@ def test_where_a_member_was_founded_replaces_nothing_if_its_program_may_only_rep
     hear(found, b="old b")
     assert changes(found, lambda id: found.own if id == "a" else "old b") == {}
 
-    found.level = lambda: 2
+    prove(found, b="old b")
     assert changes(found, lambda id: found.own if id == "a" else "old b") == {"b": (VOTER, "old b")}
+
+
+def test_a_report_from_another_cluster_is_not_committed():
+    found = book()
+    found.hear("c", "elsewhere", BOUND["c"], CLUSTER + 1)
+
+    assert changes(found, lambda id: "elsewhere") == {}
 
 
 def test_nobody_is_written_down_in_the_place_of_another():
@@ -316,12 +344,3 @@ def test_what_is_remembered_is_read_as_it_was_written(remembered):
     assert address_file.decode(data[:-1]) is None
     assert address_file.decode(data[:16] + b"\xff" + data[17:]) is None
     assert address_file.decode(b"") is None
-
-
-def test_below_level_2_a_stale_entry_does_not_lead_to_another_member_that_says_it_is_there():
-    """b is where it was founded, and was never at c's new place, as a list of that time says."""
-    stale = book(OLD | {"b": "new c"}, founding=OLD)
-
-    hear(stale, b="old b", c="new c")
-
-    assert stale.addresses("b")[0] == "old b"

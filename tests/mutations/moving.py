@@ -5,74 +5,101 @@ from __future__ import annotations
 from .mutation import Mutation, in_actors, in_core
 
 _BOOK = "tests/actors/test_address_book.py"
+_SCENARIOS = "tests/transport_sim/test_scenarios_moving.py"
+_ROUTES = "tests/transport_zmq/test_routes.py"
+
+
+def _in_book(name: str, before: str, after: str, test: str = _BOOK) -> Mutation:
+    return Mutation(name, (("actors/address_book.py", before, after),), test)
+
 
 MOVING = (
     in_actors(
         "a changed address counts at one start only",
         "address_book",
         "            if id not in self.entries or self.entries[id].address != address:\n"
-        "                self.entries[id] = Entry(address, id in counts)\n",
+        "                self.entries[id] = Entry(address, counts)\n",
         "            is_news = id not in self.entries or self.entries[id].address != address\n"
         "            self.entries[id] = Entry(address, is_news)\n",
     ),
-    Mutation(
-        "what is stored comes before what a member says itself",
-        (
-            (
-                "actors/address_book.py",
-                "places = [report.address, expected] if",
-                "places = [expected, report.address] if",
-            ),
-        ),
-        _BOOK,
+    _in_book(
+        "proven addresses are not passed on",
+        "for of, address in passed if incarnation in (0, of)]",
+        "for of, address in passed if False]",
+        _SCENARIOS,
     ),
-    Mutation(
+    _in_book(
+        "a report of the bootstrap address is ignored at the base level",
+        "found = [report.address if report else NOWHERE, self._listed(member)]",
+        "is_old = self._configuration.feature_level == BASE_LEVEL and report and report.address == "
+        "self._founding.get(member)\n"
+        "        found = [report.address if report and not is_old else NOWHERE, self._listed(member)]",
+        _SCENARIOS,
+    ),
+    _in_book(
+        "the first hint is used without a proof",
+        "return hints[-1:] if hints and self._is_proven(member, hints[-1]) else hints",
+        "return hints[:1]",
+    ),
+    _in_book(
+        "an answer of any incarnation proves an address",
+        "self.proofs.get(member, {}).get(address) == self._incarnation(member)",
+        "address in self.proofs.get(member, {})",
+    ),
+    _in_book(
+        "the configured address is probed beside a changed entry",
+        "dict.fromkeys(found)",
+        "dict.fromkeys([*found, self._configuration.addresses.get(member)])",
+    ),
+    _in_book(
         "who was replaced and still runs draws what is for its successor",
-        (("actors/address_book.py", "(bound and member != self.leader)", "False"),),
-        _BOOK,
+        "if member == self.leader and member in self._led_as:",
+        "if member in self._led_as:",
     ),
-    Mutation(
+    _in_book(
+        "a vote goes to the incarnation in the log, not to the one that has asked",
+        "not in _FOR_THE_ASKER:",
+        "not in REFUSALS:",
+    ),
+    _in_book(
         "an old list of addresses counts at every start",
-        (
-            (
-                "actors/address_book.py",
-                "            if id not in self.entries or self.entries[id].address != address:\n",
-                "            if True:\n",
-            ),
-        ),
-        _BOOK,
+        "            if id not in self.entries or self.entries[id].address != address:\n",
+        "            if True:\n",
     ),
-    Mutation(
+    _in_book(
         "any other address in the log ends a changed one, though it may be older",
-        (
-            (
-                "actors/address_book.py",
-                "committed.addresses.get(id) in (entry.address, self._confirmed(id))",
-                "committed.addresses.get(id) != self._founding.get(id)",
-            ),
-        ),
-        _BOOK,
+        "address in (entry.address, self._claimed(id))",
+        "address != self._founding.get(id)",
     ),
-    Mutation(
+    _in_book(
+        "an old configuration without a member ends its changed entry",
+        "(is_current and id not in committed.members)",
+        "id not in committed.members",
+    ),
+    _in_book(
         "who has moved before it heard of the cluster takes itself for where it was",
-        (("actors/address_book.py", "self.entries.keys() & {self.member}", "()"),),
-        _BOOK,
+        "bool(configuration.members or self.entries)",
+        "bool(configuration.members)",
     ),
-    Mutation(
+    _in_book(
         "who has returned to where it once was believes what was agreed on in between",
-        (
-            (
-                "actors/address_book.py",
-                "self._has_news_of_itself = self.member in self.entries",
-                "self._has_news_of_itself = False",
-            ),
-        ),
-        _BOOK,
+        "self._started_elsewhere = self.member in self.entries",
+        "self._started_elsewhere = False",
+    ),
+    _in_book(
+        "what was agreed on long ago ends a changed address",
+        "        if commit_index <= self._last_index:\n",
+        "        if False:\n",
     ),
     Mutation(
-        "what was agreed on long ago ends a changed address",
-        (("actors/address_book.py", "        if commit_index <= self._last_index:\n", "        if False:\n"),),
-        "tests/transport_sim/test_scenarios_moving.py",
+        "a connection is taken for a proof",
+        (("transport_zmq/peers/peer.py", "if at in self.proofs or not self.answers_probes)", "if True)"),),
+        _ROUTES,
+    ),
+    Mutation(
+        "a proof outlives its connection",
+        (("transport_zmq/peers/peer.py", "if link.answered_by and link.channel.connected}", "if link.answered_by}"),),
+        _ROUTES,
     ),
     in_core(
         "two members are given the same address",

@@ -107,19 +107,31 @@ def test_members_that_return_before_the_first_election_are_found_by_one_with_an_
         settle(cluster)
 
 
-def test_a_transfer_brings_back_a_member_that_has_moved_and_does_not_know_its_leader():
-    # Seed 25701637: the log of the member does not name the leader, which looks for it at its old address.
+def test_others_pass_on_the_address_of_a_moved_member_whose_log_does_not_name_the_leader():
+    # Seed 25701637: neither the member nor the leader knew where the other was.
     with Scenario(nodes=3, spares=1, may_move=True) as cluster:
         settle(cluster)
         cluster.crash("n3")
         cluster.expect_success(cluster.add("n4"))
         cluster.expect_success(cluster.transfer("n4"))
+
         cluster.move("n3")
-        cluster.run(2 * cluster.election_timeout_ms)
 
-        cluster.expect_success(cluster.transfer("n1"))
+        cluster.run_until(lambda: is_known(cluster), what="the leader knows where n3 is")
+        assert cluster.leader() == "n4"
 
-        settle(cluster)
+
+def test_members_that_swap_back_at_the_base_level_are_found_by_one_whose_list_has_the_swap():
+    # Seed 26100001: n1 took the reports of both for repetitions, and sent each one's messages to the other.
+    ids = ("n1", "n2", "n3")
+    with Scenario(nodes=3, may_move=True, programs=dict.fromkeys(ids, 1)) as cluster:
+        cluster.move("n2", "n3", swap=True)
+        cluster.move("n1")
+        cluster.move("n2", "n3", swap=True)
+
+        cluster.elect("n3")
+        cluster.expect_success(cluster.propose())
+        cluster.run_until(lambda: len({cluster.node(id).log.commit_index for id in ids}) == 1, what="equal logs")
 
 
 def test_a_member_keeps_its_new_address_through_a_crash_before_its_disk_has_the_commit():

@@ -55,6 +55,10 @@ class Port:
     def is_connected_to(self, *names):
         return all(self.transport.connected.get(name) for name in names)
 
+    def link_to(self, name):
+        (link,) = self.transport._peers[name].links.values()
+        return link
+
     def close(self):
         self.transport.release()
         self.network.close()

@@ -30,8 +30,8 @@ def test_no_socket_stops_reading_since_any_could_be_the_one(pair, closing):
         ClientConnection(n1.network, route, lambda: None, lambda frame: None, lambda: None, lambda refusal: None)
     )
     senders = [
-        n1.transport._peers["n2"]._channel._connection,
-        n1.transport._peers["n2"]._snapshot_channel._connection,
+        n1.link_to("n2").channel._connection,
+        n1.link_to("n2").snapshot_channel._connection,
         asking,
     ]
 

@@ -151,7 +151,7 @@ def test_no_heartbeat_waits_behind_a_snapshot(closing):
     port = slow.bind_to_random_port("tcp://127.0.0.1")
     n1.transport.follow(configuration(n1=n1.address, n2=f"127.0.0.1:{port}"))
     chunk = SnapshotChunk("n1", 3, Snapshot(5, 3, 0, configuration(n1="")), 5, 0, b"x" * 900_000, False)
-    channel = n1.transport._peers["n2"]._snapshot_channel
+    channel = n1.link_to("n2").snapshot_channel
     wait_until(lambda: n1.is_connected_to("n2") and channel.connected)
     while not n1.statistics.dropped[QUEUE_FULL]:
         channel.send(wire.frame_of(Header(PEER, 0, 0, "n1", "n2"), [chunk]))

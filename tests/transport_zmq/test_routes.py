@@ -20,6 +20,7 @@ from transport_zmq.sockets import channel, connection
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.network import Network
 from transport_zmq.statistics import NO_PEER, NODE_DOWN
+from transport_zmq.wire import probes
 from transport_zmq.wire.frame import PEER, Header
 
 BEAT = Heartbeat("n1", 1, 1)
@@ -88,9 +89,9 @@ def test_a_peer_that_has_gone_silent_is_given_up(closing, monkeypatch, load):
     accepting = gevent.spawn(silent_peer, listening)
     n1.transport.follow(configuration(n1=n1.address, n2=f"127.0.0.1:{listening.getsockname()[1]}"))
     closing(accepting.get())
-    peer = n1.transport._peers["n2"]
-    wait_until(lambda: peer._channel.connected or peer._snapshot_channel.connected)
-    given_up = peer._channel if peer._channel.connected else peer._snapshot_channel
+    link = n1.link_to("n2")
+    wait_until(lambda: link.channel.connected or link.snapshot_channel.connected)
+    given_up = link.channel if link.channel.connected else link.snapshot_channel
 
     append = Append("n1", 3, 4, 3, 4, (Entry(5, 3, COMMAND, b"x" * load, 9),))
     for _ in range(50 if load else 0):
@@ -261,47 +262,70 @@ def test_a_member_that_has_moved_greets_the_others_though_it_has_nothing_to_say(
     assert n2.transport.reached("n2") == "", "it need not look for itself any more"
 
 
-def test_the_first_address_is_taken_as_soon_as_it_works(closing, monkeypatch):
-    monkeypatch.setattr(channel, "FIRST_PATIENCE_S", 0.2)
-    monkeypatch.setattr(channel, "PREFER_S", 0.05)
-    network = closing(Network())
-    away, there = Port("n2"), closing(Port("n2"))
-    first, second = Address.parse(away.address), Address.parse(there.address)
-    away.close()
-
-    def connect(route, on_change):
-        return connection.Connection(network, route, 1000, on_change)
-
-    told = []
-    way = closing(
-        channel.Channel(network.resolve, lambda: [None], connect, on_connected=lambda: told.append(way.reached))
-    )
-    way.set_addresses([first, second])
-    wait_until(lambda: way.reached == second)
-    closing(reopened("n2", str(first)))
-    wait_until(lambda: way.reached == first)
-
-    assert (told[0], told[-1]) == (second, first)
+def member(closing, name, advertise="127.0.0.1:0"):
+    """A transport that signs its frames, so that it probes and answers."""
+    port = closing(Port(name, advertise=advertise))
+    port.transport.signature = lambda: (BOUND["cluster"], BOUND["incarnations"][name])
+    port.transport.probe_s = 0.05
+    return port
 
 
-def test_who_is_closed_while_it_tries_a_better_address_leaves_nothing(closing, monkeypatch):
-    monkeypatch.setattr(channel, "FIRST_PATIENCE_S", 0.5)
-    network, away, there = Network(), Port("n2"), closing(Port("n2"))
-    first, second = Address.parse(away.address), Address.parse(there.address)
-    away.close()
-    opened = []
+def run_until(ports, condition):
+    """Let the transports probe, as they do when their nodes send."""
 
-    def connect(route, on_change):
-        opened.append(connection.Connection(network, route, 1000, on_change))
-        return opened[-1]
+    def holds():
+        for port in ports:
+            port.transport.send([])
+        return condition()
 
-    way = channel.Channel(network.resolve, lambda: [None], connect)
-    way.set_addresses([first, second])
-    wait_until(lambda: way.reached == second and opened[-1].route.address == first)
+    wait_until(holds)
 
-    way.close()
-    assert all(each._socket.closed for each in opened), "its network is about to end"
-    network.close()
+
+@pytest.mark.contract("M11")
+def test_a_reported_address_at_which_another_process_listens_is_not_used(closing):
+    bystander = closing(Port("n9"))
+    n1, n2 = member(closing, "n1"), member(closing, "n2", advertise=bystander.address)
+    for port in (n1, n2):
+        port.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="").replaced(**BOUND))
+
+    run_until([n1, n2], lambda: n1.transport.book.proven() and bystander.statistics.refused[RECEIVER])
+
+    assert n1.transport.book.hints("n2") == [bystander.address, n2.address]
+    assert n1.transport.book.addresses("n2") == [n2.address]
+    assert [port.transport.book.moved(port.transport.reached).changes for port in (n1, n2)] == [[], []]
+
+
+@pytest.mark.contract("M11")
+def test_a_third_member_passes_on_an_address_each_time_that_it_changes(closing):
+    n1, n2 = member(closing, "n1"), member(closing, "n2")
+    for port in (n1, n2):
+        port.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="").replaced(**BOUND))
+
+    for _ in range(2):
+        n3 = member(closing, "n3")
+        n3.transport.follow(configuration(n1="", n2=n2.address, n3=n3.address).replaced(**BOUND))
+        run_until([n1, n2, n3], lambda n3=n3: n1.transport.reached("n3") == n3.address)
+        n1.transport.send([("n3", BEAT)])
+        wait_until(lambda n3=n3: n3.messages)
+        n3.transport.release()
+
+
+@pytest.mark.contract("M11")
+def test_an_answer_to_another_probe_proves_nothing_and_passes_nothing_on(closing):
+    n1, n2 = member(closing, "n1"), closing(Port("n2"))
+    n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="").replaced(**BOUND))
+    wait_until(lambda: n1.is_connected_to("n2"))
+    header, nonce = Header(probes.ANSWER, 7, 2, "n2", "n1", n2.address), n1.link_to("n2").nonce
+    probe = Header(PEER, 7, nonce, "n1", "n2")
+    sender = closing(Stranger(n1.address))
+
+    sender.send(probes.answer(header, probe._replace(incarnation=nonce ^ 1), {"n3": (3, n2.address)}))
+    wait_until(lambda: n1.statistics.frames_received == 1)
+    assert (n1.transport.book.proven(), n1.transport.book.hints("n3")) == ({}, [])
+
+    sender.send(probes.answer(header, probe, {"n3": (3, n2.address)}))
+    wait_until(lambda: n1.transport.book.proven() == {"n2": (2, n2.address)})
+    assert n1.transport.book.hints("n3") == [n2.address]
 
 
 def test_a_peer_that_was_away_for_very_long_is_found_again(closing, monkeypatch):
@@ -317,8 +341,7 @@ def test_a_peer_that_was_away_for_very_long_is_found_again(closing, monkeypatch)
         attempts.append(route)
         return connection.Connection(network, route, 1000, on_change)
 
-    way = closing(channel.Channel(network.resolve, lambda: [None], connect))
-    way.set_addresses([address])
+    way = closing(channel.Channel(address, network.resolve, lambda: [None], connect))
     wait_until(lambda: len(attempts) > 1100)  # the pause between them doubles, but not for ever
     monkeypatch.setattr(channel, "MAX_PATIENCE_S", 1.0)
     closing(Port("n2", listen=str(address)))
@@ -359,5 +382,6 @@ def test_who_is_busy_itself_reads_that_it_is_connected_before_it_begins_again(cl
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address))
     gevent.sleep(0.001)
     time.sleep(0.5)
-    wait_until(lambda: n1.is_connected_to("n2") and n1.transport._peers["n2"]._snapshot_channel.connected)
+    wait_until(lambda: n1.is_connected_to("n2") and n1.link_to("n2").snapshot_channel.connected)
+    wait_until(lambda: n2.statistics.connections >= 2)  # the listener may learn of them later
     assert n2.statistics.connections == 2

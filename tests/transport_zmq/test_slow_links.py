@@ -52,7 +52,7 @@ def test_a_chunk_of_a_snapshot_is_not_repeated_while_it_is_on_its_way(closing):
     link = closing(SlowLink(n2.address, RATE))
     n1.transport.follow(configuration(n1=n1.address, n2=link.address))
     wait_until(lambda: link.connections == 2)  # one is for snapshots
-    wait_until(lambda: n1.transport._peers["n2"]._snapshot_channel.connected)
+    wait_until(lambda: n1.link_to("n2").snapshot_channel.connected)
 
     n1.transport.send(chunk(0))
     gevent.sleep(0.05)

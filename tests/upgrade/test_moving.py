@@ -2,8 +2,10 @@
 
 import pytest
 
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, trio, until
+from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
+from tests.transport_zmq.daemon.test_moving import QUICK, Cluster, elsewhere
 from tests.upgrade.programs import TODAYS
+from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 
 
 def start(daemons, programs, serving=3):
@@ -43,3 +45,34 @@ def test_members_of_both_programs_that_have_all_moved_find_together(released, tm
     start(after, [TODAYS] * 3)
     wanted = {daemon.id: daemon.address for daemon in after}
     until(lambda: all(daemon.status.get("configuration", {}).get("addresses") == wanted for daemon in after))
+
+
+@pytest.mark.contract("M11", "M10")
+@pytest.mark.parametrize("upgraded", [("n1",), ("n1", "n2")], ids=["one upgraded", "two upgraded"])
+def test_members_move_in_a_cluster_with_the_previous_release(previous, upgraded, tmp_path, closing):
+    cluster = Cluster(map(closing, trio(tmp_path, QUICK)))
+    programs = {id: TODAYS if id in upgraded else previous for id in cluster.daemons}
+    start(list(cluster.daemons.values()), programs.values())
+    with cluster.client() as client:
+        client.put("kept", "1", 30)
+
+    def move(*ids):
+        for id in ids:
+            cluster.daemons[id].kill()
+            cluster.daemons[id] = closing(elsewhere(cluster.daemons[id], options=QUICK))
+        for id in ids:
+            cluster.daemons[id].arguments += ["--peers", cluster.members]
+        start([cluster.daemons[id] for id in ids], [programs[id] for id in ids])
+        until(cluster.is_known, f"do all know the new address of {ids}")
+
+    # A leader of either release commits the move of a member of the other one.
+    for leader, mover in (("n1", "n3"), ("n3", "n1")):
+        if until(lambda: leader_of(cluster.daemons.values())).id != leader:
+            with cluster.client() as client:
+                client.transfer(leader, 30)
+        move(mover)
+    move("n1", "n2", "n3")
+
+    with cluster.client() as client:
+        assert client.get("kept", 30) == b"1"
+    assert [reason for reason in (FRAME_KIND, MALFORMED, VERSION) if reason in cluster.daemons["n3"].told] == []

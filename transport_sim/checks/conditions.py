@@ -35,6 +35,7 @@ class Conditions:
         self._hosts = hosts
         self._timeout_us = timeout_us
         self._disks_changed = 0
+        self._cut: set[tuple[str, str]] = set()
 
     def state(self) -> tuple[int, int]:
         """Return a value that changes with the conditions: machines, links, clocks, disks, requests or members.
@@ -56,7 +57,9 @@ class Conditions:
         if not self._messages_arrive():
             return []
         fit = [host for host in self._hosts if self._works(host) and self._has_good_disk(host)]
-        if not self._network.cut:
+        places = self._network.places
+        self._cut = self._network.cut if places is None else self._network.cut | places.lost_links()
+        if not self._cut:
             return self._voters(fit)
         for host in fit:
             together = self._connected(host, fit)
@@ -77,7 +80,6 @@ class Conditions:
             and not self._network.late
             and not self._network.is_tapped
             and not self._network.holds
-            and not (self._network.places is not None and self._network.places.lead_astray)
             and not any(host.is_paused for host in self._hosts)
             and not any(host.actor is None and self._network.has_strays_of(host.id) for host in self._hosts)
         )
@@ -92,8 +94,7 @@ class Conditions:
     # Links
 
     def _linked(self, one: Host, other: Host) -> bool:
-        cut = self._network.cut
-        return (one.id, other.id) not in cut and (other.id, one.id) not in cut
+        return (one.id, other.id) not in self._cut and (other.id, one.id) not in self._cut
 
     def _connected(self, centre: Host, fit: Sequence[Host]) -> list[Host]:
         """Return a fully connected group around a host, or an empty list.

@@ -251,7 +251,7 @@ class Injector:
     def _move(self) -> None:
         """Restart some or all machines at other addresses, possibly at each other's."""
         places = self._network.places
-        # A joining member that has not received the configuration yet knows no one whom it could tell its new address.
+        # An assumption in docs/contract.md: a joining member does not move before it has received a configuration.
         running = [host for host in self._hosts if host.actor is not None and host.node.configuration.members]
         hosts = self._rng.shuffle(running)[: self._rng.pick((1, 2, len(self._hosts)))]
         swap = self._rng.happens(0.5) and len(hosts) > 1

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
-from raft.messages import REFUSALS, Message, SnapshotChunk
+from raft.messages import Message, SnapshotChunk
 
 from .rng import RandomSource
 from .scheduler import Scheduler
@@ -137,7 +137,7 @@ class Network:
                 self._faults["cut"] += 1
                 self._lose(link, id, "cut")
                 continue
-            if self.places is not None and not self.places.finds(sender, receiver, type(message) in REFUSALS):
+            if self.places is not None and not self.places.finds(sender, receiver, message):
                 self._faults["astray"] += 1
                 self._lose(link, id, "astray")
                 continue

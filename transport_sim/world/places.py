@@ -1,8 +1,8 @@
 """The addresses of machines, and the addresses that each member knows of the others (contract M11).
 
-A message goes to the machine at the address where the sender expects the receiver. It names its receiver, so any other
-member drops it. Machines move with their disks, to new addresses or to each other's. Machines that moved learn all
-current addresses; the others are not informed.
+Each member runs the real `AddressBook`; this module stands in for its connections and probes. A message arrives if the
+sender has the receiver's address among those it sends to. Machines move with their disks, to new addresses or to each
+other's. Machines that moved learn all current addresses; the others are not informed.
 """
 
 from __future__ import annotations
@@ -13,12 +13,14 @@ from typing import TYPE_CHECKING
 from actors.address_book import AddressBook, Entry
 
 if TYPE_CHECKING:
+    from raft.membership import Configuration
     from raft.messages import Message
 
     from .host import Host
+    from .network import Network
     from .scheduler import Scheduler
 
-GREETING_US = 20_000  # time until a member is connected to newly known members
+GREETING_US = 20_000  # time until a member is connected to a new hint
 
 
 def first_place(id: str) -> str:
@@ -31,6 +33,7 @@ class Places:
 
     Args:
         scheduler: virtual time.
+        network: knows which links are cut.
         hosts: all hosts; the list may be filled later.
         founding: addresses in the initial configuration.
         timeout_us: the election timeout.
@@ -41,20 +44,29 @@ class Places:
     """
 
     def __init__(
-        self, scheduler: Scheduler, hosts: Sequence[Host], founding: Mapping[str, str], timeout_us: int
+        self,
+        scheduler: Scheduler,
+        network: Network,
+        hosts: Sequence[Host],
+        founding: Mapping[str, str],
+        timeout_us: int,
     ) -> None:
         self.moves = 0
         self.commits = 0
         self._scheduler = scheduler
+        self._network = network
         self._hosts = hosts
         self._founding = founding
-        self._pause_us = timeout_us // 4
+        self._timeout_us = timeout_us
         self._at: dict[str, str] = {}
         self._books: dict[str, AddressBook] = {}
         self._told: dict[str, dict[str, str]] = {}
         self._remembered: dict[str, tuple[int, dict[str, Entry]]] = {}  # with the incarnation of the disk
-        self._connected_as_of: dict[str, int] = {}  # index of the configuration whose members it is connected to
-        self._asks_again_us = 0
+        self._followed: dict[str, Configuration] = {}
+        self._links: dict[str, dict[str, int]] = {}  # by member: whom it is connected to, and which start of that one
+        self._probes_at_us: dict[str, int] = {}
+        self._connecting: set[str] = set()
+        self._looks_at_us: dict[str, int] = {}
 
     def of(self, id: str) -> str:
         """Return the current address of a machine."""
@@ -80,69 +92,115 @@ class Places:
         book = self._books[host.id] = AddressBook(host.id, told, remembered, {} if host.joins else self._founding)
         book.begin(host.node.configuration, host.node.log.last_index)
         book.incarnation = host.disk.incarnation
-        book.level = lambda: host.node.features.level
         self._remembered[host.id] = host.disk.incarnation, dict(book.entries)
-        self._scheduler.after(GREETING_US, self._greet, host, host.starts)
+        self._links[host.id] = {}
+        for other in self._hosts:
+            self._connect_soon(other)
 
-    def finds(self, sender: str, receiver: str, refuses: bool = False) -> bool:
-        """Whether a message reaches its receiver; a refusal goes to the machine that wrongly uses the receiver's id."""
-        there = self._living()
+    def finds(self, sender: str, receiver: str, message: Message) -> bool:
+        """Whether a message is sent to the address of its receiver."""
         book = self._books[sender]
-        namesake = book.namesake(receiver) if refuses else ""
-        addresses = [namesake] if namesake else book.addresses(receiver)
-        return next((there[place] == receiver for place in addresses if place in there), False)
+        namesake = book.namesake(receiver, message)
+        return self.of(receiver) in ([namesake] if namesake else book.addresses(receiver))
 
     def heard(self, receiver: str, message: Message) -> None:
         """Learn the sender's address from a received message."""
-        self._hear(receiver, message.sender, message.incarnation, message.cluster)
+        if message.sender in self._books:
+            self._hear(receiver, message.sender, message.incarnation, message.cluster, message.from_leader)
 
     def turn_ended(self, host: Host) -> None:
         """Follow changes of the configuration and of the commit index after a turn."""
         node, book = host.node, self._books[host.id]
         known = node.log.configurations
-        book.follow(known.newest)
-        if self._connected_as_of.get(host.id) != known.newest_index:
-            self._connected_as_of[host.id] = known.newest_index
-            self._scheduler.after(GREETING_US, self._greet, host, host.starts)
+        if self._followed.get(host.id) is not known.newest:
+            self._followed[host.id] = known.newest
+            book.follow(known.newest)
+            self._connect_soon(host)
         book.leader = node.role.leader
-        if book.is_unsettled and book.settle(node.log.appliable_index, known.at(node.log.appliable_index)):
+        if self._scheduler.now_us >= self._probes_at_us.get(host.id, 0):
+            self._probes_at_us[host.id] = self._scheduler.now_us + self._timeout_us
+            self._connect(host, is_due=True)
+        if self._scheduler.now_us < self._looks_at_us.get(host.id, 0):
+            return
+        self._looks_at_us[host.id] = self._scheduler.now_us + self._timeout_us // 4  # as often as a daemon
+        if book.settle(node.log.appliable_index, known.at(node.log.appliable_index)):
             self._remembered[host.id] = host.disk.incarnation, dict(book.entries)
         leader = node.leading
         is_over = leader is not None and leader.has_committed and known.newest_index <= node.log.commit_index
-        if not is_over or known.newest.joint or self._scheduler.now_us < self._asks_again_us:
+        if not is_over or known.newest.joint:
             return
-        moved = book.moved(lambda id: self.of(id) if id == host.id or self.finds(host.id, id) else "")
+        moved = book.moved(lambda id: self.of(id) if id == host.id or id in book.proven() else "")
         if moved.changes:
-            self._asks_again_us = self._scheduler.now_us + self._pause_us
             host.change(moved.changes, self._changed)
 
-    @property
-    def lead_astray(self) -> bool:
-        """Whether a running member cannot find another running one."""
-        running = [host for host in self._hosts if host.actor is not None]
-        return self.moves > 0 and any(
-            not self.finds(host.id, id)
-            for host in running
-            for id in host.node.configuration.members
-            if id != host.id and id in [other.id for other in running]
-        )
+    def lost_links(self) -> set[tuple[str, str]]:
+        """Return the pairs of running members that need not find each other: an assumption in docs/contract.md.
+
+        Neither has a hint of the other's address, and no third member is in touch with both.
+        """
+        running = [host for host in self._hosts if host.actor is not None and self.moves]
+        in_touch: dict[str, set[str]] = {host.id: {host.id} for host in running}
+        for host in running:
+            for other in self._reachable(host):
+                in_touch[host.id].add(other.id)
+                in_touch[other.id].add(host.id)
+        named = [(host.id, id) for host in running for id in host.node.configuration.members if id in in_touch]
+        return {link for a, b in named if not in_touch[a] & in_touch[b] for link in ((a, b), (b, a))}
 
     def _changed(self, error: Exception | None, _: object) -> None:
         self.commits += error is None
 
-    def _living(self) -> dict[str, str]:
-        return {self.of(host.id): host.id for host in self._hosts if host.actor is not None}
+    def _peers(self, host: Host) -> list[Host]:
+        """Return the hosts that a member looks for: those in its configuration, and those that have spoken to it."""
+        book, members = self._books[host.id], host.node.configuration.members
+        return [
+            other for other in self._hosts if other is not host and (other.id in members or book.has_heard(other.id))
+        ]
 
-    def _greet(self, host: Host, start: int) -> None:
-        """Let members that are now connected exchange their addresses."""
-        if host.actor is None or host.starts != start:
-            return
-        running = [other for other in self._hosts if other.actor is not None and other is not host]
-        for speaker, listener in [link for other in running for link in ((host, other), (other, host))]:
-            if self.finds(speaker.id, listener.id):
-                identity = speaker.node.identity
-                self._hear(listener.id, speaker.id, identity.incarnation, identity.cluster)
+    def _reachable(self, host: Host) -> list[Host]:
+        """Return the peers that run at one of a member's hints, and are not cut off from it."""
+        book, cut = self._books[host.id], self._network.cut
+        return [
+            other
+            for other in self._peers(host)
+            if other.actor is not None
+            and not {(host.id, other.id), (other.id, host.id)} & cut
+            and self.of(other.id) in book.hints(other.id)
+        ]
 
-    def _hear(self, listener: str, speaker: str, incarnation: int, cluster: int) -> None:
-        if speaker in self._books:
-            self._books[listener].hear(speaker, self._books[speaker].own, incarnation, cluster)
+    def _connect_soon(self, host: Host) -> None:
+        def connect() -> None:
+            self._connecting.remove(host.id)
+            if host.actor is not None:
+                self._connect(host)
+
+        if host.id not in self._connecting:
+            self._connecting.add(host.id)
+            self._scheduler.after(GREETING_US, connect)
+
+    def _connect(self, host: Host, is_due: bool = False) -> None:
+        """Drop the proofs of broken connections and probe over new ones; over all, if it is due and any is unproven."""
+        book, before = self._books[host.id], self._links[host.id]
+        reachable = self._reachable(host)
+        links = self._links[host.id] = {other.id: other.starts for other in reachable}
+        book.proofs = {id: proofs for id, proofs in book.proofs.items() if links.get(id, 0) == before.get(id)}
+        is_due = is_due and len(book.proven()) < len(self._peers(host))
+        for other in reachable:
+            if is_due or before.get(other.id) != other.starts:
+                self._probe(host, other)
+
+    def _probe(self, host: Host, other: Host) -> None:
+        book, answering = self._books[host.id], self._books[other.id]
+        self._hear(other.id, host.id, host.disk.incarnation, host.node.identity.cluster)
+        is_connected_back = self._links[other.id].get(host.id) == host.starts
+        if is_connected_back and not other.is_paused and self.of(host.id) in answering.addresses(host.id):
+            book.proofs[other.id] = {self.of(other.id): other.disk.incarnation}
+            self._hear(host.id, other.id, other.disk.incarnation, other.node.identity.cluster)
+            if book.passed_on.get(other.id) != (proven := answering.proven()):
+                book.passed_on[other.id] = proven
+                self._connect_soon(host)
+
+    def _hear(self, listener: str, speaker: str, incarnation: int, cluster: int, leads: bool = False) -> None:
+        book = self._books.get(listener)
+        if book is not None and book.hear(speaker, self._books[speaker].own, incarnation, cluster, leads):
+            self._connect_soon(next(host for host in self._hosts if host.id == listener))

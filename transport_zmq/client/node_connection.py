@@ -174,8 +174,7 @@ class NodeConnection:
         self._alarm = Alarm(LOOK_S, self._check_pending, network.loop)
         self._late_alarm = Alarm(WAIT_S, self._check_pending, network.loop)
         self._keys: list[str | None] = [*server_keys] if server_keys else [None]
-        self._channel = Channel(network.resolve, lambda: self._keys, self._connect, network.loop)
-        self._channel.set_addresses([address])
+        self._channel = Channel(address, network.resolve, lambda: self._keys, self._connect, network.loop)
 
     @property
     def name(self) -> str:

@@ -1,6 +1,6 @@
 """The addresses of the other members: a daemon remembers them, has the cluster agree on them, and logs who is missing.
 
-`actors.address_book` decides which address counts. This module acts on that after turns of the node, but only now and
+`actors.address_book` keeps the hints and proofs. This module acts on that after turns of the node, but only now and
 then; in an idle cluster only heartbeats cause turns.
 """
 
@@ -76,11 +76,11 @@ class MemberAddresses:
             is_outside: returns whether the cluster has not added this member, or no longer wants it.
         """
         self._actor, self._transport, self._is_outside = actor, transport, is_outside
-        self.book.level = lambda: actor.feature_level
         self.book.incarnation = actor.incarnation
         self.book.begin(actor.configuration, actor.status().last_index)
         if self.book.entries != (self._remembered or self._founded_with):
             self._save()
+        transport.probe_s = self._timeout_s
         transport.signature = lambda: (actor.cluster, actor.incarnation)
         transport.follow(actor.configuration)
 
@@ -88,7 +88,7 @@ class MemberAddresses:
         """Do what is due; call it now and then, after turns of the node."""
         if self._actor is None or self._transport is None:
             return
-        if self.book.is_unsettled and self.book.settle(*self._actor.committed_on_disk):
+        if self.book.settle(*self._actor.committed_on_disk):
             self._saving = get_hub().threadpool.spawn(self._save)
         leader = self._actor.leader
         if leader is None:

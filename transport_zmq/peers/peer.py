@@ -1,8 +1,10 @@
-"""One other member, as this one sees it: its addresses, and two channels to it."""
+"""One other member, as this one sees it: a link to each address where it may be."""
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from actors.log import logger
 from raft.messages import Message, SnapshotChunk
@@ -17,20 +19,29 @@ from transport_zmq.wire.framing import Framer
 from transport_zmq.wire.limits import Limits
 
 
+@dataclass
+class Link:
+    """Two channels to one address, so that no heartbeat waits behind a snapshot."""
+
+    channel: Channel
+    snapshot_channel: Channel
+    nonce: int = 0  # for probes over the present connection
+    answered_by: int = 0  # the incarnation that has returned the nonce
+
+
 class Peer:
-    """The connection to one other member.
+    """The links to one other member.
 
     Reaching another member by mistake is harmless: each frame names its receiver, and with CURVE the keys differ.
 
     Args:
         name: the id of the member.
-        network: of this node.
-        limits: of this node.
-        on_connected: called each time the member is connected.
+        on_connected: called each time a link is connected.
         on_refused: called when its host refuses to be connected: its process seems to have ended.
 
     Attributes:
-        name: see above.
+        links: by address.
+        answers_probes: whether its release does, which is known once it has sent a probe itself.
     """
 
     def __init__(
@@ -42,56 +53,63 @@ class Peer:
         on_refused: Callable[[Peer], None] = lambda _: None,
     ) -> None:
         self.name = name
+        self.links: dict[str, Link] = {}
+        self.answers_probes = False
+        self._on_connected = on_connected
         self._network = network
         self._limits = limits
         self._on_refused = on_refused
-        self._addresses: list[str] = []
-        self._channel = Channel(
-            network.resolve, self._server_keys, self._connect, on_connected=lambda: on_connected(self)
-        )
-        self._snapshot_channel = Channel(network.resolve, self._server_keys, self._connect)
+        self._hints: list[str] = []
+        self._used: dict[str, Link] = {}
 
     @property
     def connected(self) -> bool:
         """Whether frames can be sent."""
-        return self._channel.connected
+        return any(link.channel.connected for link in self._used.values())
+
+    @property
+    def proofs(self) -> dict[str, int]:
+        """The incarnation that has answered at each address that is still connected."""
+        return {at: link.answered_by for at, link in self.links.items() if link.answered_by and link.channel.connected}
 
     @property
     def reached(self) -> str:
-        """The address at which it is connected, as configured; empty if it is not."""
-        reached = self._channel.reached
-        return next((text for text in self._addresses if reached is not None and _parsed(text) == reached), "")
+        """The address at which it has answered, or is connected if its release cannot answer; empty for none."""
+        connected = (at for at, link in self._used.items() if link.channel.connected)
+        return next((at for at in connected if at in self.proofs or not self.answers_probes), "")
 
     @property
     def unresolved(self) -> list[str]:
         """The host names in its addresses that have no IP address."""
-        return self._channel.unresolved
+        return [host for link in self._used.values() for host in link.channel.unresolved]
 
-    def set_addresses(self, addresses: list[str]) -> None:
-        """Use these addresses, in this order of preference."""
-        if addresses == self._addresses:
-            return
-        self._addresses = addresses
-        places = []
-        for text in addresses:
-            place = _parsed(text)
-            if place is None and is_board(text):
-                logger.error(
-                    "cannot reach {} at {}, because it is a board for which this member has no key; set listen-udp and "
-                    "board-keys, see quorate boards --help",
-                    self.name,
-                    text,
-                )
-            elif place is None:
-                logger.error("{} has an invalid address: {}", self.name, InvalidAddress(text))
-            else:
-                places.append(place)
-        self._channel.set_addresses(places)
-        self._snapshot_channel.set_addresses(places)
+    def set_addresses(self, addresses: list[str], hints: list[str] | None = None) -> None:
+        """Send to all these addresses. Keep links to the hints, which include them."""
+        hints = addresses if hints is None else hints
+        if hints[:1] != self._hints[:1]:
+            self.answers_probes = False  # it may have been restarted there with an earlier release
+        for text in self.links.keys() - hints:
+            link = self.links.pop(text)
+            link.channel.close()
+            link.snapshot_channel.close()
+        for text in hints:
+            if text not in self._hints and (address := self._parse(text)):
+                self.links[text] = self._link(address)
+        self._hints = hints
+        self._used = {text: self.links[text] for text in addresses if text in self.links}
+
+    def prove(self, nonce: int, incarnation: int) -> bool:
+        """Note that an incarnation has answered a probe; return whether that was sent over a present connection."""
+        links = [link for link in self.links.values() if link.nonce == nonce != 0]
+        for link in links:
+            link.answered_by = incarnation
+        return bool(links)
 
     def greet(self, frame: bytes) -> None:
-        """Send a frame without messages, whose header has the sender and its address."""
-        self._channel.send(frame)
+        """Send a frame without messages."""
+        for link in self._used.values():
+            if link.channel.connected:
+                link.channel.send(frame)
 
     def send(self, framer: Framer, messages: list[Message]) -> None:
         """Send messages, in as few frames as possible. Chunks of snapshots have a channel of their own.
@@ -99,22 +117,34 @@ class Peer:
         There is one chunk at a time, and a leader repeats it within an election timeout. On a slow link the repetitions
         would pile up before the next chunk, so they are left out while the first is still on its way.
         """
+        links = self._used.values()
         chunks: list[Message] = [message for message in messages if type(message) is SnapshotChunk]
         if chunks:
             messages = [message for message in messages if type(message) is not SnapshotChunk]
-            if not self._snapshot_channel.sends_bulk:
-                self._send(self._snapshot_channel, framer, chunks)
-        self._send(self._channel, framer, messages)
+            if idle := [link.snapshot_channel for link in links if not link.snapshot_channel.sends_bulk]:
+                self._send(idle, framer, chunks)
+        self._send([link.channel for link in links], framer, messages)
 
     def reconsider(self) -> None:
         """Check the connections again after a change of keys."""
-        self._channel.reconsider()
-        self._snapshot_channel.reconsider()
+        for link in self.links.values():
+            link.channel.reconsider()
+            link.snapshot_channel.reconsider()
 
     def close(self) -> None:
         """Close the connections."""
-        self._channel.close()
-        self._snapshot_channel.close()
+        self.set_addresses([])
+
+    def _channel(self, address: Address, on_connected: Callable[[], None] = lambda: None) -> Channel:
+        return Channel(address, self._network.resolve, self._server_keys, self._connect, on_connected=on_connected)
+
+    def _link(self, address: Address) -> Link:
+        def on_connected() -> None:
+            link.nonce, link.answered_by = secrets.randbits(64) or 1, 0  # another process may listen there now
+            self._on_connected(self)
+
+        link = Link(self._channel(address, on_connected), self._channel(address))
+        return link
 
     def _server_keys(self) -> list[str | None]:
         security = self._network.security
@@ -127,7 +157,7 @@ class Peer:
         if not self.connected:  # else it is reached at another address
             self._on_refused(self)
 
-    def _send(self, channel: Channel, framer: Framer, messages: list[Message]) -> None:
+    def _send(self, channels: list[Channel], framer: Framer, messages: list[Message]) -> None:
         statistics = self._network.statistics
         for frame in framer.frames(self.name, messages):
             if len(frame) > self._limits.frame_bytes:
@@ -138,13 +168,21 @@ class Peer:
                     self.name,
                     self._limits.frame_bytes,
                 )
-            elif not channel.send(frame):
+            elif not sum(channel.send(frame) for channel in channels):
                 statistics.dropped[NO_PEER] += 1
         statistics.messages_sent += len(messages)
 
-
-def _parsed(text: str) -> Address | None:
-    try:
-        return Address.parse(text)
-    except InvalidAddress:
-        return None
+    def _parse(self, text: str) -> Address | None:
+        try:
+            return Address.parse(text)
+        except InvalidAddress as error:
+            if is_board(text):
+                logger.error(
+                    "cannot reach {} at {}, because it is a board for which this member has no key; set listen-udp and "
+                    "board-keys, see quorate boards --help",
+                    self.name,
+                    text,
+                )
+            else:
+                logger.error("{} has an invalid address: {}", self.name, error)
+            return None

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any
 import zmq
 from pykka import ActorDeadError, ActorRef
 
-from actors.address_book import AddressBook
+from actors.address_book import MAX_PEERS, AddressBook
 from actors.ports import Observer
 from micro.requests import Request, Response
 from raft.features import BASE_LEVEL
 from raft.lost import MemberDown
-from raft.membership import MAX_MEMBERS, Configuration
-from raft.messages import REFUSALS, Message
+from raft.membership import Configuration
+from raft.messages import Message
 from raft.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
 from transport_zmq.refusal import CLUSTER, SENDER, TOO_LARGE, Refusal
 from transport_zmq.security.allow_list import PEER as PEER_ROLE
@@ -30,7 +30,7 @@ from transport_zmq.sockets.listener import Listener
 from transport_zmq.sockets.network import Network
 from transport_zmq.sockets.security import source_of
 from transport_zmq.statistics import NO_PEER, NODE_DOWN
-from transport_zmq.wire import contexts
+from transport_zmq.wire import contexts, probes
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.contexts import CONTEXTS
 from transport_zmq.wire.frame import PEER, Header, split
@@ -51,8 +51,8 @@ ONLY_WITNESS = "in a cluster with servers a board is a witness, and stores nothi
 class PeerTransport:
     """The transport of one member.
 
-    The address book decides where the others are. A member that is not in the configuration yet is answered at the
-    address that it gives itself, since a joining member knows no others.
+    It connects to every hint in the address book, and probes it. A member that is not in the configuration yet is
+    answered at the address that it gives itself, since a joining member knows no others.
 
     Args:
         network: of this node.
@@ -71,6 +71,7 @@ class PeerTransport:
         feature_level: returns the feature level in force, which decides the wire version. Replace it once the node
             runs; until then it is the lowest.
         signature: returns the (cluster, incarnation) with which this node signs messages; replace it, too.
+        probe_s: the interval of probes while the address of any peer is unproven; may be set.
         book: see above.
         elsewhere: the peers whose last frame came from another cluster.
         client_addresses: the client addresses that peers have sent, by id.
@@ -96,7 +97,8 @@ class PeerTransport:
         self.signature: Callable[[], tuple[int, int]] = lambda: (0, 0)
         self.book = AddressBook(member, advertise=advertise) if book is None else book
         self._framer = Framer(member)
-        self._heard: dict[str, Header] = {}
+        self.probe_s = 1.0
+        self._probe_at_s = 0.0
         self._heard_s: dict[str, float] = {}  # when each peer sent its last frame
         self.elsewhere: set[str] = set()
         self.client_addresses: dict[str, str] = {}
@@ -109,8 +111,8 @@ class PeerTransport:
         self._cluster = 0  # that this node signs messages with, once it is certain
         self._boards = boards
         self._peers: dict[str, Peer | Board] = {}
-        self._namesakes: dict[str, Peer] = {}  # with the id of a peer, but another disk; only refusals are sent to them
-        self._mirror: Peer | None = None  # to this member itself, while it must find out who is reached at its address
+        # Nodes with a member's id: another incarnation that gets a reply, or this member itself at its new address.
+        self._namesakes: dict[str, Peer] = {}
 
     @property
     def address(self) -> str:
@@ -130,7 +132,7 @@ class PeerTransport:
 
     def reached(self, member: str) -> str:
         """Return the address at which a peer is connected, or this member itself if it has moved; empty if none."""
-        peer = self._mirror if member == self.member else self._peers.get(member)
+        peer = (self._namesakes if member == self.member else self._peers).get(member)
         return "" if peer is None else peer.reached
 
     def unresolved(self, member: str) -> list[str]:
@@ -177,21 +179,19 @@ class PeerTransport:
         self._forget_namesakes()
         for name in [name for name in self._peers if name not in configuration.members]:
             self._peers.pop(name).close()
-            self._heard.pop(name, None)
             self.client_addresses.pop(name, None)
             self._tracers.discard(name)
             self.elsewhere.discard(name)
-            self.book.forget(name)
         for name in configuration.members:
             if name != self.member:
                 self._peer(name)
-        self._lead()
+        self._relink()
 
     def follow_leader(self, leader: str | None) -> None:
         """Set the leader, as far as this member knows it."""
         if leader != self.book.leader:
             self.book.leader = leader
-            self._lead()
+            self._relink()
 
     def send(self, messages: list[tuple[str, Message]]) -> None:
         """Send a list of (receiver id, message); each receiver gets one frame, unless that would be too large."""
@@ -199,7 +199,7 @@ class PeerTransport:
         for receiver, message in messages:
             for_each.setdefault((receiver, self._way(receiver, message)), []).append(message)
             self._cluster = message.cluster or self._cluster
-        self._speak_as_agreed()
+        self._probe_if_due()
         if self.tracing is not None:
             self._send_contexts(self.tracing, for_each)
         try:
@@ -222,7 +222,7 @@ class PeerTransport:
                 if peer is not board and (board is not None or isinstance(peer, Board)):
                     self._peers.pop(name).close()
                     self._peer(name)
-            self._lead()
+            self._relink()
         for peer in self._peers.values():
             peer.reconsider()
 
@@ -236,10 +236,8 @@ class PeerTransport:
         self.close()
         for peer in self._peers.values():
             peer.close()
-        self._forget_mirror()
         self._forget_namesakes()
         self._peers.clear()
-        self._heard.clear()
         self.elsewhere.clear()
         if self._listener is not None:
             self._listener.close()
@@ -258,50 +256,40 @@ class PeerTransport:
         return peer
 
     def _way(self, receiver: str, message: Message) -> Peer | Board | None:
-        """Return the peer to send to. A refusal goes to another node with the same id, if there is one elsewhere."""
+        """Return the peer to send to. A reply may be for another node with the same id."""
         board = self._board(receiver)
         if board is not None:
             return board  # it is answered where it speaks from, also if it is no member
-        place = self.book.namesake(receiver) if type(message) in REFUSALS else ""
-        if not place:
-            return self._peers.get(receiver)
-        if receiver not in self._namesakes:
-            self._namesakes[receiver] = Peer(receiver, self._network, self._limits, lambda _: None)
-        self._namesakes[receiver].set_addresses([place])
-        return self._namesakes[receiver]
+        place = self.book.namesake(receiver, message)
+        return self._namesake(receiver, place) if place else self._peers.get(receiver)
+
+    def _namesake(self, name: str, address: str) -> Peer:
+        if name not in self._namesakes:
+            self._namesakes[name] = Peer(name, self._network, self._limits, self._probe)
+        self._namesakes[name].set_addresses([address])
+        return self._namesakes[name]
 
     def _forget_namesakes(self) -> None:
         for peer in self._namesakes.values():
             peer.close()
         self._namesakes.clear()
 
-    def _lead(self) -> None:
-        """Use the addresses of the address book. News from one member may change the address of another, too."""
-        self._framer.set_address(self.book.own)
+    def _relink(self) -> None:
+        """Give the address book the proofs that still hold, and connect to its hints."""
+        book = self.book
+        self._framer.set_address(book.own)
         for name, peer in self._peers.items():
-            peer.set_addresses(self.book.addresses(name))
-        if not self.book.has_moved:
-            self._forget_mirror()
-            return
-        if self._mirror is None:
-            self._mirror = Peer(self.member, self._network, self._limits, lambda _: None)
-        self._mirror.set_addresses([self.book.own] if self.book.own else [])
-
-    def _forget_mirror(self) -> None:
-        if self._mirror is not None:
-            self._mirror.close()
-            self._mirror = None
-
-    def _speak_as_agreed(self) -> None:
-        """Use the wire version for the feature level. If it has changed, greet all peers: a later one says more."""
-        if self._framer.version != self.wire_version:
-            self._framer.set_version(self.wire_version)
-            for peer in self._peers.values():
-                self._greet(peer)
+            if isinstance(peer, Peer):
+                book.proofs[name] = peer.proofs
+                peer.set_addresses(book.addresses(name), book.hints(name))
+            else:
+                peer.set_addresses(book.hints(name))  # a board's link authenticates each datagram and its source
+        if book.has_moved and book.own:
+            self._namesake(self.member, book.own).answers_probes = True
 
     def _on_connected(self, peer: Peer) -> None:
         self._tracers.discard(peer.name)  # another program may run there now
-        self._greet(peer)
+        self._probe(peer)
         if self.tracing is not None:
             peer.greet(contexts.question(self.member, peer.name))
 
@@ -327,16 +315,46 @@ class PeerTransport:
                 if isinstance(peer, Peer):
                     peer.greet(contexts.question(self.member, peer.name))
 
-    def _greet(self, peer: Peer | Board) -> None:
-        """Send the address of this member to a peer that has just connected.
+    def _probe_if_due(self) -> None:
+        """Probe all peers while any hint is unproven, since answers pass on addresses; and on a new wire version."""
+        now_s, is_upgraded = time.monotonic(), self._framer.version != self.wire_version
+        if is_upgraded or now_s >= self._probe_at_s:
+            self._probe_at_s = now_s + self.probe_s
+            self._framer.set_version(self.wire_version)
+            self._relink()
+            peers = [peer for peer in self._peers.values() if isinstance(peer, Peer)]
+            is_unproven = self.book.has_moved or len(self.book.proven()) < sum(len(peer.links) or 1 for peer in peers)
+            for peer in (*peers, *self._namesakes.values()) if is_upgraded or is_unproven else ():
+                self._probe(peer)
 
-        Otherwise members that never speak first could not be found again. And the peer may have an old configuration,
-        if it joins or was away for long, in which the address of its leader belongs to another member.
-        """
+    def _probe(self, peer: Peer) -> None:
+        """Send this member's address, so that the peer can answer, and then a probe, over each link."""
         self._framer.set_version(self.wire_version)
         cluster, incarnation = self.signature()
-        if incarnation:
-            peer.greet(self._framer.greeting(peer.name, cluster, incarnation))
+        for link in peer.links.values():
+            if incarnation and link.channel.connected:
+                link.channel.send(self._framer.greeting(peer.name, cluster, incarnation))
+                link.channel.send(probes.probe(self.member, peer.name, cluster, link.nonce))
+
+    def _answer(self, probe: Header) -> None:
+        """Answer a probe. The answer is lost if the link back is not connected yet; the sender then probes again."""
+        cluster, incarnation = self.signature()
+        peer = self._peers.get(probe.sender)
+        if probe.sender == self.member and self.member in self._namesakes:
+            self._namesakes[self.member].prove(probe.incarnation, incarnation)
+        elif isinstance(peer, Peer) and incarnation:
+            peer.answers_probes = True
+            self._relink()
+            header = Header(probes.ANSWER, cluster, incarnation, self.member, probe.sender, self.book.own)
+            peer.greet(probes.answer(header, probe, self.book.proven()))
+
+    def _take_answer(self, header: Header, body: memoryview) -> None:
+        nonce, proven = probes.read_answer(body)
+        peer = self._peers.get(header.sender)
+        if isinstance(peer, Peer) and peer.prove(nonce, header.incarnation):
+            self.book.hear(header.sender, header.address, header.incarnation, header.cluster)
+            self.book.passed_on[header.sender] = proven
+            self._relink()
 
     def _receive(self, frame: zmq.Frame) -> None:
         statistics = self._network.statistics
@@ -347,11 +365,10 @@ class PeerTransport:
             sender = header.sender
             if mailbox is None:
                 statistics.dropped[NODE_DOWN] += 1
-                self._remember(header)
-                self._heard.pop(sender, None)  # so that the next frame makes a connection for answers
+                self.book.hear(sender, header.address, header.incarnation, header.cluster)  # it may say so only once
                 return
-            if header.kind == CONTEXTS:
-                self._take_contexts(body)
+            if header.kind != PEER:
+                (self._take_contexts if header.kind == CONTEXTS else self._take_answer)(header, body)
                 statistics.count_received(len(frame), 0)
                 return
             messages = self._unpacker.unpack(body, header)
@@ -363,18 +380,19 @@ class PeerTransport:
             self._heard_s[sender] = time.monotonic()
         if not messages and contexts.is_question(header) and sender in self._peers:
             self._tracers.add(sender)
-        if self._heard.get(sender) is not header:
-            if header.address:
-                self._hear(header)
-            if header.client_address and sender in self._peers:
-                self.client_addresses[sender] = header.client_address
+        if not messages and probes.is_probe(header):
+            self._answer(header)
+        if header.address:
+            self._hear(header, bool(messages) and messages[0].from_leader)
+        if header.client_address and sender in self._peers:
+            self.client_addresses[sender] = header.client_address
         try:
             for message in messages:
                 mailbox.tell(message)
         except ActorDeadError:
             statistics.dropped[NODE_DOWN] += 1
 
-    def _take_contexts(self, body: memoryview) -> None:
+    def _take_contexts(self, _: Header, body: memoryview) -> None:
         for index, term, context in contexts.contexts_in(body):
             if self.tracing is not None:
                 self.tracing.follow(index, term, context)
@@ -387,11 +405,10 @@ class PeerTransport:
         grant = None if security is None else security.granted(frame, PEER_ROLE)
         header, body = split(frame.bytes)
         try:
-            header.check(CONTEXTS if header.kind == CONTEXTS else PEER, self.member, self._cluster)
+            header.check(header.kind if header.kind in (CONTEXTS, probes.ANSWER) else PEER, self.member, self._cluster)
         except Refusal as refusal:
             if refusal.reason == CLUSTER and header.sender in self._peers:
                 self.elsewhere.add(header.sender)
-                self._heard.pop(header.sender, None)  # so that its next frame from this cluster counts as news
             raise
         if grant is not None and grant.name != header.sender:
             raise Refusal(SENDER, f"{grant.name} claims to be {header.sender}")
@@ -409,7 +426,7 @@ class PeerTransport:
             return
         self.elsewhere.discard(board.name)
         if self.book.hear(board.name, board.reached, incarnation, cluster):
-            self._lead()
+            self._relink()
         if self._mailbox is None:
             statistics.dropped[NODE_DOWN] += 1
             return
@@ -424,26 +441,16 @@ class PeerTransport:
         except ActorDeadError:
             statistics.dropped[NODE_DOWN] += 1
 
-    def _hear(self, header: Header) -> None:
+    def _hear(self, header: Header, leads: bool) -> None:
         """Record the address that a peer gives. The number of peers outside the configuration is limited."""
         sender = header.sender
-        if sender in self._peers or (sender != self.member and len(self._peers) < 2 * MAX_MEMBERS):
-            is_new = sender not in self._peers
-            self._peer(sender)
-            if self._remember(header) or is_new:
-                self._lead()
-
-    def _remember(self, header: Header) -> bool:
-        """Record the address that a peer gives, and return whether it is news.
-
-        A peer may say it only once, and before the node has started.
-        """
-        sender = header.sender
-        if not header.address or (sender not in self._heard and len(self._heard) >= 2 * MAX_MEMBERS):
-            return False
-        self._heard[sender] = header  # repeated headers are the same object
+        is_new = sender not in self._peers
+        if is_new and (sender == self.member or len(self._peers) >= MAX_PEERS):
+            return
         self.elsewhere.discard(sender)
-        return self.book.hear(sender, header.address, header.incarnation, header.cluster)
+        if self.book.hear(sender, header.address, header.incarnation, header.cluster, leads) or is_new:
+            self._peer(sender)
+            self._relink()
 
 
 class RoutingObserver:

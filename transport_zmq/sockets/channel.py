@@ -12,7 +12,6 @@ from .connection import Connection, Route
 
 FIRST_PATIENCE_S = 1.0  # time for a route to connect before the next one is tried; doubles each time
 MAX_PATIENCE_S = 8.0
-PREFER_S = 5.0  # interval of attempts to reach the first address while another one is connected
 LOOK_AGAIN_S = 30.0  # interval of lookups for a connected peer, since its address may belong to another host by now
 
 
@@ -22,22 +21,23 @@ class Channel:
     The name is resolved again whenever the connection is lost or cannot be made, and from time to time while it is up:
     a restarted pod has a new address.
 
-    If there are several routes, for several addresses or keys, each is tried in turn. A later address than the first
-    may lead to another host. So the first one is tried in parallel, and replaces the other as soon as it works.
+    If there are several routes, for several IP addresses or keys, each is tried in turn.
 
     Args:
+        address: of the peer.
         resolve: resolves names.
         server_keys: returns the keys that the peer may have; only None without CURVE.
         connect: opens a connection over a route. The connection calls the given function when it is up or down.
         loop: the event loop.
-        on_connected: called when the channel is connected, again or to another address.
+        on_connected: called when the channel is connected, the first time or again.
 
     Attributes:
-        unresolved: the host names without an IP address, as last looked up for a new connection.
+        unresolved: the host name if it has no IP address, as last looked up for a new connection.
     """
 
     def __init__(
         self,
+        address: Address,
         resolve: Resolve,
         server_keys: Callable[[], list[str | None]],
         connect: Callable[[Route, Callable[[], None]], Connection],
@@ -49,11 +49,10 @@ class Channel:
         self._server_keys = server_keys
         self._connect = connect
         self._on_connected = on_connected
-        self._addresses: list[Address] = []
+        self._address = address
         self.unresolved: list[str] = []
         self._changed = loop.event()
         self._connection: Connection | None = None
-        self._second: Connection | None = None  # to the first address, tried in parallel
         self._closed = False
         self._stop = loop.spawn(self._keep_connected)
 
@@ -61,11 +60,6 @@ class Channel:
     def connected(self) -> bool:
         """Whether frames can be sent."""
         return self._connection is not None and self._connection.connected
-
-    @property
-    def reached(self) -> Address | None:
-        """The address that it is connected to; None if it is not."""
-        return self._connection.route.address if self._connection is not None and self.connected else None
 
     @property
     def carries_bulk(self) -> bool:
@@ -76,12 +70,6 @@ class Channel:
     def sends_bulk(self) -> bool:
         """Whether a large frame is still on its way to the peer."""
         return self._connection is not None and self._connection.sends_bulk
-
-    def set_addresses(self, addresses: list[Address]) -> None:
-        """Use these addresses from now on, in this order of preference."""
-        if addresses != self._addresses:  # else this would interrupt a handshake
-            self._addresses = addresses
-            self._changed.set()
 
     def reconsider(self) -> None:
         """Check the route again after a change of keys."""
@@ -98,22 +86,18 @@ class Channel:
         """Close the connection for good; see `Connection.close`."""
         self._closed = True  # the coroutine may be scheduled already, and would run before it can be stopped
         self._stop()
-        self._hang_up_second()  # here, because the coroutine is stopped only after the sockets are gone
         self._hang_up(linger_ms)
 
     async def _keep_connected(self) -> None:
         patience_s = 0.0
         while not self._closed:
             self._changed.clear()
-            if self._connection is not None and not self._is_wanted(self._connection.route):
+            if self._connection is not None and self._connection.route.server_key not in self._server_keys():
                 self._hang_up()
                 patience_s = 0.0
             if self.connected:
                 patience_s = 0.0
-                if self.reached != self._addresses[0]:
-                    if not await self._reaches_first():
-                        await self._loop.wait(self._changed, PREFER_S)
-                elif not await self._loop.wait(self._changed, LOOK_AGAIN_S) and await self._has_moved():
+                if not await self._loop.wait(self._changed, LOOK_AGAIN_S) and await self._has_moved():
                     self._hang_up()
                 continue
             if self._connection is None or patience_s:
@@ -123,28 +107,6 @@ class Channel:
             if not await self._loop.wait(self._changed, patience_s * uniform(1.0, 1.5)):
                 await self._loop.sleep(0)  # in a busy process the news that it is connected may still be unread
 
-    def _is_wanted(self, route: Route) -> bool:
-        return route.address in self._addresses and route.server_key in self._server_keys()
-
-    async def _reaches_first(self) -> bool:
-        """Try the first address while another is connected; switch to it if it works."""
-        first = self._addresses[0]
-        for route in [route for route in await self._routes() if route.address == first]:
-            self._hang_up_second()
-            if self._closed:
-                return False
-            second = self._second = self._connect(route, self._on_change)
-            self._changed.clear()
-            await self._loop.wait(self._changed, FIRST_PATIENCE_S)
-            if second.connected:
-                self._second = None
-                self._hang_up()
-                self._connection = second
-                self._on_connected()
-                return True
-        self._hang_up_second()
-        return False
-
     def _on_change(self) -> None:
         self._changed.set()
         if self.connected:
@@ -153,12 +115,13 @@ class Channel:
     async def _has_moved(self) -> bool:
         """Return whether the peer's name has another address now; a failed lookup does not count."""
         connection = self._connection
-        if connection is None or connection.route.address.is_literal:
+        if connection is None or self._address.is_literal:
             return False
-        endpoints = await self._endpoints(connection.route.address)
+        endpoints = await self._endpoints()
         return bool(endpoints) and connection is self._connection and connection.route.endpoint not in endpoints
 
-    async def _endpoints(self, address: Address) -> list[str]:
+    async def _endpoints(self) -> list[str]:
+        address = self._address
         if address.is_literal:
             return [address.endpoint]
         try:
@@ -169,14 +132,9 @@ class Channel:
         return [Address(host, address.port).endpoint for host in hosts]
 
     async def _routes(self) -> list[Route]:
-        endpoints = {address: await self._endpoints(address) for address in self._addresses}
-        self.unresolved = [address.host for address, found in endpoints.items() if not found]
-        return [
-            Route(address, endpoint, key)
-            for address, found in endpoints.items()
-            for endpoint in found
-            for key in self._server_keys()
-        ]
+        endpoints = await self._endpoints()
+        self.unresolved = [] if endpoints else [self._address.host]
+        return [Route(self._address, endpoint, key) for endpoint in endpoints for key in self._server_keys()]
 
     async def _try_next(self) -> None:
         """Open the next route, or the same one again: after some errors ZeroMQ does not retry by itself.
@@ -199,8 +157,3 @@ class Channel:
         if self._connection is not None:
             self._connection.close(linger_ms)
             self._connection = None
-
-    def _hang_up_second(self) -> None:
-        if self._second is not None:
-            self._second.close()
-            self._second = None

@@ -1,0 +1,45 @@
+"""Frames by which a member proves that it is at an address (contract M11). Any of them may be lost.
+
+A *probe* has no messages and no address, and a random number in place of the incarnation. Releases that do not know
+probes ignore it. Only the sender of a probe gets an *answer*, so those releases never have to read one. The body of an
+answer is a sequence of headers: that of the probe, then one in the name of each member whose address is passed on.
+"""
+
+from __future__ import annotations
+
+from actors.address_book import MAX_PEERS, Proven
+from transport_zmq.refusal import TOO_MANY, Refusal
+
+from .frame import MAX_HEADER_BYTES, PEER, Header, split
+from .rows import END
+
+ANSWER = 5  # the kind of a frame
+
+
+def probe(member: str, receiver: str, cluster: int, nonce: int) -> bytes:
+    """Return a probe. The nonce must not be 0, which asks for the contexts of traces."""
+    return Header(PEER, cluster, nonce, member, receiver).encode() + END
+
+
+def is_probe(header: Header) -> bool:
+    """Whether a frame without messages is a probe."""
+    return bool(header.incarnation) and not (header.address or header.client_address)
+
+
+def answer(header: Header, probe: Header, proven: Proven) -> bytes:
+    """Return the answer to a probe."""
+    rows = [Header(PEER, 0, incarnation, id, probe.sender, address) for id, (incarnation, address) in proven.items()]
+    return b"".join(each.encode() for each in (header, probe, *rows[:MAX_PEERS]))
+
+
+def read_answer(body: memoryview) -> tuple[int, Proven]:
+    """Return the nonce and the proven addresses in a body of any origin; raise `Refusal` if it is malformed."""
+    rows: list[Header] = []
+    while body or not rows:
+        if len(rows) > MAX_PEERS:
+            raise Refusal(TOO_MANY, f"more than {MAX_PEERS} addresses")
+        head = bytes(body[:MAX_HEADER_BYTES])
+        row, rest = split(head)
+        rows.append(row)
+        body = body[len(head) - len(rest) :]
+    return rows[0].incarnation, {row.sender: (row.incarnation, row.address) for row in rows[1:]}
