@@ -9,6 +9,8 @@ import hashlib
 import traceback
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cache
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from actors.cluster.leadership import Leadership
@@ -180,7 +182,7 @@ class Cluster:
             limits=setting.limits,
             wanted_limits=setting.wanted_limits,
             turn_ended=self._turn_ended,
-            record=self.record,
+            record=self._record_sent,
             role_changed=lambda host, role: self.role_changed(host, role),
             broke=self._broke,
             storage_failed=lambda host: self.storage_failed(host),
@@ -224,6 +226,11 @@ class Cluster:
     def record(self, *what: object) -> None:
         """Add an event to the digest."""
         self._digest.update(repr((self.scheduler.now_us, what)).encode())
+
+    def _record_sent(self, sender: str, messages: list[tuple[str, Message]]) -> None:
+        # Tuples of fields, because the messages' own `repr` is slow.
+        sent = [(receiver, _getter(message.FIELDS)(message)) for receiver, message in messages]
+        self._digest.update(f"{self.scheduler.now_us} {sender} {sent}".encode())
 
     def final_digest(self) -> str:
         """Return the digest, after adding the final content of every log, entry by entry."""
@@ -282,6 +289,11 @@ class Cluster:
         if isinstance(error, (InvariantError, AssertionError)):
             raise error
         raise InvariantError("failure", f"{id} stopped with {described(error)}", place_of(error))
+
+
+@cache
+def _getter(fields: tuple[str, ...]) -> Callable[[Message], object]:
+    return attrgetter("__class__.__name__", "incarnation", "cluster", *fields)
 
 
 def described(error: Exception) -> str:
