@@ -130,6 +130,15 @@ class Recovery:
                 audit.check_answered()
                 return
 
+    def expire_leases(self) -> None:
+        """Run until the store has no leases: without clients, the leader itself must let log time pass."""
+
+        def have_expired() -> bool:
+            leader = self._cluster.leader()
+            return leader is not None and leader.machine.inner.due_ms() is None
+
+        self._run_while_alive(have_expired, "a lease that nobody renews does not expire", "C6")
+
     def converge(self) -> None:
         """Run until all members have applied the same log and have the same feature level.
 

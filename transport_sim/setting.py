@@ -73,7 +73,7 @@ def draw_setting(
         may_be_real = policy is not NEVER and not of_users
         storage = REAL if may_be_real and rng.fork("storage").happens(REAL_SHARE) else MODEL
     # Users' commands must never be too large, and each of their clients must get a session.
-    largest, sessions = (1 << 23, 10_000) if of_users else (300, 6)
+    largest, sessions = (1 << 23, 10_000) if of_users else (300, 8)
     election_timeout_ms = rng.pick((150, 300, 300 if profile.themes else 1000))  # a race takes several timeouts
     # Leases assume a bounded clock drift (L2), so no run with jumping clocks uses them.
     least_ms, most_ms = election_timeout_ms // 4, election_timeout_ms

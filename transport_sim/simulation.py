@@ -30,7 +30,7 @@ from transport_sim.workloads.product_client import ProductClient
 from transport_sim.workloads.proposer import Client
 from transport_sim.workloads.reader import Reader
 from transport_sim.workloads.session_client import SessionClient
-from transport_sim.workloads.store import VERSIONS
+from transport_sim.workloads.store import Oracle
 from transport_sim.workloads.verdict import allowance_s
 from transport_sim.workloads.workload import Workload
 from transport_sim.world.application import Application
@@ -125,7 +125,8 @@ class Simulation:
         rng = root.fork("run")
         drawn = draw_climate(root.fork("climate"))
         self._profile = profile = draw_profile(root.fork("mix"), climate or drawn, self._kinds, not user_test)
-        application = user_test.application() if user_test else Application(VERSIONS)
+        oracle = Oracle(root.fork("store"))
+        application = user_test.application() if user_test else Application(oracle.versions())
         newest = machine[-1] if isinstance(machine, Sequence) else machine
         self._hash_seeds = HashSeedCheck(application, newest) if newest is not None and second_process else None
         self._versions = application.versions if user_test else 1
@@ -158,7 +159,7 @@ class Simulation:
         self.session_clients: list[SessionClient | ProductClient] = []
         if not user_test:
             self.workload = workload = Workload(
-                root.fork("workload"), cluster.loop.now_s, allowance_s(self.config), cluster.setting.drift_ppm
+                root.fork("workload"), oracle, cluster.loop.now_s, allowance_s(self.config), cluster.setting.drift_ppm
             )
             self.clients = [
                 Client(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record) for name in ("c1", "c2")
@@ -492,6 +493,8 @@ class Simulation:
         if not self.scheduler.run_until(given_up_us, lambda: not self.reader.readings.unanswered):
             raise InvariantError("L1", f"a read at {self.reader.readings.unanswered} was never answered")
         recovery.answer()
+        if self.workload is not None:
+            recovery.expire_leases()
         self._upgrade_all()
         recovery.raise_level(has_versions=self._versions > 1)
         # Last, because members that are still catching up may become voters, which must have every entry.

@@ -10,16 +10,6 @@ SILENCE = (
 )
 
 HISTORIES = (
-    Mutation(
-        "cas that does not compare",
-        (
-            (
-                "transport_sim/workloads/store.py",
-                "            if values.get(key) != expected:\n                return False\n",
-                "",
-            ),
-        ),
-    ),
     in_core(
         "kept replies confuse false with true",
         "machines/result_codec",

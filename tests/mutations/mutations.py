@@ -11,6 +11,7 @@ from __future__ import annotations
 from .clusters import CLUSTERS
 from .connections import CONNECTIONS
 from .histories import HISTORIES
+from .key_value import KEY_VALUE
 from .members_and_reads import MEMBERS_AND_READS
 from .moving import MOVING
 from .mutation import Mutation, in_actors, in_core
@@ -378,6 +379,7 @@ MUTATIONS = (
     *CLUSTERS,
     *CONNECTIONS,
     *HISTORIES,
+    *KEY_VALUE,
     *RESTORING,
     *RESTORED,
     *SAVING,

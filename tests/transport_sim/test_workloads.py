@@ -4,10 +4,9 @@ import pytest
 
 from raft.config import Config
 from transport_sim import Simulation
-from transport_sim.histories import MODELS
 from transport_sim.histories.files import read_history
 from transport_sim.histories.operation import Operation
-from transport_sim.workloads import store
+from transport_sim.workloads.store import CheckedStore
 from transport_sim.workloads.verdict import allowance_s, judge
 from transport_sim.world.checker_state import InvariantError
 
@@ -16,17 +15,14 @@ CALM_S = 0.1
 
 @pytest.mark.contract("C3")
 def test_histories_of_runs_under_faults_are_linearizable():
-    ops = {"get", "put", "append", "cas", "delete", "add"}
-    wanted = {(op, "linearizable") for op in ops} | {("get", "lease"), ("get", "stale")}
-    models = set()
+    wanted = {(op, "linearizable") for op in ("get", "put", "cas", "delete")} | {("get", "lease"), ("get", "stale")}
     seen = set()
     unknown = 0
     seeds = iter(range(20))
-    while models != set(MODELS) or not seen >= wanted or unknown < 10:
+    while not seen >= wanted or unknown < 10:
         simulation = Simulation(next(seeds), seconds=8)
         result = simulation.run().check()
         history = simulation.workload.history.operations
-        models.add(result.model)
         assert result.undecided_keys == 0
         unknown += sum(operation.end is None for operation in history)
         seen |= {(operation.op, operation.consistency) for operation in history if operation.end is not None}
@@ -140,79 +136,14 @@ def test_the_allowance_grows_with_the_time_that_a_deposed_leader_needs_to_notice
     assert silent == usual, "a follower is told nothing by who may have been deposed in a silence"
 
 
-class Overwriting(store.Store):
-    """Applies a cas whatever it finds."""
-
-    def apply(self, command):
-        result = super().apply(command)
-        if result is False:
-            op, key, value, _, in_list = store.result_codec.decode(command)
-            super().apply(store.result_codec.encode(("put", key, value, None, in_list)))
-            return op == "cas"
-        return result
-
-
-class Losing(store.Store):
-    """Loses every tenth write, and says nothing."""
-
-    def __init__(self):
-        super().__init__()
-        self.writes = 0
-
-    def apply(self, command):
-        self.writes += 1
-        kept = dict(self._values)
-        result = super().apply(command)
-        if self.writes % 10 == 0:
-            self._values = kept
-        return result
-
-    def snapshot(self):
-        return [store.result_codec.encode((self.writes, self._values))]
-
-    def restore(self, chunks):
-        self.writes, self._values = store.result_codec.decode(b"".join(chunks))
-
-
-class Repeating(store.Store):
-    """Applies appends and sums twice."""
-
-    def apply(self, command):
-        if store.result_codec.decode(command)[0] in ("append", "add"):
-            super().apply(command)
-        return super().apply(command)
-
-
-@pytest.mark.parametrize("machine", [Overwriting, Losing, Repeating])
 @pytest.mark.contract("C3")
-def test_a_store_that_does_something_else_is_found_in_the_histories_of_runs(machine, monkeypatch):
-    monkeypatch.setattr("transport_sim.simulation.VERSIONS", (machine,))
-    for seed in range(20):
-        violation = Simulation(seed, 3, seconds=8).run().violation
-        if violation is not None:
-            break
-    assert violation.invariant == "C3"
+def test_outdated_reads_are_found_in_the_history_of_a_run(monkeypatch):
+    read, first_answers = CheckedStore.read, {}
+    monkeypatch.setattr(CheckedStore, "read", lambda store, query: first_answers.setdefault(query, read(store, query)))
+
+    assert Simulation(0, 3, "none", seconds=2).run().violation.invariant == "C3"
 
 
 def test_a_slow_clock_tells_ages_that_are_too_small():
     # A member that was removed reads for 15 seconds, of which its clock counts 12.6.
     assert Simulation(2197).run().violation is None
-
-
-def test_a_store_comes_back_from_its_snapshot():
-    before = store.Store()
-    for command in (
-        store.command("put", "a", "x"),
-        store.command("append", "a", "y", model="kv"),
-        store.command("append", "b", "z", model="list"),
-        store.command("add", "c", 3),
-        store.command("cas", "d", "new", None),
-    ):
-        before.apply(command)
-    after = store.Store()
-    after.restore(before.snapshot())
-
-    assert [after.read(key) for key in "abcde"] == ["xy", ["z"], 3, "new", None]
-    assert after.apply(store.command("cas", "d", "newer", "old")) is False
-    assert after.apply(store.command("delete", "d")) is True
-    assert after.apply(store.command("delete", "d")) is False

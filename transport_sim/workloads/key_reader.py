@@ -66,8 +66,9 @@ class KeyReader:
         node = rng.pick(links.members) if rng.happens(ONE_MEMBER) else None
         noted = self._workload.history.begin(process, GET, key, consistency=consistency)
         deadline = Deadline(self._timeout_s, None, self._client.loop.now_s)
+        query = Query(self._workload.query(key))
         try:
-            value = await self._client.read(partial(Read, Query(key), consistency), deadline, node)
+            value = await self._client.read(partial(Read, query, consistency), deadline, node)
         except Unavailable:
             noted.discard()
             return

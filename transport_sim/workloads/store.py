@@ -1,91 +1,272 @@
-"""The state machine of random runs: registers, strings, lists and counters by key.
-
-The commands for a key determine its type; `histories.validation` lists the operations of each model.
-"""
+"""The state machine of random runs: the real `KeyValue`, with every answer and snapshot compared to `store_model`."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache, partial
+from importlib import import_module
+from itertools import islice
+from types import ModuleType
 from typing import Any
 
-from raft.machines import result_codec
-from transport_sim.histories.operation import ADD, APPEND, CAS, DELETE, PUT
-from transport_sim.histories.validation import LIST
+import raft.machines
+from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
+from raft.machines.kv import COMPACTED, DONE, KeyValue, Result
+from raft.machines.snapshot_reader import Reader
+from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.programs import MACHINES
+from transport_sim.world.rng import RandomSource
+
+from .store_model import Answer, Command, State
+
+SMALL_LIMITS = {
+    "kv_commands": {"PIECE_BYTES": 8},
+    "kv_history": {"MAX_CHANGES": 12, "_LEFT_CHANGES": 8, "MAX_TOLD": 3},
+    "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2},
+}
+"""With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
+SMALL_SHARE = 0.8  # of the runs; the others have the limits that ship
+
+_SCAN = ("range", b"", None, 1000)
+_CONDITIONS = {
+    "value": kv_transactions.VALUE,
+    "revision": kv_transactions.REVISION,
+    "absent": kv_transactions.ABSENT,
+    "present": kv_transactions.PRESENT,
+}
+_OPERATIONS = {"put": kv_commands.PUT, "get": kv_commands.GET, "delete": kv_commands.DELETE}
 
 
-def command(op: str, key: str, value: Any = None, expected: Any = None, model: str = "") -> bytes:
-    """Return the encoded command for an operation of a history.
+@cache
+def _small_store() -> ModuleType:
+    """Import the store's source a second time and lower its limits, so that real stores in this process keep theirs."""
+    package = ModuleType(f"{__name__}_with_small_limits")
+    package.__path__ = list(raft.machines.__path__)
+    sys.modules[package.__name__] = package
+    for name, limits in SMALL_LIMITS.items():
+        constants = vars(import_module(f"{package.__name__}.{name}"))
+        assert limits.keys() <= constants.keys(), f"{name} has renamed one of {list(limits)}; update SMALL_LIMITS"
+        constants.update(limits)
+    return import_module(f"{package.__name__}.kv")
 
-    Args:
-        op: the operation; not a get.
-        key: the key.
-        value: the value to write, if any.
-        expected: the expected value of a cas; None for an absent key.
-        model: the model of the key, which matters for an append.
+
+def _transaction(conditions: Iterable[Command], *branches: Iterable[Command]) -> bytes:
+    then, otherwise = ([(_OPERATIONS[kind], key, value, lease) for kind, key, value, lease in ops] for ops in branches)
+    return kv_transactions.encode([(_CONDITIONS[kind], key, arg) for kind, key, arg in conditions], then, otherwise)
+
+
+def _encode(command: Command) -> bytes:
+    return _ENCODERS[command[0]](*command[1:])
+
+
+_ENCODERS: dict[str, Callable[..., bytes]] = {
+    "put": kv_commands.put,
+    "get": kv_commands.get,
+    "delete": kv_commands.delete,
+    "cas": kv_commands.cas,
+    "transaction": _transaction,
+    "grant": kv_leases.grant,
+    "keep-alive": kv_leases.keep_alive,
+    "revoke": kv_leases.revoke,
+    "malformed": lambda command: _encode(command)[:-1],
+    "range": kv_ranges.between,
+    "changes": kv_history.changes,
+}
+
+
+class Oracle:
+    """The states of the model in one run, shared by all replicas, so that each step is computed once.
+
+    States are numbered, and replicas that took the same steps have the same number. They form a tree, because a cluster
+    that is made from another one continues differently.
+
+    Attributes:
+        module: the `kv` module under test.
+        states: the states by number; 0 is the empty store.
+        scan_share: share of the commands after which a replica reads all its keys, which also makes it sort them.
+        meanings: the command or query of the model that some bytes encode.
     """
-    return result_codec.encode((op, key, value, expected, model == LIST))
+
+    def __init__(self, rng: RandomSource) -> None:
+        self.rng = rng
+        self.module = _small_store() if rng.happens(SMALL_SHARE) else kv
+        self.states = [State(self.module.kv_history.MAX_CHANGES, self.module.kv_history._LEFT_CHANGES)]
+        self.scan_share = rng.pick((0.0, 0.1, 0.5))
+        self.meanings: dict[bytes, Command] = {}
+        self._steps: dict[tuple[int, Command, int], tuple[int, Answer | None]] = {}
+
+    def versions(self) -> list[Callable[[], CheckedStore]]:
+        """Return a factory for each version of the store, oldest first. They all behave alike."""
+        return [partial(CheckedStore, self, version) for version in range(1, MACHINES + 1)]
+
+    def encode(self, command: Command) -> bytes:
+        """Encode a command or a query with the product's encoders, and remember what it means."""
+        encoded = _encode(command)
+        self.meanings.setdefault(encoded, command)  # two malformed commands may have the same bytes
+        return encoded
+
+    def step(self, number: int, step: Command, now_ms: int) -> tuple[int, Answer | None]:
+        """Return the state after a command, ("expire",) or ("skip", count), and the result of the command."""
+        key = number, step, now_ms
+        if key not in self._steps:
+            state, answer = self.states[number], None
+            if step[0] == "expire":
+                state = state.expire(now_ms)
+            elif step[0] == "skip":
+                state = state.skip(step[1])
+            else:
+                state, answer = state.apply(step, now_ms)
+            self._steps[key] = len(self.states), answer
+            self.states.append(state)
+        return self._steps[key]
 
 
-class Store:
-    """Values by key. `command` creates commands; a query is a key, and returns its value."""
+class CheckedStore:
+    """A `KeyValue` that raises `InvariantError` when it departs from the model.
 
-    name = "Store"
-    version = 1
-    comparable = True
+    Its snapshot is the number of the model's state, followed by the store's own snapshot.
+    """
 
-    def __init__(self) -> None:
-        self._values: dict[str, Any] = {}
+    name = KeyValue.name
+    comparable = KeyValue.comparable
+
+    def __init__(self, oracle: Oracle, version: int) -> None:
+        self.version = version
+        self._expected = oracle.states[0]
+        self._oracle = oracle
+        self._number = 0
+        self._now_ms = 0
+        self._store: KeyValue = oracle.module.KeyValue()
+        self._slow_snapshot: Iterator[bytes] | None = None
+        self.encode_result = self._store.encode_result
+        self.decode_result = self._store.decode_result
 
     def use_version(self, version: int) -> None:
-        """Take note of the version in force; all versions do the same."""
+        """Check that this member can follow the version in force."""
         assert version <= self.version, "a version that the members cannot follow is in force"
 
-    def apply(self, command: bytes) -> Any:
-        """Apply a command and return its result, see `histories.validation`."""
-        op, key, value, expected, in_list = result_codec.decode(command)
-        values = self._values
-        if op == PUT:
-            values[key] = value
-        elif op == APPEND and in_list:
-            values.setdefault(key, []).append(value)
-        elif op == APPEND:
-            values[key] = values.get(key, "") + value
-        elif op == ADD:
-            values[key] = values.get(key, 0) + value
-            return values[key]
-        elif op == DELETE:
-            return values.pop(key, None) is not None
-        elif op == CAS:
-            if values.get(key) != expected:
-                return False
-            values[key] = value
-            return True
-        return None
+    def apply(self, command: bytes) -> Result:
+        """Apply a command and check its result."""
+        meaning = self._oracle.meanings[command]
+        result = self._store.apply(command)
+        known = len(self._oracle.states)
+        expected = self._step(meaning)
+        _compare(meaning, result, expected)
+        if self._number == known:  # a new state; once is enough, because replicas compare encoded results
+            _compare(meaning, self.decode_result(self.encode_result(result)), expected)
+        self._probe()
+        return result
 
-    def read(self, key: str) -> Any:
-        """Return the value of a key, or None if it is absent."""
-        value = self._values.get(key)
-        return list(value) if isinstance(value, list) else value
+    def pass_time(self, now_ms: int) -> None:
+        """Let log time pass, and check that it deletes as many keys as in the model."""
+        self._now_ms = now_ms
+        self._store.pass_time(now_ms)
+        due_ms = self._expected.due_ms
+        if due_ms is not None and due_ms <= now_ms:
+            self._step(("expire",))
+        if self._store.revision != self._expected.revision:
+            found = f"{self._store.revision} instead of {self._expected.revision}"
+            raise InvariantError("C6", f"at log time {now_ms} ms the store has revision {found}")
 
-    def snapshot(self) -> list[bytes]:
-        """Return a snapshot of all values."""
-        return [result_codec.encode(self._values)]
+    def due_ms(self) -> int | None:
+        """Return and check the log time at which the next lease expires."""
+        due_ms = self._store.due_ms()
+        if due_ms != self._expected.due_ms:
+            raise InvariantError("C6", f"the next lease expires at {due_ms} ms instead of {self._expected.due_ms} ms")
+        return due_ms
+
+    def skip_numbers(self, count: int) -> None:
+        """Skip revisions and lease ids."""
+        self._store.skip_numbers(count)
+        self._now_ms = 0  # a replica that was just restored has not been given the time, and must get the same state
+        self._step(("skip", count))
+
+    def read(self, query: bytes) -> Result:
+        """Answer a query and check the answer."""
+        meaning = self._oracle.meanings[query]
+        result = self._store.read(query)
+        _compare(meaning, result, self._expected.read(meaning))
+        return result
+
+    def watcher(self, query: bytes) -> Callable[[], Result | None]:
+        """Return the store's watcher; each of its answers is checked, and so is its silence."""
+        poll = self._store.watcher(query)
+
+        def checked() -> Result | None:
+            result = poll()
+            _check_changes(self._expected, self._oracle.meanings[query], result)
+            return result
+
+        return checked
+
+    def snapshot(self) -> Iterator[bytes]:
+        """Return a snapshot that is checked when its end is read.
+
+        A simulated disk reads a snapshot at once, but a real one reads it while commands are applied. So a second one
+        is taken here, of which a few pieces are read after each command.
+        """
+        if self._slow_snapshot is None:
+            self._slow_snapshot = self._checked_snapshot("that was read while commands were applied")
+        return self._checked_snapshot("of the store")
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Restore the values from a snapshot."""
-        self._values = result_codec.decode(b"".join(chunks))
+        """Restore the store. `SnapshotMachine` takes a snapshot right afterwards, which checks the restored state."""
+        reader = Reader(chunks)
+        self._number = int.from_bytes(reader.take(4), "big")
+        self._expected = self._oracle.states[self._number]
+        self._store.restore(reader.rest())
+
+    def _step(self, step: Command) -> Answer | None:
+        self._number, answer = self._oracle.step(self._number, step, self._now_ms)
+        self._expected = self._oracle.states[self._number]
+        return answer
+
+    def _probe(self) -> None:
+        if self._oracle.rng.happens(self._oracle.scan_share):
+            self.read(self._oracle.encode(_SCAN))
+        if self._slow_snapshot is not None:
+            pieces = self._oracle.rng.pick((0, 1, 2, 4, 16))
+            if len(list(islice(self._slow_snapshot, pieces))) < pieces:
+                self._slow_snapshot = None
+
+    def _checked_snapshot(self, which: str) -> Iterator[bytes]:
+        return _checked_pieces(self._number, self._store.snapshot(), self._expected, which)
 
 
-class Store2(Store):
-    """The next version."""
-
-    version = 2
-
-
-class Store3(Store):
-    """The last version."""
-
-    version = 3
+def _compare(command: Command, result: Result, expected: Answer | None) -> None:
+    found = result.outcome, result.value
+    if found != expected:
+        raise InvariantError("C6", f"the store answers {command} with {found} instead of {expected}")
 
 
-VERSIONS = (Store, Store2, Store3)
+def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: str) -> Iterator[bytes]:
+    yield number.to_bytes(4, "big")
+    read = []
+    for piece in pieces:
+        read.append(piece)
+        yield piece
+    rest = b"".join(read)
+    for name, section in state.snapshot.items():
+        if not rest.startswith(section) or (name == "keys" and rest != section):
+            raise InvariantError("N4", f"a snapshot {which} has the wrong {name}, at revision {state.revision}")
+        rest = rest[len(section) :]
+
+
+def _check_changes(state: State, query: Command, result: Result | None) -> None:
+    """Check what a store in this state reports to a watch; None if it lets the watch wait."""
+    _, key, is_prefix, start = query
+    end = max(state.revision, 1) + 1
+    expected: Any
+    if result is None:
+        found, expected = [], state.changes_of(key, is_prefix, start, end)
+    elif result.outcome == DONE:
+        stop, found = result.value
+        if not start < stop <= end:
+            raise InvariantError("C7", f"at revision {state.revision}, {query} is told to continue from {stop}")
+        expected = state.changes_of(key, is_prefix, start, stop)
+    else:
+        found = [result.outcome, result.value]
+        expected = [COMPACTED, state.first_kept] if start < state.first_kept else "the changes"
+    if found != expected:
+        raise InvariantError("C7", f"at revision {state.revision}, {query} gets {found} instead of {expected}")

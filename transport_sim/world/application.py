@@ -141,14 +141,15 @@ class Application:
         return machine
 
     def turn_ended(self, host: Host) -> None:
-        """Check the invariant after a turn of a node.
+        """Check the invariant and the blocking queries after a turn of a node.
 
         Raises:
-            InvariantError: it does not hold.
+            InvariantError: it does not hold, or a query has missed a change.
         """
         machine = host.machine
         if machine.is_changed:
             machine.is_changed = False
+            _check_queries_are_current(host)
             if self._invariant is not None:
                 self.stopwatch.run(CONDITIONS, _hold, "invariant", self._invariant, host)
 
@@ -165,6 +166,14 @@ class Application:
                 host.machine.compare()
             if self._at_end is not None:
                 self.stopwatch.run(CONDITIONS, _hold, "at_end", self._at_end, host)
+
+
+def _check_queries_are_current(host: Host) -> None:
+    queries = None if host.actor is None else host.actor.behaviour._blocking_queries
+    if queries is None or queries.unchecked or not host.has_machine:
+        return
+    if not all(watcher.is_current for _, watcher in queries._waiting.values()):
+        raise InvariantError("C7", f"the state machine of {host.id} has changed, and a blocking query sleeps on")
 
 
 def _hold(what: str, condition: Callable[[Any], object], host: Host) -> None:

@@ -172,7 +172,7 @@ class Machine:
         try:
             self._measure(TIME, self.inner.pass_time, now_ms)
         except Exception as error:
-            raise self._broken(f"raises {_told(error)} when time passes, on every member") from error
+            raise self._raised(error, f"raises {_told(error)} when time passes, on every member") from error
         if self._journal is not None:
             self._journal.add("pass_time", now_ms, self._position)
 
@@ -190,7 +190,9 @@ class Machine:
             value = self._measure(APPLY, self.inner.apply, payload)
         except Exception as error:
             command_text = text_of(self.inner, payload)
-            raise self._broken(f"raises {_told(error)} when it applies {command_text}, on every member") from error
+            raise self._raised(
+                error, f"raises {_told(error)} when it applies {command_text}, on every member"
+            ) from error
         answer = self._answer(value)
         if self._journal is not None:
             encoded = answer.problem.encode() if answer.encoded is None else answer.encoded
@@ -206,7 +208,7 @@ class Machine:
         except result_codec.UnsupportedResult as error:
             return Answer(position, value, None, str(error))
         except Exception as error:
-            raise self._broken(f"raises {_told(error)} when it encodes a result") from error
+            raise self._raised(error, f"raises {_told(error)} when it encodes a result") from error
         if type(encoded) is not bytes:
             return Answer(position, value, None, f"encode_result returned a {type(encoded).__name__}, not bytes")
         return Answer(position, value, encoded)
@@ -224,19 +226,42 @@ class Machine:
         self._check_is_whole("is read")
         return len(self.commands) if query is None else self.inner.read(query.query)
 
-    def _watcher(self, query: Any) -> Callable[[], Any]:
+    def _watcher(self, query: Any) -> Watcher:
         self._check_is_whole("is watched")
-        tell: Callable[[], Any] = self.inner.watcher(query)
-        return tell
+        return Watcher(self, self.inner.watcher(query))
 
     def _check_is_whole(self, what: str) -> None:
         if self.is_restoring:
             raise InvariantError("N7", f"the state machine of {self._owner} {what} while it is being restored")
 
+    def _raised(self, error: Exception, what: str) -> InvariantError:
+        if isinstance(error, InvariantError):  # a machine that checks itself has named the promise
+            return InvariantError(error.invariant, f"on {self._owner}, {error.message}")
+        return self._broken(what)
+
     def _broken(self, what: str) -> InvariantError:
         other = self.in_force and self.in_force != self.version
         running = f", which runs version {self.version} while version {self.in_force} is in force," if other else ""
         return InvariantError("machine", f"{type(self.inner).__name__} of {self._owner}{running} {what}")
+
+
+class Watcher:
+    """The inner machine's function for a blocking query; it remembers when it was last called."""
+
+    def __init__(self, machine: Machine, poll: Callable[[], Any]) -> None:
+        self._machine = machine
+        self._poll = poll
+        self._polled_at = -1
+
+    def __call__(self) -> Any:
+        """Return the answer, or None if there is none yet."""
+        self._polled_at = self._machine._position
+        return self._poll()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether it was called after the machine's last step."""
+        return self._polled_at == self._machine._position
 
 
 class SnapshotMachine(Machine):
@@ -309,7 +334,7 @@ class SnapshotMachine(Machine):
         try:
             self._measure(SNAPSHOT, self.inner.restore, _in_pieces(contents))
         except Exception as error:
-            raise self._broken(f"raises {_told(error)} when it restores a snapshot") from error
+            raise self._raised(error, f"raises {_told(error)} when it restores a snapshot") from error
         self.is_changed = True
         self._agree(self._inner_snapshot(), restored=True)
 
@@ -335,7 +360,7 @@ class SnapshotMachine(Machine):
         try:
             snapshot: bytes | Iterable[bytes] = self._measure(SNAPSHOT, self.inner.snapshot)
         except Exception as error:
-            raise self._broken(f"cannot take a snapshot, it raises {_told(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot, it raises {_told(error)}") from error
         return (snapshot,) if isinstance(snapshot, bytes) else snapshot
 
     def _contents(self, snapshot: Iterable[bytes]) -> bytes:
@@ -344,7 +369,7 @@ class SnapshotMachine(Machine):
             if hasattr(snapshot, "__iter__"):
                 chunks = self._measure(SNAPSHOT, list, snapshot)
         except Exception as error:
-            raise self._broken(f"cannot take a snapshot, it raises {_told(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot, it raises {_told(error)}") from error
         try:
             return b"".join(chunks)
         except TypeError as error:

@@ -1,0 +1,78 @@
+"""Deliberate bugs in the key-value store. Most hit all replicas alike, so only the model can tell (contract C6, C7)."""
+
+from __future__ import annotations
+
+from .mutation import Mutation, in_core
+
+
+def _in_store(name: str, file: str, before: str, after: str) -> Mutation:
+    return in_core(f"key-value: {name}", f"machines/{file}", before, after)
+
+
+KEY_VALUE = (
+    _in_store("cas does not compare", "kv", "if operation == CAS and held != decoded.expected:", "if False:"),
+    _in_store(
+        "transaction with an expired lease is applied in part",
+        "kv",
+        "        for _, _, _, lease in operations:\n            if lease and lease not in self._leases:\n",
+        "        for at, (_, _, _, lease) in enumerate(operations):\n"
+        "            if lease and lease not in self._leases:\n"
+        "                [self._operate(*operation) for operation in operations[:at]]\n",
+    ),
+    _in_store("put leaves a key on its lease", "kv", "        if key in self._leases.of:\n", "        if False:\n"),
+    _in_store("lease expires a millisecond early", "kv_leases", "return until_ms + 1  #", "return until_ms  #"),
+    _in_store(
+        "expired lease leaves a key behind",
+        "kv",
+        "in self._leases.expire(now_ms):",
+        "in self._leases.expire(now_ms)[1:]:",
+    ),
+    in_core(
+        "key-value: leases expire only while clients write",
+        "log_timer",
+        'self._has_due = hasattr(machine, "due")',
+        "self._has_due = False",
+    ),
+    _in_store("range includes its end", "kv", "end is not None and key >= end", "end is not None and key > end"),
+    _in_store(
+        "split block loses a key", "kv_ranges", "number + 1, block[_BLOCK:])", "number + 1, block[_BLOCK + 1 :])"
+    ),
+    _in_store("snapshot omits the leases of keys", "kv", "view.items(leases.of.copy())", "view.items({})"),
+    _in_store("snapshot sees later leases", "kv", "view.items(leases.of.copy())", "view.items(leases.of)"),
+    _in_store(
+        "snapshot sees the second change of a key",
+        "kv_view",
+        "if key > self._last_read and key not in self._kept:",
+        "if key > self._last_read:",
+    ),
+    _in_store(
+        "restore forgets the last lease id",
+        "kv_snapshot",
+        "    leases.last = _number(reader)\n",
+        "    _number(reader)\n",
+    ),
+    _in_store(
+        "watch skips a change after a full answer",
+        "kv_history",
+        "return self.first + at + 1, found",
+        "return min(self.first + at + 2, self.next), found",
+    ),
+    _in_store(
+        "watch repeats a change",
+        "kv_history",
+        "range(revision - self.first, len",
+        "range(max(revision - self.first - 1, 0), len",
+    ),
+    _in_store(
+        "watch passes over compacted changes",
+        "kv",
+        "            return Result(COMPACTED, history.first)\n",
+        "            self._at = history.first\n",
+    ),
+    in_core(
+        "key-value: watch is not woken by a change",
+        "actor",
+        "has_changed or bool(ready.committed or ready.restore)",
+        "False",
+    ),
+)

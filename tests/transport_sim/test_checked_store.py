@@ -1,0 +1,53 @@
+"""The real key-value store agrees with the simulator's model. `tests/mutations/key_value.py` has bugs that it finds."""
+
+import ast
+import sys
+from pathlib import Path
+
+import pytest
+
+from raft.machines import kv, kv_history
+from transport_sim import Simulation
+from transport_sim.workloads import store, store_model
+from transport_sim.world.rng import RandomSource
+
+
+@pytest.mark.parametrize("small_share", [0.0, 1.0], ids=["shipped limits", "small limits"])
+def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_share, monkeypatch):
+    monkeypatch.setattr(store, "SMALL_SHARE", small_share)
+    simulation = Simulation(1, 1, "none", seconds=20)
+
+    simulation.run().check()
+
+    oracle = simulation.workload._oracle
+    assert (oracle.module is kv) == (not small_share)
+    assert {command[0] for command in oracle.meanings.values()} == set(store._ENCODERS)
+    assert any(step == ("expire",) for _, step, _ in oracle._steps)
+    assert (oracle.states[-1].first_kept > 2) == bool(small_share)
+
+
+def test_small_limits_do_not_affect_real_stores():
+    assert store._small_store().kv_history.MAX_CHANGES < 100 < kv_history.MAX_CHANGES
+
+
+def test_replica_restored_from_a_backup_skips_numbers_and_keeps_its_leases():
+    oracle = store.Oracle(RandomSource(0))
+    old, new = store.CheckedStore(oracle, 1), store.CheckedStore(oracle, 1)
+    old.apply(oracle.encode(("grant", 100)))
+    old.apply(oracle.encode(("transaction", (), (("put", b"k", b"v", 1),), ())))
+
+    new.restore(old.snapshot())
+    new.skip_numbers(1000)
+
+    compacted = new.watcher(oracle.encode(("changes", b"k", False, 2)))()
+    assert (compacted.outcome, compacted.value) == (kv.COMPACTED, 1003)
+    new.pass_time(101)
+    assert new.watcher(oracle.encode(("changes", b"k", False, 1003)))().value == (1004, [(1003, b"k", None)])
+    assert new.apply(oracle.encode(("grant", 100))).value == (1002, 100)
+
+
+def test_model_imports_nothing_of_the_product():
+    nodes = ast.walk(ast.parse(Path(store_model.__file__).read_text(encoding="utf-8")))
+    imported = {ast.unparse(node).split()[1] for node in nodes if isinstance(node, (ast.Import, ast.ImportFrom))}
+
+    assert {name.partition(".")[0] for name in imported} <= sys.stdlib_module_names

@@ -1,0 +1,213 @@
+"""A model of the key-value store, short enough to be compared with the manual. It imports nothing of the product.
+
+A state never changes: a command returns the next one. Commands and queries are tuples:
+
+    ("put", key, value)  ("get", key)  ("delete", key)  ("cas", key, expected, value)
+    ("transaction", conditions, then, otherwise)
+    ("grant", ttl_ms)  ("keep-alive", lease)  ("revoke", lease)
+    ("malformed", command)
+    ("range", start, end, limit)  ("changes", key, is_prefix, revision)
+
+A condition is ("value", key, value), ("revision", key, revision), ("absent", key, None) or ("present", key, None). An
+operation of a transaction is ("put", key, value, lease), ("get", key, None, 0) or ("delete", key, None, 0).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any, NamedTuple
+
+Command = tuple[Any, ...]
+Answer = tuple[str, Any]
+"""The outcome and the value of a result."""
+Change = tuple[int, bytes, bytes | None]
+"""A revision, a key, and its new value; None if it was deleted."""
+
+
+class Item(NamedTuple):
+    """A key with its value, the revision of its last change, and its lease or 0."""
+
+    key: bytes
+    value: bytes
+    revision: int
+    lease: int
+
+
+class Lease(NamedTuple):
+    """A time to live, and the last millisecond of log time at which the lease exists."""
+
+    ttl_ms: int
+    until_ms: int
+
+
+@dataclass(frozen=True)
+class State:
+    """The contents of a store.
+
+    Attributes:
+        max_kept: the most changes that are kept for watches.
+        left_kept: how many of them a compaction leaves.
+        revision: 0 until the first transaction or lease command.
+        changes: every change since then, compacted or not.
+        first_kept: the oldest revision that is not compacted.
+    """
+
+    max_kept: int
+    left_kept: int
+    items: Mapping[bytes, Item] = field(default_factory=dict)
+    leases: Mapping[int, Lease] = field(default_factory=dict)
+    last_lease: int = 0
+    revision: int = 0
+    changes: tuple[Change, ...] = ()
+    first_kept: int = 2
+
+    def apply(self, command: Command, now_ms: int) -> tuple[State, Answer]:
+        """Return the state after a command at this log time, and its result."""
+        match command:
+            case ("put", key, value):
+                return self._put(key, value), ("done", None)
+            case ("get", _):
+                return self, self.read(command)
+            case ("delete", key):
+                return self._delete(key), ("done", self._value(key))
+            case ("cas", key, expected, value) if self._value(key) == expected:
+                return self._put(key, value), ("done", None)
+            case ("cas", key, _, _):
+                return self, ("conflict", self._value(key))
+            case ("malformed", _):
+                return self, ("invalid", None)
+        return self._counting()._apply_counted(command, now_ms)
+
+    def _apply_counted(self, command: Command, now_ms: int) -> tuple[State, Answer]:
+        match command:
+            case ("transaction", conditions, then, otherwise):
+                holds = all(self._holds(*condition) for condition in conditions)
+                return self._transact(holds, then if holds else otherwise)
+            case ("grant", ttl_ms):
+                return replace(self, last_lease=self.last_lease + 1)._renew(self.last_lease + 1, ttl_ms, now_ms)
+            case ("keep-alive", lease) if lease in self.leases:
+                return self._renew(lease, self.leases[lease].ttl_ms, now_ms)
+            case ("keep-alive", lease):
+                return self, ("no lease", lease)
+            case ("revoke", lease):
+                return self._end(lease), ("done", lease in self.leases)
+        raise ValueError(f"{command!r} is not a command")
+
+    def expire(self, now_ms: int) -> State:
+        """Return the state without the leases that have expired at this log time; the earliest ends first."""
+        state = self
+        for until_ms, lease in sorted((each.until_ms, lease) for lease, each in self.leases.items()):
+            if until_ms < now_ms:
+                state = state._end(lease)
+        return state
+
+    def skip(self, count: int) -> State:
+        """Return the state of a cluster that was restored from a backup of this one."""
+        revision = self._counting().revision + count
+        return replace(self._counting(), revision=revision, first_kept=revision + 1, last_lease=self.last_lease + count)
+
+    @cached_property
+    def due_ms(self) -> int | None:
+        """The first log time at which a lease is gone; None without leases."""
+        return min((lease.until_ms + 1 for lease in self.leases.values()), default=None)
+
+    def read(self, query: Command) -> Answer:
+        """Answer a get or a range query."""
+        if query[0] == "get":
+            return "done", self._value(query[1])
+        _, start, end, limit = query
+        found = [item for key, item in sorted(self.items.items()) if start <= key and (end is None or key < end)]
+        return "done", (self.revision, found[:limit], found[limit].key if found[limit:] else None)
+
+    def changes_of(self, key: bytes, is_prefix: bool, start: int, stop: int) -> list[Change]:
+        """Return the changes of a key or prefix with start <= revision < stop."""
+        changes = self.changes[bisect_left(self.changes, (start,)) : bisect_left(self.changes, (stop,))]
+        return [change for change in changes if change[1] == key or (is_prefix and change[1].startswith(key))]
+
+    @cached_property
+    def snapshot(self) -> dict[str, bytes]:
+        """The sections of a snapshot, in order and by name. `raft.machines.kv_snapshot` describes the format."""
+        items = sorted(self.items.values())
+        if not self.revision:
+            return {"keys": b"".join(_sized(item.key, 2) + _sized(item.value, 4) for item in items)}
+        leases = [_numbers(lease, *each) for lease, each in sorted(self.leases.items())]
+        changes = [
+            _sized(key, 2) + (b"\0" if value is None else b"\1" + _sized(value, 4))
+            for _, key, value in self.changes[bisect_left(self.changes, (self.first_kept,)) :]
+        ]
+        keys = [_sized(key, 2) + _sized(value, 4) + _numbers(revision, lease) for key, value, revision, lease in items]
+        return {
+            "leases": b"\0\0\1" + _numbers(self.last_lease, len(leases)) + b"".join(leases),
+            "changes": _numbers(self.first_kept, len(changes)) + b"".join(changes),
+            "keys": _numbers(len(keys)) + b"".join(keys),
+        }
+
+    def _counting(self) -> State:
+        if self.revision:
+            return self
+        return replace(self, revision=1, items={key: item._replace(revision=1) for key, item in self.items.items()})
+
+    def _value(self, key: bytes) -> bytes | None:
+        return self.items[key].value if key in self.items else None
+
+    def _holds(self, kind: str, key: bytes, operand: object) -> bool:
+        item = self.items.get(key)
+        if item is None:
+            return kind == "absent" or (kind == "revision" and operand == 0)
+        return kind == "present" or (kind, operand) in (("value", item.value), ("revision", item.revision))
+
+    def _transact(self, holds: bool, operations: Sequence[Command]) -> tuple[State, Answer]:
+        for *_, lease in operations:
+            if lease and lease not in self.leases:
+                return self, ("no lease", lease)
+        state = self
+        results: list[object] = []
+        for kind, key, value, lease in operations:
+            if kind == "get":
+                results.append(state.items.get(key))
+            elif kind == "delete":
+                results.append(key in state.items)
+                state = state._delete(key)
+            else:
+                state = state._put(key, value, lease)
+                results.append(state.revision)
+        return state, ("done", (holds, state.revision, results))
+
+    def _renew(self, lease: int, ttl_ms: int, now_ms: int) -> tuple[State, Answer]:
+        return replace(self, leases={**self.leases, lease: Lease(ttl_ms, now_ms + ttl_ms)}), ("done", (lease, ttl_ms))
+
+    def _end(self, lease: int) -> State:
+        state = replace(self, leases={other: each for other, each in self.leases.items() if other != lease})
+        for item in sorted(self.items.values()):
+            if item.lease == lease:
+                state = state._delete(item.key)
+        return state
+
+    def _put(self, key: bytes, value: bytes, lease: int = 0) -> State:
+        item = Item(key, value, self.revision + 1 if self.revision else 0, lease)
+        return self._changed(key, value, {**self.items, key: item})
+
+    def _delete(self, key: bytes) -> State:
+        if key not in self.items:
+            return self
+        return self._changed(key, None, {other: item for other, item in self.items.items() if other != key})
+
+    def _changed(self, key: bytes, value: bytes | None, items: Mapping[bytes, Item]) -> State:
+        if not self.revision:
+            return replace(self, items=items)
+        revision = self.revision + 1
+        is_full = revision + 1 - self.first_kept > self.max_kept
+        first_kept = revision + 1 - self.left_kept if is_full else self.first_kept
+        changes = (*self.changes, (revision, key, value))
+        return replace(self, items=items, revision=revision, changes=changes, first_kept=first_kept)
+
+
+def _sized(data: bytes, width: int) -> bytes:
+    return len(data).to_bytes(width, "big") + data
+
+
+def _numbers(*numbers: int) -> bytes:
+    return b"".join(number.to_bytes(8, "big") for number in numbers)
