@@ -343,9 +343,13 @@ def test_a_disk_that_takes_no_more_is_told_and_leaves_nothing(made, tmp_path):
 
 
 @pytest.fixture
-def forbidden(made):
+def forbidden(made, tmp_path):
     """Lets the test be somebody to whom things are forbidden, as nothing is to root; yields a folder of such things."""
     user = os.geteuid()
+    # The commands import modules on first use, and the other user may not be allowed to read root's Python.
+    run("backup", made / "data" / "n1", tmp_path / "backup", *STORE)
+    run("restore", tmp_path / "backup", tmp_path / "restored", "--members", "n1")
+    run("snapshot", "export", made / "data" / "n1", tmp_path / "snapshot")
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         shutil.copy(made / "cluster.backup", folder / "backup")
@@ -356,9 +360,10 @@ def forbidden(made):
         (folder / "backup").chmod(0o644)
         folder.chmod(0o555)
         if user == 0:
-            os.seteuid(65534)
+            os.setresuid(65534, 65534, 0)  # the real id too, by which click checks paths
         yield folder
-        os.seteuid(user)
+        if user == 0:
+            os.setresuid(0, 0, 0)
         folder.chmod(0o755)
         (folder / "n1").chmod(0o700)
 
@@ -374,5 +379,6 @@ def test_who_may_not_read_or_write_is_told(forbidden):
         (("snapshot", "import", backup, forbidden / "n9"), forbidden),
         (("snapshot", "export", member, forbidden / "new"), member),
     ):
-        refused(run(*command), 2, f"{place}: Permission denied")
+        is_unreadable = place in (member, secret)
+        refused(run(*command), 2, f"'{place}' is not readable" if is_unreadable else f"{place}: Permission denied")
     assert sorted(path.name for path in forbidden.iterdir()) == ["backup", "n1", "secret"]
