@@ -263,6 +263,7 @@ def test_a_leader_linked_both_ways_with_a_majority_stays_in_office(pairs, leader
 @pytest.mark.contract("E5")
 @pytest.mark.parametrize("deaf", list(combinations("bcde", 2)), ids="".join)
 @pytest.mark.parametrize("direction", ["from the leader", "to the leader", "from all to them", "from them to all"])
+@pytest.mark.long
 def test_a_leader_survives_links_that_work_one_way_only(deaf, direction):
     cluster = Cluster("abcde")
     cluster.elect("a")
@@ -303,6 +304,7 @@ def test_a_leader_without_the_echoes_of_a_majority_steps_down_within_two_electio
 
 @pytest.mark.contract("E5")
 @pytest.mark.parametrize("pairs", [RING, BRIDGE, STAR, CHAIN], ids="-".join)
+@pytest.mark.long
 def test_a_leader_appears_where_some_voter_is_linked_with_a_majority_and_terms_stop_growing(pairs):
     for seed in range(6):
         cluster = Cluster("abcde", seed=seed)
@@ -337,6 +339,7 @@ def test_a_leader_that_loses_its_majority_gives_way_to_one_that_has_one():
 
 
 @pytest.mark.contract("E6")
+@pytest.mark.long
 def test_a_returning_voter_with_a_higher_durable_term_deposes_the_leader_once():
     for seed in range(10):
         cluster = Cluster("abc", seed=seed)

@@ -102,6 +102,7 @@ def test_members_that_hear_nothing_of_it_delay_the_election_no_longer_than_befor
 
 
 @pytest.mark.contract("E13", "E6")
+@pytest.mark.long
 def test_random_runs_kill_leaders_and_report_live_ones_as_down():
     reached = set()
     for seed in range(20):

@@ -51,6 +51,7 @@ def snapshots(cluster, ids):
 
 
 @pytest.mark.parametrize(("nodes", "seed", "growth_percent"), [(3, 0, 0), (3, 1, 0), (3, 1, 50)])
+@pytest.mark.long
 def test_long_snapshots_cost_no_election_timeout(nodes, seed, growth_percent):
     with Scenario(nodes, seed=seed, snapshot_growth_percent=growth_percent, **SETTINGS) as cluster:
         ids = [f"n{number}" for number in range(1, nodes + 1)]

@@ -14,6 +14,7 @@ CALM_S = 0.1
 
 
 @pytest.mark.contract("C3")
+@pytest.mark.long
 def test_histories_of_runs_under_faults_are_linearizable():
     wanted = {(op, "linearizable") for op in ("get", "put", "cas", "delete")} | {("get", "lease"), ("get", "stale")}
     seen = set()
@@ -28,6 +29,7 @@ def test_histories_of_runs_under_faults_are_linearizable():
         seen |= {(operation.op, operation.consistency) for operation in history if operation.end is not None}
 
 
+@pytest.mark.long
 def test_a_history_is_written_as_it_was(tmp_path):
     from transport_sim.soaking.runner import Plan, run_seeds
 
@@ -144,6 +146,7 @@ def test_outdated_reads_are_found_in_the_history_of_a_run(monkeypatch):
     assert Simulation(0, 3, "none", seconds=2).run().violation.invariant == "C3"
 
 
+@pytest.mark.long
 def test_a_slow_clock_tells_ages_that_are_too_small():
     # A member that was removed reads for 15 seconds, of which its clock counts 12.6.
     assert Simulation(2197).run().violation is None

@@ -13,6 +13,8 @@ from transport_sim.traces.reading import opened
 from transport_sim.traces.recording import STATE
 from transport_sim.traces.writing import trace_file
 
+pytestmark = pytest.mark.long  # its tests share five recorded runs
+
 DOCUMENT = Path(__file__).resolve().parents[3] / "docs" / "trace.md"
 SEEDS = range(5)
 MOST_SEEDS = 120  # until every event was seen; rare ones take some
