@@ -6,6 +6,7 @@ effect breaks a promise.
 
 The second cluster is either unrelated, or made from the first in the middle of the run: recovered from one member's
 disk or restored from a backup. It must continue from there, and the first cluster must not be affected.
+At the end an older backup is restored too, which must repeat no number of either cluster (M14).
 The product's own code makes it: `raft.recovery`. The checker derives its initial state from what it observed in the
 first cluster, not from disks or snapshots.
 """
@@ -14,9 +15,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from actors.storage.bootstrap import skipped_by
+from actors.storage.bootstrap import EPOCH_S, floor_at, skipped_by
 from actors.storage.policy import ALWAYS
 from raft.changes import VOTER, Change
 from raft.membership import Configuration
@@ -61,6 +63,8 @@ LARGEST_ID = (1 << 53) - 1
 SKIPPED = 1_000
 """Indexes and numbers that a restored cluster skips here. Few, because the checker keeps a list of all indexes."""
 
+WALL_CLOCK_S = EPOCH_S + 200_000_000  # the Unix time at which every run begins
+
 
 def draw_neighbour(first: Cluster, rng: RandomSource, seconds: float) -> Neighbour | None:
     """Return the second cluster of a run, or None if the run has none.
@@ -103,6 +107,7 @@ class Neighbour:
         self._astray = rng.fork(" astray")
         self._scheduler = first.scheduler
         self._stopped = False
+        self._oldest_backup: bytes | None = None
         if origin == FOUNDED:
             self._stand_beside(Cluster(rng, calm(first, self._ids), first.scheduler))
 
@@ -122,6 +127,8 @@ class Neighbour:
         begin = self._recover if self._origin == RECOVERED else self._back_up
         share = 0.2 + 0.5 * self._rng.fork(" begins").unit()
         self._scheduler.after(int(share * self._seconds * 1_000_000), begin)
+        if self._origin == RESTORED:
+            self._scheduler.after(int(share * self._seconds * 500_000), self._request_backup, False)
 
     def stop(self) -> None:
         """Stop its clients; an unrelated cluster is also switched off."""
@@ -194,16 +201,22 @@ class Neighbour:
         """Request a backup from some member and create the cluster from it."""
         if self._stopped or self.cluster is not None:
             return
-        running = [host for host in self._first.hosts if host.actor is not None and not host.is_witness]
-        if running:
-            self._rng.pick(running).tell(Backup(self._backed_up))
+        self._request_backup(True)
         self._scheduler.after(AGAIN_US, self._back_up)
 
-    def _backed_up(self, error: Exception | None, result: Any) -> None:
+    def _request_backup(self, restores: bool) -> None:
+        running = [host for host in self._first.hosts if host.actor is not None and not host.is_witness]
+        if running:
+            self._rng.pick(running).tell(Backup(partial(self._backed_up, restores)))
+
+    def _backed_up(self, restores: bool, error: Exception | None, result: Any) -> None:
         if error is None:
             backup, chunks = result
             with suppress(SnapshotError):  # another one is requested soon
-                self._scheduler.after(0, self._restore, backup, b"".join(chunks))
+                content = b"".join(chunks)
+                self._oldest_backup = self._oldest_backup or content
+                if restores:
+                    self._scheduler.after(0, self._restore, backup, content)
 
     def _restore(self, backup: Any, content: bytes) -> None:
         if not self._stopped and self.cluster is None:
@@ -243,6 +256,22 @@ class Neighbour:
                     "M9", f"{host.id} of the {self._origin} cluster has {strange[0]!r}, a command of the first cluster"
                 )
         self._first.situations.reach(f"{self._origin}-beside-old")
+        if self._oldest_backup is not None:
+            self._check_second_restore(self._oldest_backup, [*self._first.hosts, *self.cluster.hosts])
+
+    def _check_second_restore(self, backup: bytes, hosts: Sequence[Host]) -> None:
+        """Restore an older backup, or the same one again: it must continue after every number on these hosts (M14)."""
+        machine = self._first.setting.application.machine(agrees=False)
+        skipped_by(machine, lambda: [backup], SKIPPED, _floor(self._first))
+        for host in hosts:
+            if not host.starts:
+                continue
+            for kind, issued in host.machine.inner.last_numbers.items():
+                start = machine.inner.last_numbers[kind]
+                if start < issued:
+                    raise InvariantError(
+                        "M14", f"a second restore continues after {kind} {start}, but {host.id} has issued {issued}"
+                    )
 
 
 # Clusters made from another one
@@ -272,6 +301,11 @@ def _heir(first: Cluster, ids: Sequence[str]) -> Setting:
     storage = first.setting.storage
     application = first.setting.application.anew()
     return replace(calm(first, ids), application=application, programs=programs, storage=storage)
+
+
+def _floor(cluster: Cluster) -> int:
+    """Return what a restore reads from the wall clock now."""
+    return floor_at(WALL_CLOCK_S + cluster.scheduler.now_us / 1_000_000)
 
 
 def _install_newest(cluster: Cluster, first: Cluster) -> None:
@@ -354,9 +388,10 @@ def restored(first: Cluster, rng: RandomSource, backup: Snapshot, content: bytes
         (backup.index + SKIPPED, backup.term + SKIPPED),
         Roll(tuple(sorted(ids)), incarnations=incarnations, cluster=id, feature_level=level),
         SKIPPED,
+        _floor(first),
     )
     machine = first.setting.application.machine(agrees=False)
-    first_content = b"".join(skipped_by(machine, lambda: [content], SKIPPED)())
+    first_content = b"".join(skipped_by(machine, lambda: [content], SKIPPED, heritage.floor)())
     setting = replace(_heir(first, ids), configuration=snapshot.configuration)
     cluster = Cluster(rng, setting, first.scheduler, heritage)
     _install_newest(cluster, first)

@@ -35,6 +35,10 @@ RESTORED = (
         _LOCAL,
     ),
     Mutation(
+        "an older backup that is restored after a newer one repeats its numbers",
+        (("actors/storage/bootstrap.py", "    return floor\n", "    return 0\n"),),
+    ),
+    Mutation(
         "a restore trusts a clock that is behind",
         (("raft/machines/kv.py", "max(self.revision + count, floor)", "floor or self.revision + count"),),
         _LOCAL,

@@ -26,12 +26,14 @@ class Heritage:
         start: index and term of the snapshot with which all members start, if that is not the last of these entries.
         roll: the members at the start; None if the last entries define them.
         skipped: how many numbers the state machine has skipped (contract M14).
+        floor: the least number after which it continues.
     """
 
     entries: Sequence[Entry] = ()
     start: tuple[int, int] | None = None
     roll: Roll | None = None
     skipped: int = 0
+    floor: int = 0
 
 
 NOTHING = Heritage()
@@ -68,7 +70,7 @@ class CommittedLog:
         if heritage.start is not None:
             self._go_on_at(*heritage.start)
         if heritage.skipped:
-            sessions.skip_numbers(heritage.skipped)
+            sessions.skip_numbers(heritage.skipped, heritage.floor)
         if heritage.roll is not None:
             self.rolls.begin(len(self.chains) - 1, heritage.roll)
 

@@ -57,11 +57,11 @@ class SessionModel:
         self._is_agreed = False  # whether the log has set the limits, which also enables the rules of feature level 2
         self._clients: dict[int, _Client] = {}
 
-    def skip_numbers(self, count: int) -> None:
+    def skip_numbers(self, count: int, floor: int) -> None:
         """Let the machine skip numbers, if it assigns any: the cluster starts from a backup."""
         skip = getattr(self._machine, "skip_numbers", None)
         if skip is not None:
-            skip(count)
+            skip(count, floor)
 
     def read(self, entry: Entry, feature_level: int = CLOSING_LEVEL) -> None:
         """Process the next command of the log; `feature_level` is the level at this entry."""

@@ -107,14 +107,14 @@ class Oracle:
         return encoded
 
     def step(self, number: int, step: Command, now_ms: int) -> tuple[int, Answer | None]:
-        """Return the state after a command, ("expire",) or ("skip", count), and the result of the command."""
+        """Return the state after a command, ("expire",) or ("skip", count, floor), and the command's result."""
         key = number, step, now_ms
         if key not in self._steps:
             state, answer = self.states[number], None
             if step[0] == "expire":
                 state = state.expire(now_ms)
             elif step[0] == "skip":
-                state = state.skip(step[1])
+                state = state.skip(*step[1:])
             else:
                 state, answer = state.apply(step, now_ms)
             self._steps[key] = len(self.states), answer
@@ -176,11 +176,16 @@ class CheckedStore:
             raise InvariantError("C6", f"the next lease expires at {due_ms} ms instead of {self._expected.due_ms} ms")
         return due_ms
 
-    def skip_numbers(self, count: int) -> None:
+    def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids."""
-        self._store.skip_numbers(count)
+        self._store.skip_numbers(count, floor)
         self._now_ms = 0  # a replica that was just restored has not been given the time, and must get the same state
-        self._step(("skip", count))
+        self._step(("skip", count, floor))
+
+    @property
+    def last_numbers(self) -> dict[str, int]:
+        """The last number of each kind that was issued or skipped."""
+        return {"revision": self._expected.revision, "lease id": self._expected.last_lease}
 
     def read(self, query: bytes) -> Result:
         """Answer a query and check the answer."""

@@ -104,10 +104,11 @@ class State:
                 state = state._end(lease)
         return state
 
-    def skip(self, count: int) -> State:
+    def skip(self, count: int, floor: int) -> State:
         """Return the state of a cluster that was restored from a backup of this one."""
-        revision = self._counting().revision + count
-        return replace(self._counting(), revision=revision, first_kept=revision + 1, last_lease=self.last_lease + count)
+        revision = max(self._counting().revision + count, floor)
+        last_lease = max(self.last_lease + count, floor)
+        return replace(self._counting(), revision=revision, first_kept=revision + 1, last_lease=last_lease)
 
     @cached_property
     def due_ms(self) -> int | None:

@@ -141,7 +141,7 @@ class Machine:
             self.due_ms: Callable[[], int | None] = partial(self._measure, TIME, inner.due_ms)
             self.pass_time = self._pass_time
         if callable(getattr(inner, "skip_numbers", None)):
-            self.skip_numbers: Callable[[int], None] = inner.skip_numbers
+            self.skip_numbers: Callable[..., None] = inner.skip_numbers
         if callable(getattr(inner, "watcher", None)):
             self.watcher = self._watcher
 
