@@ -31,8 +31,8 @@ Disk writes are asynchronous. A leader replicates entries while it still writes 
 acknowledgement) waits here until the write behind it is durable. Replies that still wait are dropped when the term or
 the role changes.
 
-The log itself holds the membership, as configuration entries (`membership.py`), and the configuration binds each
-member id to one disk (`identity.py`). A member that starts without a cluster asks the others before it helps to found
+The log itself holds the membership, as configuration entries (`membership.py`), and a member is an id together
+with one disk (`identity.py`). A member that starts without a cluster asks the others before it helps to found
 one, because its disk may have been lost (`founder.py`). A member that was removed while it was away learns so from the
 first member that it asks, and falls silent (`removal.py`).
 

@@ -14,6 +14,34 @@ if TYPE_CHECKING:
     from .node import Node
 
 
+class PreVote:
+    """One round of pre-votes.
+
+    Attributes:
+        campaign: its number. Unlike votes, pre-votes are not bound to a term, and a late reply to an earlier round
+            must not count (contract E2).
+        granted: the answer of each voter so far.
+    """
+
+    def __init__(self, node: "Node") -> None:
+        self._node = node
+        self.campaign = node.prng.draw()
+        self.granted = {node.id: True}
+
+    def ask(self) -> None:
+        """Ask every voter that has not answered."""
+        node = self._node
+        request = PreVoteRequest(node.id, node.term + 1, self.campaign, node.log.last_index, node.log.last_term)
+        for voter in node.other_voters:
+            if voter not in self.granted:
+                node.outbox.send(voter, request)
+
+    @property
+    def is_won(self) -> bool:
+        """Whether a quorum has granted it."""
+        return tally(self.granted, self._node.configuration.halves) == WON
+
+
 class PreCandidate(Role):
     """A node that asks whether it would be elected, because it knows of no leader."""
 
@@ -21,19 +49,13 @@ class PreCandidate(Role):
 
     def __init__(self, node: "Node", now: int) -> None:
         Role.__init__(self, node)
-        # Each pre-vote has its own number: unlike votes, pre-votes are not bound to a term, and a late reply to an
-        # earlier one must not count (contract E2).
-        self.campaign = node.prng.draw()
-        self.granted = {node.id: True}
+        self.pre_vote = PreVote(node)
         self.deadline = now + node.eligibility.draw_timeout()
 
     def start(self, now: int) -> None:
         """Ask every other voter; a single voter wins at once."""
-        node = self.node
-        node.tracer.campaign_begun(node.term + 1, "pre-vote")
-        request = PreVoteRequest(node.id, node.term + 1, self.campaign, node.log.last_index, node.log.last_term)
-        for voter in node.other_voters:
-            node.outbox.send(voter, request)
+        self.node.tracer.campaign_begun(self.node.term + 1, "pre-vote")
+        self.pre_vote.ask()
         self._count(now)
 
     def on_vote_granted(self, now: int) -> None:
@@ -46,21 +68,21 @@ class PreCandidate(Role):
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
         """Count a reply to this pre-vote; adopt the higher term that a refusal may carry (contract E3, E4)."""
-        if message.campaign != self.campaign:
+        if message.campaign != self.pre_vote.campaign:
             Role.on_pre_vote_reply(self, message, now)
             return
         if message.granted:
-            self.granted[message.sender] = True
+            self.pre_vote.granted[message.sender] = True
         elif message.term > self.node.term:
             self.node.become_follower(message.term, None, now)
             return
         else:
-            self.granted[message.sender] = False
+            self.pre_vote.granted[message.sender] = False
         self._count(now)
 
     def _count(self, now: int) -> None:
         # A lost pre-vote waits for the deadline: asking again at once would bring the same answers.
-        if tally(self.granted, self.node.configuration.halves) == WON:
+        if self.pre_vote.is_won:
             self.node.become_candidate(now)
 
 

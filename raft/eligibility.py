@@ -4,7 +4,7 @@
   that time (contract L2).
 - A node with a stalled disk must not lead (D4), nor one whose state machine is still being restored.
 - A node without a cluster may have lost its disk, and the cluster's data with it (M12).
-- Only a full voter may lead, and only under the incarnation that its id is bound to.
+- Only a full voter may lead, and a member is an id together with its storage (M6).
 """
 
 from . import const
@@ -12,7 +12,7 @@ from .founder import Founder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from .messages import VoteRequest
+    from .messages import PreVoteRequest, VoteRequest
     from .node import Node
 
 MAY_HAVE_LOST = "the own disk may have been lost"
@@ -60,6 +60,15 @@ class Eligibility:
         """Whether this node may have been a member before, with another disk; then it must elect nobody (M12)."""
         return self.founder is not None and not self.founder.is_free
 
+    def abstains(self, request: "PreVoteRequest | VoteRequest") -> bool:
+        """Whether this node's disk may be new, and a vote could elect a candidate that cannot tell (M12).
+
+        A candidate that names no cluster may count any disk. A node that waits to be added never helps such a one.
+        """
+        node = self._node
+        is_joining = bool(node.identity.incarnation) and not node.configuration.members
+        return self.may_have_lost_disk or (is_joining and not request.cluster)
+
     def promise(self, now: int) -> int:
         """Promise to elect nobody for a while, and return the duration in milliseconds."""
         promise_ms = self._node.config.lease_promise_ms
@@ -83,27 +92,33 @@ class Eligibility:
 
     @property
     def may_campaign(self) -> bool:
-        """Whether this member is a full voter, under the incarnation that its id is bound to.
+        """Whether this id with this storage is a full voter in a configuration that may still be in force.
 
         A member whose removal is in its log, but not committed, may be the only one with a complete log: it still
-        campaigns (thesis section 4.2.2).
+        campaigns, without counting its own vote (thesis section 4.2.2). A restart forgets the commit index, so that
+        may be any configuration since the snapshot.
         """
         node = self._node
-        incarnation = node.identity.incarnation
-        bound = node.configuration.incarnations.get(node.id, incarnation)
-        known = node.log.configurations
-        may_lead = node.configuration.may_lead(node.id)
-        if not may_lead and known.newest_index > node.log.commit_index:
-            may_lead = known.at(node.log.commit_index).may_lead(node.id)
-        return may_lead and bound == incarnation and not node.identity.removal.is_known
+        identity = node.identity
+        newest = node.configuration
+        if identity.is_witness or identity.removal.is_known:
+            return False  # a witness's log has no commands, whatever an earlier member of this id was
+        if node.id in newest.members and not newest.has(node.id, identity.incarnation):
+            return False  # the id stands for another disk, which this node must not count as itself
+        return newest.may_lead(node.id) or any(
+            configuration.may_lead(node.id) and configuration.incarnations.get(node.id, 0) == identity.incarnation
+            for configuration in node.log.configurations.since(node.log.commit_index)
+        )
 
     def why_ignored(self, request: "VoteRequest", now: int) -> "str | None":
         """Return why to ignore a vote request of a higher term, without even adopting the term, or None."""
         node = self._node
-        if self.may_have_lost_disk:
+        if self.abstains(request):
             return MAY_HAVE_LOST
         # A removed member may obey a late `TimeoutNow`; its transfer mark does not count (contract E6, L3).
-        if request.transfer and request.sender in node.configuration.voters:
+        configuration = node.configuration
+        is_voter = request.sender in configuration.voters and configuration.has(request.sender, request.incarnation)
+        if request.transfer and is_voter:
             return None
         if node.role.hears_leader(now):
             return "leader is heard"
@@ -111,7 +126,7 @@ class Eligibility:
 
     def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":
         """Return why this node may not vote now, however complete the candidate's log is, or None."""
-        if self.may_have_lost_disk:
+        if self.abstains(request):
             return MAY_HAVE_LOST
         return "promised to elect nobody" if now < self.promised_until_ms and not request.transfer else None
 

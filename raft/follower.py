@@ -6,12 +6,13 @@ restarted it too, elections could be delayed for ever.
 """
 
 from . import errors
+from .candidate import PreVote
 from .messages import AppendAccepted, AppendRejected, HeartbeatEcho, NoRoom, SnapshotReceived
 from .role import Role
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from .messages import Append, Heartbeat, PreVoteRequest, ReadReply, SnapshotChunk, TimeoutNow
+    from .messages import Append, Heartbeat, PreVoteReply, PreVoteRequest, ReadReply, SnapshotChunk, TimeoutNow
     from .node import Node
 
 
@@ -35,6 +36,8 @@ class Follower(Role):
         self._round = 0  # the newest round of heartbeats received
         self._quiet_ms = 0  # how much longer than usual to wait for a quiescent leader
         self._campaigns = False  # whether to campaign at the deadline
+        self._pre_vote: "PreVote | None" = None  # begun when the leader asked this node to take over
+        self._take_over_ms = 0  # when the leader gives that up
         self.restart_timer(timer_start_ms)
 
     def hears_leader(self, now: int) -> bool:
@@ -83,23 +86,42 @@ class Follower(Role):
         self.deadline = deadline
 
     def on_timeout_now(self, message: "TimeoutNow", now: int) -> None:
-        """Campaign at once, because the leader hands over, if this log is complete (contract L3).
+        """Take over if this log is complete, once a majority has shown that it can be reached (contract L3).
 
-        The campaign raises the term, so a repeated request has no effect. If the disk is full, decline: until then the
-        leader takes no proposals.
+        A campaign raises the term and so deposes the leader, even if it cannot succeed. So this node first sends a
+        pre-vote request. Voters refuse it, because they hear the leader, but any reply proves a working link.
+
+        If the disk is full, decline: until then the leader takes no proposals.
         """
         node = self.node
         if self.leader != message.sender:
             return
         if node.disk_space.is_full:
             node.outbox.send_in_term(message.sender, NoRoom(node.id, node.term, node.log.last_index))
-        elif (
-            node.eligibility.may_campaign
-            and node.log.last_index >= message.last_index
-            and not node.eligibility.disk_is_stalled(now)
-            and node.snapshots.restoring is None
-        ):
-            node.become_candidate(now, transfer=True)
+        elif node.log.last_index >= message.last_index and self._may_take_over(now):
+            if self._pre_vote is None or now >= self._take_over_ms:
+                self._pre_vote = PreVote(node)
+                self._take_over_ms = now + node.config.election_timeout_ms
+            self._pre_vote.ask()
+            self._take_over(self._pre_vote, now)
+
+    def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
+        """Count a voter that this node can reach, if it was asked to take over."""
+        pre_vote = self._pre_vote
+        if pre_vote is None or message.campaign != pre_vote.campaign:
+            Role.on_pre_vote_reply(self, message, now)
+        elif message.term <= self.node.term and now < self._take_over_ms and self._may_take_over(now):
+            pre_vote.granted[message.sender] = True
+            self._take_over(pre_vote, now)
+
+    def _may_take_over(self, now: int) -> bool:
+        node = self.node
+        is_fit = not node.eligibility.disk_is_stalled(now) and node.snapshots.restoring is None
+        return is_fit and node.eligibility.may_campaign
+
+    def _take_over(self, pre_vote: PreVote, now: int) -> None:
+        if pre_vote.is_won:
+            self.node.become_candidate(now, transfer=True)
 
     def replicate(self, now: int) -> None:
         """Ask the leader for the read index of new reads."""

@@ -3,8 +3,7 @@
 A member that has lost its disk starts with the same command as on its first day, and knows as little. Two such members
 of three are a majority, and would found an empty cluster beside the third member, which has all the data. So a member
 that knows of no cluster asks the others before it votes or campaigns. It sends a `PreVoteRequest`, which changes
-nothing. A member of a cluster that has bound this id to another incarnation, or does not know the id, refuses, and its
-reply carries the cluster id once that is committed.
+nothing. A member of a cluster that has bound this id to another incarnation, or does not know the id, refuses.
 
 On a real first start everybody answers within a round trip, long before anybody campaigns.
 """
@@ -90,10 +89,8 @@ class Founder:
     def refused(self, message: "Message", now: int) -> None:
         """Record that a member belongs to a cluster in which this node is somebody else.
 
-        Without a committed cluster id the refusal does not count: such a cluster has nothing to lose.
+        That counts even if the member knows of no commit: this node's lost disk may have been the only one that did.
         """
-        if not message.cluster:
-            return
         if message.sender not in self._refusing:
             self._refusing.append(message.sender)
         if self.is_free or self.deadline is None:

@@ -1,13 +1,19 @@
 """Incarnations and cluster ids: an id may return with another disk behind it, and a cluster with other members.
 
-Each storage draws a random *incarnation* when it is created, and the configuration binds each member id to one. So a
-node that returns under its old id with an empty disk, and has forgotten its promises, is refused (contract M6). A
-cluster draws its id when its first leader binds the members, and a new one when it is recovered after losing its
-quorum; from then on members of the old cluster are refused (M9).
+Each storage draws a random *incarnation* when it is created, and a member is the pair of an id and an incarnation. A
+node that returns under its old id with an empty disk has forgotten its votes and its entries, so it is somebody else
+(contract M6). A cluster draws its id when its first leader binds the members, and a new one when it is recovered after
+losing its quorum; from then on members of the old cluster are refused (M9).
+
+One rule decides which messages a node handles (`Identity.knows`, and docs/adr/0060 for why it is safe):
+
+- A *response* counts towards a quorum, so its sender must be a member by the newest configuration in the log.
+- A *request* is handled whoever in the cluster sends it: the receiver's log may lack the entry that added the sender
+  (thesis section 4.1). The request is judged by its term and its log.
 """
 
 from . import errors
-from .messages import NotMember, WrongIncarnation
+from .messages import WrongIncarnation
 from .removal import Removal
 
 TYPE_CHECKING = False
@@ -27,7 +33,8 @@ class Identity:
         cluster: the cluster id in its storage, 0 for none.
 
     Attributes:
-        incarnation: as above.
+        incarnation, is_witness: as above.
+        unbound: the incarnation that was last heard under each id that is not bound yet; a leader binds them.
         cluster: the cluster id once it is committed, 0 before: an uncommitted one may be truncated, and two leaders may
             have drawn different ones. It is stored, because a restarted node does not know what was committed, and it
             never changes while the node runs.
@@ -36,9 +43,10 @@ class Identity:
 
     def __init__(self, node: "Node", incarnation: int, is_witness: "bool | None", cluster: int) -> None:
         self._node = node
-        self._is_witness = is_witness
+        self.is_witness = is_witness
         self.incarnation = incarnation
         self.cluster = self._stored = cluster
+        self.unbound: "dict[str, int]" = {}
         self.removal = Removal(node)
         self._known_index = -1  # committed configurations up to here have been examined
         self.follow_commit()
@@ -59,7 +67,7 @@ class Identity:
         if bound != self.incarnation and not is_first:
             return
         is_witness = node.id in node.configuration.witnesses
-        if self._is_witness is not None and node.id in node.configuration.members and is_witness != self._is_witness:
+        if self.is_witness is not None and node.id in node.configuration.members and is_witness != self.is_witness:
             raise errors.WrongKind(node.id, is_witness)
 
     def follow_commit(self) -> None:
@@ -100,41 +108,44 @@ class Identity:
             message.incarnation = self.incarnation
             message.cluster = self.cluster
 
-    def knows(self, message: "Message", now: int) -> bool:
-        """Whether a message really comes from the member that it names; if not, count it and tell the sender."""
+    def knows(self, message: "Message") -> bool:
+        """Whether to handle a message; if not, count it, and tell a sender that has no future here."""
         node = self._node
+        configuration = node.configuration
         sender = message.sender
-        bound = node.configuration.incarnations.get(sender, 0)
-        is_member = sender in node.configuration.members
-        if (not is_member or (bound and message.incarnation != bound)) and self.removal.answer(message):
+        is_listed = sender in configuration.members
+        is_member = configuration.has(sender, message.incarnation)
+        bound = configuration.incarnations.get(sender, 0)
+        # An empty disk names no cluster. A member that is unknown here joined later, and names the same as this node.
+        is_ours = message.cluster == (self.cluster or configuration.cluster)
+        if is_listed and not bound and message.incarnation and (is_ours or not message.cluster):
+            self.unbound[sender] = message.incarnation
+        if not is_member and self.removal.answer(message):
             return False
-        # A sender that is unknown here may be a newer member. Then it knows the cluster id, as this node does.
-        if self.cluster and message.cluster != self.cluster and (message.cluster or not is_member):
+        if self.cluster and not is_ours and (message.cluster or not is_listed):
             node.drop("another cluster", sender)
-        elif sender == node.id or (not is_member and not message.from_anyone):
+        elif sender == node.id or not (is_listed or message.from_anyone):
             node.drop("stranger", sender)
-        elif bound and message.incarnation != bound and not self._is_behind(message):
+        elif is_member or (message.from_anyone and (not bound or (is_ours and message.cluster))):
+            return True
+        elif bound:
             node.drop("wrong incarnation", sender)
             if not isinstance(message, WrongIncarnation):
                 node.outbox.send(sender, WrongIncarnation(node.id, max(node.term, 1), bound))
         else:
-            if not bound and message.incarnation and message.cluster in (0, node.configuration.cluster):
-                node.role.on_unbound(message, now)  # a leader's log has the cluster id, committed or not
-            return True
+            node.drop("not bound yet", sender)
         return False
 
-    def _is_behind(self, message: "Message") -> bool:
-        """Whether the sender belongs to this cluster and may know a later binding than this node.
-
-        A node that holds an entry of the leader's term holds everything that the leader's log had before it (S3), so
-        its own binding counts. Otherwise it may lack the very entries that the leader is about to send. Members whose
-        disks came back empty may have elected each other, but they have no cluster id, or another one. A `NotMember`
-        message names an entry, which can be compared with the log.
-        """
-        node = self._node
-        known = self.cluster or node.configuration.cluster
-        is_newer = message.from_leader and message.term > node.log.last_term
-        return (is_newer or isinstance(message, NotMember)) and message.cluster == known != 0
+    def bind(self, configuration: "Configuration") -> "Configuration | None":
+        """Return the configuration with every id bound that was heard, and a cluster id; None if that binds nobody."""
+        heard, self.unbound = self.unbound, {}
+        bound = dict(configuration.incarnations)
+        for member in sorted(heard):
+            if heard[member] and member in configuration.members:
+                bound.setdefault(member, heard[member])
+        if len(bound) == len(configuration.incarnations):
+            return None
+        return configuration.replaced(incarnations=bound, cluster=configuration.cluster or self.draw())
 
     def draw(self) -> int:
         """Draw a new cluster id: 64 bits, never 0."""

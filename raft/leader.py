@@ -24,7 +24,6 @@ if TYPE_CHECKING:
         AppendAccepted,
         AppendRejected,
         HeartbeatEcho,
-        Message,
         NoRoom,
         PreVoteRequest,
         ReadRequest,
@@ -43,7 +42,6 @@ class Leader(Role):
     Args:
         node: the node.
         now: milliseconds.
-        voted: a dict from each voter that elected it to that voter's incarnation, 0 if it has none.
 
     Attributes:
         progress: a dict from every other member to its `Progress`.
@@ -57,7 +55,7 @@ class Leader(Role):
 
     name = "leader"
 
-    def __init__(self, node: "Node", now: int, voted: "dict[str, int]") -> None:
+    def __init__(self, node: "Node", now: int) -> None:
         Role.__init__(self, node)
         self.leader = node.id
         self.progress: "dict[str, Progress]" = {}
@@ -68,7 +66,6 @@ class Leader(Role):
         self.transfers = Transfers(self, now)
         self._read_rounds = ReadRounds(self)
         self.commit_notice = CommitNotice(node)
-        self._voted = voted
         self._stuck: "list[str]" = []  # followers reported as unhealthy
         self.round = 0
         self._round_sent_ms: "list[int]" = []  # when each of the latest rounds was sent, newest last
@@ -79,14 +76,22 @@ class Leader(Role):
         self._woke_ms = now  # when it was elected, or last stopped being quiescent
         self._follow_members(now)
 
-    def start(self, now: int) -> None:
+    def start(self, now: int, voted: "dict[str, int]") -> None:
         """Open the term with a no-op; once committed, it commits all earlier entries too (paper sections 5.4.2, 8).
 
         Entries of earlier terms are never committed by counting replicas: Figure 8 of the paper shows how an entry that
         a majority holds can still be overwritten.
+
+        The first leader also binds every member that it has heard, and above all those in `voted`, which elected it.
+        A later leader binds only disks that it hears while it leads, see `Reconfiguration.advance`.
         """
+        node = self.node
         self.append(NOOP, b"", now)
-        self._bind(self._voted, now)
+        if node.configuration.is_bootstrapped:
+            node.identity.unbound.clear()
+        else:
+            node.identity.unbound.update(voted)
+            self.bind(now)
         self.on_deadline(now)
 
     def left(self) -> None:
@@ -122,25 +127,12 @@ class Leader(Role):
                 del self.progress[follower]
         self._stuck = [follower for follower in self._stuck if follower in self.progress]
 
-    def on_unbound(self, message: "Message", now: int) -> None:
-        """Bind a member to the incarnation that speaks for it, before its messages count (contract M6)."""
-        self._bind({message.sender: message.incarnation}, now)
-
-    def _bind(self, speaking: "dict[str, int]", now: int) -> None:
-        """Bind those of these members that have no incarnation yet, and give the cluster an id if it has none.
-
-        This changes no quorum, so it need not wait for other changes.
-        """
-        node = self.node
-        configuration = node.configuration
-        bound = dict(configuration.incarnations)
-        for member in sorted(speaking):
-            if speaking[member] and member in configuration.members and member not in bound:
-                bound[member] = speaking[member]
-        if len(bound) > len(configuration.incarnations):
-            cluster = configuration.cluster or node.identity.draw()
-            bound_now = configuration.replaced(incarnations=bound, cluster=cluster)
-            self.append(CONFIGURATION, bound_now.encode(), now)
+    def bind(self, now: int) -> bool:
+        """Bind the ids that were heard to their disks, and give the cluster an id; return whether there were any."""
+        configuration = self.node.identity.bind(self.node.configuration)
+        if configuration is not None:
+            self.append(CONFIGURATION, configuration.encode(), now)
+        return configuration is not None
 
     def match_of(self, member: str) -> int:
         """Return up to where a member's durable log is known to match this one."""

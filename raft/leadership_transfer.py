@@ -1,8 +1,9 @@
 """Leadership transfer: on request, to a member of higher priority, or because this leader can no longer serve.
 
 The leader stops accepting proposals, brings the target's log up to date, and sends `TimeoutNow` (thesis section 3.10).
-The target campaigns without a pre-vote. Its vote requests carry a mark, so that voters grant them although they hear a
-leader or have made a lease promise. If the target has not taken over within an election timeout, the leader resumes.
+The target campaigns as soon as it has reached a majority. Its vote requests carry a mark, so that voters grant them
+although they hear a leader or have made a lease promise. If the target has not taken over within an election timeout,
+the leader resumes.
 """
 
 from .back_off import LONGEST_BACK_OFF as LONGEST_BACK_OFF

@@ -48,7 +48,7 @@ class MachineNote(Message):
         return None if 1 <= self.oldest <= self.newest <= LARGEST_VERSION else "the versions must be possible"
 
 
-def is_valid(node: "Node", message: Message, now: int) -> bool:
+def is_valid(node: "Node", message: Message) -> bool:
     """Whether a message about the machine is well formed, and from a member in the node's own term."""
     if node.tracer.traces:
         node.tracer.received(message)
@@ -56,7 +56,7 @@ def is_valid(node: "Node", message: Message, now: int) -> bool:
     if problem:
         node.drop("malformed", problem)
         return False
-    return node.identity.knows(message, now) and message.term == node.term
+    return node.identity.knows(message) and message.term == node.term
 
 
 class MachineVersions:
@@ -144,7 +144,7 @@ class MachineVersions:
     def on_note(self, note: MachineNote, now: int) -> None:
         """Answer a leader's question, or take a member's answer."""
         node = self._node
-        if not is_valid(node, note, now):
+        if not is_valid(node, note):
             return
         if note.asks:
             node.outbox.send_in_term(note.sender, self._note(False))

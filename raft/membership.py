@@ -27,7 +27,7 @@ class Configuration:
         witnesses: the members that store no payloads and have no state machine (contract M8).
         addresses: a dict from id to address, a string of up to 255 characters that means nothing to the core.
         incarnations: a dict from id to the one incarnation that may speak for it, 1 to 2**64 - 1 (contract M6); a
-            member that is missing here is not bound yet.
+            member that is missing here is not bound yet, see `has`.
         priorities: a dict from id to priority, 0 (the default) to 1000; leadership moves to members of higher priority
             (contract E12).
         cluster: the id of the cluster, 1 to 2**64 - 1; 0 if it has none yet.
@@ -131,6 +131,20 @@ class Configuration:
     def joint(self) -> bool:
         """Whether a membership change is in progress, so that both halves must agree."""
         return bool(self.outgoing)
+
+    @property
+    def is_bootstrapped(self) -> bool:
+        """Whether a leader has given the cluster an id, and bound members to their disks."""
+        return bool(self.cluster and self.incarnations)
+
+    def has(self, member: str, incarnation: int) -> bool:
+        """Whether this id with this storage is a member: only then do its votes and acknowledgements count (M6).
+
+        Before the bootstrap no disk is known, and any disk counts. From then on an id that is not bound adds to the
+        size of a quorum and never helps to reach one: another log may have bound it to a disk that was lost since.
+        """
+        bound = self.incarnations.get(member, 0)
+        return member in self.members and (bound == incarnation or not (bound or self.is_bootstrapped))
 
     def votes(self, member: str) -> bool:
         """Whether the member votes in any half."""
@@ -343,6 +357,10 @@ class Configurations:
         while position > 0 and self._known[position][0] > index:
             position -= 1
         return self._known[position][1]
+
+    def since(self, index: int) -> "list[Configuration]":
+        """Return the configuration as of an entry, and all later ones."""
+        return [self.at(index)] + [known[1] for known in self._known if known[0] > index]
 
     def append(self, entry: "Entry") -> None:
         """Add the configuration in an entry at the end of the log."""

@@ -6,9 +6,9 @@ message before it changes anything.
 
 - `binds_term` is false for messages that neither raise a term nor are refused for theirs: pre-votes (contract E3), and
   refusals of a whole member (M6).
-- `from_anyone` is true for messages that a node must accept from unknown members: its configuration may be older than
-  the sender's (thesis section 4.2.2).
-- `from_leader` is true for messages that only an elected leader sends.
+- `from_anyone` is true for requests and refusals, which count towards no quorum. A node takes them from anybody in its
+  cluster, because its configuration may be older than the sender's (thesis section 4.1).
+- `from_leader` is true for the messages with which a leader asserts its term.
 
 A new field comes last. Its default is what a program without it means, so that codecs can read older programs'
 messages.
@@ -213,7 +213,7 @@ class HigherTerm(Message):
 
 
 class TimeoutNow(Message):
-    """Asks the receiver to campaign at once, because the leader hands over to it (thesis section 3.10).
+    """Asks the receiver to take over at once, because the leader hands over to it (thesis section 3.10).
 
     Attributes:
         last_index: the receiver must have the log up to here, else it ignores the message.
@@ -221,6 +221,7 @@ class TimeoutNow(Message):
 
     __slots__ = FIELDS = ("sender", "term", "last_index")
     handler = "on_timeout_now"
+    from_anyone = True
 
     def __init__(self, sender: str, term: int, last_index: int) -> None:
         self.sender = sender

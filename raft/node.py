@@ -126,7 +126,7 @@ class Node:
         problem = message.problem() if type(message) in MESSAGES else "no message"
         if problem:
             self.drop("malformed", problem)
-        elif self.identity.knows(message, now) and (
+        elif self.identity.knows(message) and (
             not message.binds_term or message.term == self.term or self._settle_term(message, now)
         ):
             getattr(self.role, message.handler)(message, now)
@@ -235,7 +235,8 @@ class Node:
 
         Returns:
             A ticket. `Ready.answers` brings the index of the configuration entry that completes the change, once it is
-            committed; `NotCaughtUp`; or `OutcomeUnknown` if leadership is lost meanwhile.
+            committed; `NotCaughtUp`; `InvalidChange` if the new voters have no majority that answers; or
+            `OutcomeUnknown` if leadership is lost meanwhile.
 
         Raises:
             NotLeader: this node does not lead.
@@ -447,9 +448,9 @@ class Node:
         from .leader import Leader  # late, because a witness never needs it
 
         self.tracer.campaign_won(voted)
-        role = Leader(self, now, voted)
+        role = Leader(self, now)
         self._take_role(role, role)
-        role.start(now)
+        role.start(now, voted)
 
     def _take_role(self, role: Role, leading: "Leader | None" = None) -> None:
         # A node that gives up its campaign withdraws the vote requests that still wait for the disk: the log that they

@@ -22,6 +22,22 @@ class InvalidChange(ChangeRefused):
         self.member = member
 
 
+class SilentVoters(InvalidChange):
+    """Too few of the new voters answer, so the change would stop the cluster (contract M17). New members stay learners.
+
+    Attributes:
+        member: the first of the voters that do not answer.
+    """
+
+    def __init__(self, silent: "list[str]", voters: "tuple[str, ...]") -> None:
+        ChangeRefused.__init__(
+            self,
+            f"the change would stop the cluster: the voters would be {', '.join(voters)}, and there is no answer from "
+            f"{', '.join(silent)}; bring them back, or remove them first",
+        )
+        self.member = silent[0]
+
+
 class LastVoter(ChangeRefused):
     """No voter with a state machine would be left (contract M6)."""
 

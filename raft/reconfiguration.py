@@ -4,6 +4,9 @@ New voters first catch up as learners, in rounds. A round replicates everything 
 takes less than an election timeout, the next will be short too (section 4.2.1). Then the new configuration enters the
 log, directly or after a joint one, which the leader leaves once it is committed (section 4.3). Every leader leaves a
 joint configuration that it finds in its log, whoever began the change.
+
+A configuration counts from the moment it is in the log, and only its own majority can take it back. So just before the
+voters change, the leader checks with a fresh round of heartbeats that the new ones have a majority.
 """
 
 from . import const, errors
@@ -17,6 +20,7 @@ from .errors import (
     TransferInProgress,
 )
 from .features import BASE_LEVEL, Upgrade
+from .quorum import majority
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,6 +62,7 @@ class Reconfiguration:
     Attributes:
         ticket: identifies the change in the answer; 0 if nobody waits for one.
         upgrade: raises the feature level while no change is in progress.
+        roll_call: the round of heartbeats that the new voters must echo, and by when; None at other times.
     """
 
     def __init__(self, leader: "Leader") -> None:
@@ -66,6 +71,7 @@ class Reconfiguration:
         self.upgrade = Upgrade(leader)
         self._target: "Configuration | None" = None  # the configuration to enter once all have caught up
         self._catching_up: "list[CatchUp]" = []
+        self.roll_call: "tuple[int, int] | None" = None
         self._final_index = 0  # the entry that completes the current change, once it is in the log
         self._handed_over = False  # whether a leader that is removed has tried to transfer leadership
 
@@ -123,17 +129,14 @@ class Reconfiguration:
             self._follow_rounds(now)
         if not committed or not leader.has_committed:
             return True
+        # Binding a late member gives it a vote, so it waits for the same commits as any change of voters.
+        if node.identity.unbound and node.transfer is None and leader.bind(now):
+            return True
         if self._target is not None and not self._catching_up:
             if node.transfer is not None:
-                return True  # another entry would put the transfer's target behind again
-            # Keep the incarnations that were bound in the meantime.
-            bound = dict(self._target.incarnations)
-            bound.update(known.newest.incarnations)
-            target = self._target.replaced(incarnations=bound, cluster=known.newest.cluster)
-            self._target = None
-            step = next_step(known.newest, target, node.id)
-            index = self._enter(step, now)
-            self._final_index = 0 if step.joint else index
+                self.roll_call = None  # another entry would put the transfer's target behind again
+            elif self._has_quorum(self._target, now):
+                self._enter_target(self._target, now)
             return True
         if known.newest.joint:
             if self._has_handed_over(now):
@@ -148,6 +151,39 @@ class Reconfiguration:
         leader.transfers.resign(now)
         node.become_follower(node.term, None, now, "it is no voter any more")
         return False
+
+    def _has_quorum(self, target: "Configuration", now: int) -> bool:
+        """Whether a majority of the new voters, with a full member among them, has echoed a fresh round (M17).
+
+        If that takes longer than an election timeout, the change fails.
+        """
+        leader = self._leader
+        node = leader.node
+        if target.voters == node.configuration.voters:
+            return True
+        if self.roll_call is None:
+            leader.beat(now)
+            self.roll_call = (leader.round, now + node.config.election_timeout_ms)
+        round, deadline = self.roll_call
+        silent = [id for id in target.voters if id != node.id and leader.progress[id].echoed_round < round]
+        is_majority = len(target.voters) - len(silent) >= majority(len(target.voters))
+        has_quorum = is_majority and any(id not in silent for id in target.full_voters(target.voters))
+        if now < deadline:
+            return has_quorum
+        self.roll_call = None  # this leader may have been paused: then the echoes are old, and it asks again
+        if not has_quorum:
+            self._fail(errors.SilentVoters(silent, target.voters))
+        return False
+
+    def _enter_target(self, target: "Configuration", now: int) -> None:
+        node = self._leader.node
+        bound = dict(target.incarnations)
+        bound.update(node.configuration.incarnations)  # some may have been bound in the meantime
+        target = target.replaced(incarnations=bound, cluster=node.configuration.cluster)
+        self._target = self.roll_call = None
+        step = next_step(node.configuration, target, node.id)
+        index = self._enter(step, now)
+        self._final_index = 0 if step.joint else index
 
     def _answer(self) -> None:
         """Answer the request once the entry that completes the change is committed."""
@@ -211,7 +247,7 @@ class Reconfiguration:
 
     def _fail(self, error: Exception) -> None:
         ticket, self.ticket = self.ticket, 0
-        self._target = None
+        self._target = self.roll_call = None
         self._catching_up = []
         if ticket:
             self._leader.node.answer(ticket, error, None)

@@ -15,7 +15,6 @@ if TYPE_CHECKING:
         Heartbeat,
         HeartbeatEcho,
         HigherTerm,
-        Message,
         NoRoom,
         NotMember,
         PreVoteRequest,
@@ -69,9 +68,6 @@ class Role:
     def on_configuration(self, now: int) -> None:
         """Act on a new configuration in force."""
 
-    def on_unbound(self, message: "Message", now: int) -> None:
-        """Handle a message from a member that has no incarnation bound yet; a leader binds it."""
-
     # Voting: any role may be asked.
 
     def on_pre_vote_request(self, message: "PreVoteRequest", now: int) -> None:
@@ -88,7 +84,7 @@ class Role:
             message.term > node.term
             and not self.hears_leader(now)
             and now >= node.eligibility.promised_until_ms
-            and not node.eligibility.may_have_lost_disk
+            and not node.eligibility.abstains(message)
             and node.log.is_up_to_date(message.last_index, message.last_term)
         )
         if granted:
@@ -99,9 +95,11 @@ class Role:
     def on_vote_request(self, message: "VoteRequest", now: int) -> None:
         """Grant the vote of this term, or grant it again, to a candidate whose log is up to date (paper 5.4.1)."""
         node = self.node
-        granted = node.vote == message.sender or (
-            node.vote is None and self.leader is None and node.log.is_up_to_date(message.last_index, message.last_term)
-        )
+        is_up_to_date = node.log.is_up_to_date(message.last_index, message.last_term)
+        if node.vote == message.sender and not is_up_to_date:
+            # The stored vote names only an id: this is a late copy, or comes from a replaced disk that had the id.
+            return
+        granted = node.vote == message.sender or (node.vote is None and self.leader is None and is_up_to_date)
         withheld = node.eligibility.why_no_vote(message, now) if granted and node.vote is None else None
         if withheld is not None:
             # No answer rather than a refusal: the candidate may ask again when the reason is gone (contract L2, M12).

@@ -94,7 +94,7 @@ class StateComparison:
 
     def on_report(self, report: DigestReport, now: int) -> None:
         """Take the digest of another member."""
-        if is_valid(self._node, report, now) and self._node.leading is not None:
+        if is_valid(self._node, report) and self._node.leading is not None:
             self._take(report.sender, report.index, report.digest, now)
 
     def _take(self, member: str, index: int, digest: int, now: int) -> None:

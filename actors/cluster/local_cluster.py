@@ -47,7 +47,15 @@ from actors.storage.policy import SyncPolicy
 from actors.storage.worker import Worker
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.config import Config
-from raft.errors import InvalidChange, InvalidCommand, InvalidConfig, NotCaughtUp, ProposalRefused, TransferRefused
+from raft.errors import (
+    InvalidChange,
+    InvalidCommand,
+    InvalidConfig,
+    NotCaughtUp,
+    ProposalRefused,
+    SilentVoters,
+    TransferRefused,
+)
 from raft.machines import result_codec, session_commands
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
@@ -496,7 +504,8 @@ class LocalCluster(KeyValueCalls):
             timeout: seconds, 0 or more.
 
         Raises:
-            InvalidChange: the changes contradict each other or the present members, or are out of bounds.
+            InvalidChange: the changes contradict each other or the present members, or are out of bounds; or too few
+                of the new voters answer, and new members stay learners.
             UnknownNode: a node to remove does not exist.
             LastVoter, WitnessMajority, NoMoreNodes, NotCaughtUp, InvalidConfig, Unavailable, OutcomeUnknown,
             ClusterClosed: as for `add` and `remove`.
@@ -512,7 +521,7 @@ class LocalCluster(KeyValueCalls):
             entered = True
             run(self._client.ask(partial(ChangeMembership, asked), deadline, once=True))
         except ProposalRefused as refusal:
-            entered = isinstance(refusal, NotCaughtUp)
+            entered = isinstance(refusal, (NotCaughtUp, SilentVoters))
             raise
         finally:
             if not entered:

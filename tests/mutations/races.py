@@ -12,8 +12,8 @@ ELECTIONS = [
     in_core(
         "incarnations are never checked",
         "identity",
-        "bound = node.configuration.incarnations.get(sender, 0)\n",
-        "bound = node.configuration.incarnations.get(sender, 0) and message.incarnation\n",
+        "is_member = configuration.has(sender, message.incarnation)\n",
+        "is_member = is_listed\n",
     ),
     # The new voters elect one leader while the old voters, who have not seen the joint entry, elect another.
     in_core(

@@ -23,18 +23,18 @@ STANDING = (
         _FOUNDER,
     ),
     in_core(
-        "refused by a cluster that is not committed",
+        "only a member that knows of a commit refuses an empty disk",
         "founder",
-        "        if not message.cluster:\n            return\n",
-        "",
-        _FOUNDER,
+        "        if message.sender not in self._refusing:\n",
+        "        if not message.cluster:\n            return\n        if message.sender not in self._refusing:\n",
+        "tests/transport_sim/test_scenarios_identity.py",
     ),
     in_core(
         "a founder votes before it has asked",
         "eligibility",
         '    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":\n'
         '        """Return why this node may not vote now, however complete the candidate\'s log is, or None."""\n'
-        "        if self.may_have_lost_disk:\n",
+        "        if self.abstains(request):\n",
         '    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":\n'
         '        """Return why this node may not vote now, however complete the candidate\'s log is, or None."""\n'
         "        if False:\n",

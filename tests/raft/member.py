@@ -4,7 +4,7 @@ from raft.config import Config
 from raft.entries import COMMAND, Entry
 from raft.features import BASE_LEVEL
 from raft.membership import Configuration
-from raft.messages import AppendAccepted, HeartbeatEcho, PreVoteReply, VoteReply
+from raft.messages import AppendAccepted, HeartbeatEcho, PreVoteReply, PreVoteRequest, VoteReply
 from raft.node import Node
 from raft.observer import DEBUG
 from raft.ready import Restored
@@ -45,7 +45,8 @@ class Member:
 
     `hear`, `wait` and the like return what the node sends: a list of (receiver, message). `read`, `transfer` and
     `change` return a ticket instead, and `answered` what became of it; `sent` keeps all that was ever sent. The disk
-    completes each write at once, until a test sets `stalled`; then writes wait in `writes` for `complete`.
+    completes each write at once, until a test sets `stalled`; then writes wait in `writes` for `complete`. All
+    others echo the round before a change of voters, until a test clears `answers_roll_calls`.
 
     Args:
         voters, learners, parts: of the configuration.
@@ -78,6 +79,7 @@ class Member:
         self.id = id
         self.now = now
         self.stalled = stalled
+        self.answers_roll_calls = True
         self.writes = []
         self.applied = []
         self.events = []
@@ -188,7 +190,18 @@ class Member:
             self.node.check()
             ready = self.node.ready()
         self.sent += sent
-        return sent
+        return sent + self._answer_roll_call()
+
+    def _answer_roll_call(self):
+        leader = self.node.leading
+        if leader is None or leader.reconfiguration.roll_call is None or not self.answers_roll_calls:
+            return []
+        node = self.node
+        for id, progress in leader.progress.items():
+            echo = HeartbeatEcho(id, node.term, leader.round, node.log.commit_index, 0, progress.feature_level or 1)
+            incarnation = node.configuration.incarnations.get(id, 0)
+            node.step(signed(echo, incarnation=incarnation), self.now)
+        return self.effects()
 
     def campaign(self):
         """Time out and win the pre-votes; return what is sent then."""
@@ -200,6 +213,14 @@ class Member:
         for voter in self.node.other_voters:
             if self.role == "pre-candidate":
                 sent = self.hear(PreVoteReply(voter, self.node.term, asked[0][1].campaign, True))
+        return sent
+
+    def take_over(self, order):
+        """Receive `TimeoutNow`, and the refusals of voters that still hear the leader; return what is sent last."""
+        sent = self.hear(order)
+        for voter, request in list(sent):
+            if self.role == "follower" and isinstance(request, PreVoteRequest):
+                sent = self.hear(PreVoteReply(voter, self.node.term, request.campaign, False))
         return sent
 
     def lead(self):

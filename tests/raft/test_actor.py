@@ -102,7 +102,7 @@ class Stage:
         while self.node.role.name == "follower":
             self.tick_when_due()
         if self.node.role.name == "pre-candidate":
-            self.turn(PreVoteReply("b", self.node.term, self.node.role.campaign, True))
+            self.turn(PreVoteReply("b", self.node.term, self.node.role.pre_vote.campaign, True))
         self.persist()
         if self.node.role.name == "candidate":
             self.turn(VoteReply("b", self.node.term, True))

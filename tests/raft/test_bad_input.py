@@ -191,7 +191,7 @@ def test_a_malformed_message_is_dropped_and_counted(role, message):
 
 
 # Members that have not heard of each other yet must elect, and follow, each other all the same (thesis section 4.2.2).
-FROM_ANYONE = (PreVoteRequest, VoteRequest, Append, Heartbeat, SnapshotChunk, WrongIncarnation, NotMember)
+FROM_ANYONE = (PreVoteRequest, VoteRequest, Append, Heartbeat, SnapshotChunk, TimeoutNow, WrongIncarnation, NotMember)
 
 
 @EVERY_ROLE

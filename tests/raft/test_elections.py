@@ -57,7 +57,7 @@ def test_a_candidate_that_crashes_anywhere_never_campaigns_again_in_a_term_with_
     cluster.now += 3 * ELECTION_TIMEOUT_MS
     cluster.complete("a", 1)
     cluster.tick("a")
-    cluster.tell("a", PreVoteReply("b", 2, cluster.nodes["a"].role.campaign, True))
+    cluster.tell("a", PreVoteReply("b", 2, cluster.nodes["a"].role.pre_vote.campaign, True))
     assert cluster.role("a") == "candidate"
 
     # Act: some writes are reported, some more take effect unreported, then the power is cut and the node campaigns.
@@ -68,7 +68,7 @@ def test_a_candidate_that_crashes_anywhere_never_campaigns_again_in_a_term_with_
     cluster.disks["a"].instant = True
     cluster.now += 3 * ELECTION_TIMEOUT_MS
     cluster.tick("a")
-    cluster.tell("a", PreVoteReply("b", 2, cluster.nodes["a"].role.campaign, True))
+    cluster.tell("a", PreVoteReply("b", 2, cluster.nodes["a"].role.pre_vote.campaign, True))
 
     # Assert
     assert bool(first) == (completed == (2, 3)), "the requests wait for both writes"
@@ -248,7 +248,6 @@ def stays_in_office(cluster, leader):
     [*((RING, id) for id in "abcde"), *((BRIDGE, id) for id in "abcde"), (STAR, "c"), *((CHAIN, id) for id in "bcd")],
     ids=lambda value: "-".join(value),
 )
-@pytest.mark.long
 def test_a_leader_linked_both_ways_with_a_majority_stays_in_office(pairs, leader):
     cluster = Cluster("abcde")
     cluster.elect(leader)

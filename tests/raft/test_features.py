@@ -630,6 +630,7 @@ def test_binding_a_member_keeps_the_level():
     configuration = at_level(2)
     member = Member("a", configuration=configuration, incarnation=11, program=2)
     member.lead()
+    member.acknowledge("c")
 
     member.hear(signed(HeartbeatEcho("b", member.node.term, 1, 0, 0, 2), incarnation=12))
 

@@ -96,7 +96,8 @@ def test_it_is_free_when_nobody_refuses_it_any_more():
 
 
 @pytest.mark.contract("M12")
-def test_a_cluster_that_is_not_committed_refuses_nobody():
+def test_refusal_counts_although_the_refusing_member_knows_of_no_commit():
+    # The lost disk may have been the leader's, which committed and answered a write just before.
     member, asked = founder()
 
     member.hear(answer("c", asked), refusal(cluster=0))
@@ -104,7 +105,7 @@ def test_a_cluster_that_is_not_committed_refuses_nobody():
         member.time_out()
 
     assert member.node.term == 0
-    assert member.role == "pre-candidate"
+    assert member.role == "follower"
 
 
 @pytest.mark.contract("M12")

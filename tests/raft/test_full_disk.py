@@ -151,7 +151,7 @@ def test_it_obeys_no_order_to_lead_and_says_why():
     assert member.hear(TimeoutNow("c", 1, 1)) == [], "c does not lead"
     assert member.hear(TimeoutNow("b", 1, 1)) == [("b", NoRoom("a", 1, 1))]
     leave_room(member, 0, is_full=False)
-    member.hear(TimeoutNow("b", 1, 1))
+    member.take_over(TimeoutNow("b", 1, 1))
     assert member.role == "candidate"
 
 

@@ -64,15 +64,72 @@ def test_the_first_leader_binds_those_that_it_was_elected_by():
 
 
 @pytest.mark.contract("M6")
-def test_whoever_speaks_later_is_bound_before_what_it_says_counts():
+def test_first_leader_binds_a_member_that_answered_without_voting():
+    member = candidate()
+    member.hear(signed(PreVoteReply("c", 0, 7, False), incarnation=OF_C))
+
+    member.hear(signed(VoteReply("b", 1, True), incarnation=OF_B))
+
+    assert member.node.configuration.incarnations == {"a": OWN, "b": OF_B, "c": OF_C}
+
+
+@pytest.mark.contract("M2", "M6")
+def test_late_member_counts_for_nothing_until_it_is_bound_after_the_first_commit():
     member = leader()
 
     member.hear(signed(AppendAccepted("c", 1, 2), incarnation=OF_C))
-    member.hear(signed(AppendAccepted("c", 1, 2), incarnation=OTHER))
+    assert (member.node.log.commit_index, member.node.log.last_index) == (0, 2)
 
+    member.hear(signed(AppendAccepted("b", 1, 2), incarnation=OF_B))
     assert member.node.configuration.incarnations == {"a": OWN, "b": OF_B, "c": OF_C}
-    assert member.node.log.last_index == 3
-    assert member.node.dropped == {"wrong incarnation": 1}
+
+    member.hear(signed(AppendAccepted("c", 1, 3), incarnation=OTHER))
+    assert member.node.log.commit_index == 2
+    member.hear(signed(AppendAccepted("c", 1, 3), incarnation=OF_C))
+    assert member.node.log.commit_index == 3
+    assert member.node.dropped == {"not bound yet": 1, "wrong incarnation": 1}
+
+
+@pytest.mark.contract("E2", "M6")
+def test_vote_of_an_unbound_id_never_elects():
+    member = bound_candidate()
+
+    member.hear(signed(VoteReply("c", 2, True), incarnation=OF_C))
+
+    assert member.role == "candidate"
+
+
+@pytest.mark.contract("M6")
+def test_unbound_member_never_campaigns():
+    member = Member("a", configuration=bound(b=OF_B, c=OF_C), incarnation=OWN)
+
+    member.wait(10 * ELECTION_TIMEOUT_MS)
+
+    assert member.role == "follower"
+
+
+def test_initial_configuration_with_a_cluster_id_and_no_incarnations_is_bound():
+    assert leader(configuration=bound()).node.configuration == bound(a=OWN, b=OF_B)
+
+
+@pytest.mark.contract("E1", "M6")
+def test_stored_vote_is_not_granted_to_another_disk_with_an_outdated_log():
+    restored = Restored(3, "b", entries(1, 2), incarnation=OWN, cluster=77)
+    member = Member("a", configuration=bound(a=OWN, b=OF_B), restored=restored)
+
+    assert member.hear(signed(VoteRequest("b", 3, 1, 1), incarnation=OTHER, cluster=77)) == []
+    [(_, reply)] = member.hear(signed(VoteRequest("b", 3, 2, 2), incarnation=OF_B, cluster=77))
+    assert reply.granted
+
+
+@pytest.mark.contract("M12")
+@pytest.mark.parametrize(("cluster", "votes"), [(0, []), (77, [True])])
+def test_joining_member_votes_only_for_a_candidate_that_names_its_cluster(cluster, votes):
+    member = Member("a", configuration=None, incarnation=OWN)
+
+    sent = member.hear(signed(VoteRequest("b", 1, 0, 0), incarnation=OF_B, cluster=cluster))
+
+    assert [reply.granted for _, reply in sent] == votes
 
 
 @pytest.mark.contract("M6", "M9")
@@ -81,9 +138,9 @@ def test_nobody_of_another_cluster_is_bound_while_the_own_one_is_founded():
     member = leader()
 
     member.hear(signed(PreVoteRequest("c", 9, 7, 5, 8), incarnation=OTHER, cluster=55))
-    member.hear(signed(AppendAccepted("c", 1, 2), incarnation=OF_C))
+    member.hear(signed(AppendAccepted("b", 1, 2), incarnation=OF_B))
 
-    assert member.node.configuration.incarnations == {"a": OWN, "b": OF_B, "c": OF_C}
+    assert member.node.configuration.incarnations == {"a": OWN, "b": OF_B}
 
 
 @pytest.mark.contract("M6")
@@ -181,6 +238,15 @@ def test_a_leader_of_a_later_term_than_all_of_the_log_may_be_bound_by_what_is_st
 
         assert (member.node.term, member.role, member.node.role.leader) == (9, "follower", "b")
         assert member.node.dropped == {}
+
+
+@pytest.mark.contract("E5", "M6")
+def test_candidate_of_the_same_cluster_gets_a_vote_despite_an_outdated_binding():
+    member = bound_follower()
+
+    [(_, reply)] = member.hear(signed(VoteRequest("b", 9, 9, 8), incarnation=OTHER, cluster=77))
+
+    assert reply.granted
 
 
 @pytest.mark.contract("M6")

@@ -375,7 +375,7 @@ def test_a_marked_request_passes_a_promise():
 def test_an_order_to_campaign_passes_a_promise():
     member = voter()
 
-    sent = member.hear(TimeoutNow("b", 2, 3))
+    sent = member.take_over(TimeoutNow("b", 2, 3))
 
     assert only(VoteRequest, sent) == [VoteRequest("a", 3, 3, 2, transfer=True)] * 2
 
@@ -424,7 +424,8 @@ def test_transfers_are_excepted_after_a_restart():
     assert member.hear(VoteRequest("c", 3, 9, 2, transfer=True)) == [("c", VoteReply("a", 3, True))]
 
     member = Member("a", term=2, log=(1, 1, 2), **SETTINGS)
-    sent = member.hear(Heartbeat("b", 2, 1), TimeoutNow("b", 2, 3))
+    member.hear(Heartbeat("b", 2, 1))
+    sent = member.take_over(TimeoutNow("b", 2, 3))
     assert len(only(VoteRequest, sent)) == 2
 
 

@@ -172,6 +172,7 @@ def test_a_member_that_is_not_known_yet_may_lead_and_campaign_but_not_answer():
         Append,
         Heartbeat,
         SnapshotChunk,
+        TimeoutNow,
         WrongIncarnation,
         NotMember,
     ]

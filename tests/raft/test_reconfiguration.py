@@ -125,6 +125,14 @@ def test_a_joint_configuration_whose_leader_is_removed_is_left_by_its_successor(
     assert shown_by_all(cluster, "bcd") == {"bcd//"}
 
 
+def enter(cluster, leader, change):
+    """Ask for a change, and deliver messages until it is in the leader's log, and in no other."""
+    before = cluster.nodes[leader].configuration
+    cluster.change(leader, change)
+    while cluster.nodes[leader].configuration is before:
+        cluster.deliver(*cluster.under_way()[0])
+
+
 # The bug of single-server changes (contract M2)
 
 
@@ -138,8 +146,8 @@ def test_a_leader_changes_nothing_before_it_has_committed_in_its_own_term():
     cluster = Cluster("abcd", learners="e")
     cluster.elect("a")
     cluster.commit("a", b"x")
+    enter(cluster, "a", Change("e", VOTER))
     cluster.partition("ae", "bcd")
-    cluster.change("a", Change("e", VOTER))
     cluster.settle()
     cluster.now += 2 * ELECTION_TIMEOUT_MS
     cluster.tick("b")
@@ -151,7 +159,7 @@ def test_a_leader_changes_nothing_before_it_has_committed_in_its_own_term():
         cluster.change("b", Change("d", REMOVED))
 
     cluster.settle()
-    cluster.change("b", Change("d", REMOVED))
+    enter(cluster, "b", Change("d", REMOVED))
     assert shown(cluster.nodes["b"]) == "abc//e"
 
 
@@ -161,13 +169,13 @@ def test_two_leaders_that_change_one_server_each_lose_nothing():
     cluster = Cluster("abcd", learners="e")
     cluster.elect("a")
     cluster.commit("a", b"x")
+    enter(cluster, "a", Change("e", VOTER))
     cluster.partition("ae", "bcd")
-    cluster.change("a", Change("e", VOTER))
     cluster.settle()
     assert shown(cluster.nodes["a"]) == shown(cluster.nodes["e"]) == "abcde//"
     cluster.elect("b")
+    enter(cluster, "b", Change("d", REMOVED))
     cluster.partition("ae", "bc", "d")
-    cluster.change("b", Change("d", REMOVED))
     cluster.settle()
     cluster.commit("b", b"y")
 
@@ -310,7 +318,7 @@ def test_a_promoted_learner_that_has_not_heard_of_it_still_votes():
     cluster.elect("a")
     cluster.commit("a", b"x")
     cluster.cut_link("a", "d")
-    cluster.change("a", Change("d", VOTER))
+    enter(cluster, "a", Change("d", VOTER))
     for link in (("d", "a"), ("a", "b"), ("a", "c"), ("b", "a"), ("c", "a")):
         for _ in range(len(cluster.links.get(link, []))):
             cluster.deliver(*link)

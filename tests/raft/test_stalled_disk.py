@@ -193,11 +193,11 @@ def test_a_member_whose_disk_stands_still_does_not_take_over():
         member.wait(BEAT_MS)
         member.hear(Heartbeat("b", 2, round))
 
-    member.hear(TimeoutNow("b", 2, 4))
+    member.take_over(TimeoutNow("b", 2, 4))
     assert (member.role, member.node.term) == ("follower", 2)
 
     member.complete()
-    member.hear(TimeoutNow("b", 2, 4))
+    member.take_over(TimeoutNow("b", 2, 4))
     assert (member.role, member.node.term) == ("candidate", 3)
 
 

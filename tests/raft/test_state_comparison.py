@@ -16,6 +16,8 @@ def test_a_leader_that_is_no_member_any_more_compares_the_others():
     leader.change(Change("a", REMOVED))
     while "a" in node.configuration.members:
         leader.acknowledge("bcd")
+        leader.wait(100)  # nobody takes over
+        leader.echo("bcd")
     assert leader.role == "leader"
     state = StateDigest(lambda: [b"state"])
     comparison = StateComparison(node, state)

@@ -4,7 +4,16 @@ import pytest
 
 from raft.errors import NotLeader, TransferFailed, TransferInProgress, TransferRefused
 from raft.membership import Configuration
-from raft.messages import AppendAccepted, Heartbeat, HigherTerm, PreVoteRequest, TimeoutNow, VoteReply, VoteRequest
+from raft.messages import (
+    AppendAccepted,
+    Heartbeat,
+    HigherTerm,
+    PreVoteReply,
+    PreVoteRequest,
+    TimeoutNow,
+    VoteReply,
+    VoteRequest,
+)
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only
 
@@ -253,14 +262,41 @@ def test_the_next_transfer_may_follow():
 
 
 @pytest.mark.contract("L3")
-def test_who_is_told_campaigns_at_once_without_pre_votes_and_marks_its_requests():
+def test_target_campaigns_although_its_pre_vote_is_refused_and_marks_its_requests():
     member = follower()
 
-    sent = member.hear(TimeoutNow("b", 2, 3))
+    sent = member.take_over(TimeoutNow("b", 2, 3))
 
     assert (member.role, member.node.term) == ("candidate", 3)
     request = VoteRequest("a", 3, 3, 2, transfer=True)
     assert sent == [("b", request), ("c", request)]
+
+
+@pytest.mark.contract("L3")
+def test_target_keeps_its_term_until_a_majority_has_replied():
+    member = Member("a", voters="abcde", term=2, log=(1, 1, 2))
+    member.hear(Heartbeat("b", 2, 1))
+    campaign = only(PreVoteRequest, member.hear(TimeoutNow("b", 2, 3)))[0].campaign
+
+    member.hear(PreVoteReply("b", 2, campaign, False), PreVoteReply("b", 2, campaign, False))
+    asked_again = member.hear(TimeoutNow("b", 2, 3))
+
+    assert (member.role, member.node.term) == ("follower", 2)
+    assert [voter for voter, _ in asked_again] == ["c", "d", "e"]
+    member.hear(PreVoteReply("c", 2, campaign, False))
+    assert (member.role, member.node.term) == ("candidate", 3)
+
+
+@pytest.mark.contract("L3")
+@pytest.mark.parametrize(("delay_ms", "term"), [(ELECTION_TIMEOUT_MS, 2), (0, 3)], ids=["late", "higher term"])
+def test_target_ignores_a_reply_that_is_late_or_from_a_higher_term(delay_ms, term):
+    member = follower()
+    campaign = only(PreVoteRequest, member.hear(TimeoutNow("b", 2, 3)))[0].campaign
+    member.now += delay_ms
+
+    member.hear(PreVoteReply("c", term, campaign, False))
+
+    assert (member.role, member.node.term) == ("follower", 2)
 
 
 @pytest.mark.contract("E1", "L3")
@@ -268,7 +304,7 @@ def test_marked_requests_wait_for_the_disk_like_any():
     member = follower()
     member.stalled = True
 
-    assert member.hear(TimeoutNow("b", 2, 3)) == []
+    assert member.take_over(TimeoutNow("b", 2, 3)) == []
 
     assert len(only(VoteRequest, member.complete())) == 2
 
@@ -277,11 +313,11 @@ def test_marked_requests_wait_for_the_disk_like_any():
 def test_an_order_is_obeyed_once():
     member = follower()
     order = TimeoutNow("b", 2, 3)
-    member.hear(order)
+    member.take_over(order)
 
-    assert only(VoteRequest, member.hear(order)) == []
+    assert only(VoteRequest, member.take_over(order)) == []
     member.hear(HigherTerm("c", 4))
-    assert only(VoteRequest, member.hear(order)) == []
+    assert only(VoteRequest, member.take_over(order)) == []
 
     assert member.node.term == 4
 
@@ -289,7 +325,7 @@ def test_an_order_is_obeyed_once():
 @pytest.mark.contract("L3")
 def test_a_campaign_that_was_ordered_and_failed_is_not_repeated_with_the_mark():
     member = follower()
-    member.hear(TimeoutNow("b", 2, 3))
+    member.take_over(TimeoutNow("b", 2, 3))
     member.hear(VoteReply("b", 3, False))
 
     sent = member.time_out()
@@ -347,7 +383,7 @@ def test_no_other_order_is_obeyed(begin, order):
     member.sent.clear()
     role = member.role
 
-    member.hear(order)
+    member.take_over(order)
 
     assert only(VoteRequest, member.sent) == []
     assert member.node.term <= max(2, order.term)

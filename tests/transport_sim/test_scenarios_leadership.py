@@ -182,10 +182,10 @@ def test_the_leader_hands_over_to_a_member_of_higher_priority():
     for seed in range(5):
         with Scenario(seed=seed, priorities={"n3": 5}) as cluster:
             cluster.elect()
-            missed = cluster.traffic.sent["PreVoteRequest"]
+            cluster.story.clear()
             cluster.run(3 * E)
             assert cluster.leader() == "n3"
-            assert cluster.traffic.sent["PreVoteRequest"] == missed
+            assert not any("pre-candidate" in event for event in cluster.story), "nobody timed out"
 
             cluster.crash("n3")
             cluster.expect_leader("n1", "n2")

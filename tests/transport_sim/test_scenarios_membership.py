@@ -176,10 +176,10 @@ def test_only_the_leader_changes_members():
 def test_a_configuration_that_is_taken_back_gives_way_to_the_one_before():
     with Scenario() as cluster:
         cluster.elect("n1")
-        cluster.isolate("n1")
         asked = cluster.remove("n3")
-        cluster.run(10)
-        assert cluster.node("n1").configuration.voters == ("n1", "n2")
+        cluster.drop(Append, sender="n1")
+        cluster.run_until(lambda: cluster.node("n1").configuration.voters == ("n1", "n2"))
+        cluster.isolate("n1")
         cluster.run_until(lambda: cluster.leader() in ("n2", "n3"))
         cluster.expect_success(cluster.propose())
 
@@ -294,13 +294,13 @@ def test_a_leader_that_is_removed_hands_over_first():
     with Scenario() as cluster:
         cluster.elect("n1")
         asked_at = cluster.now_ms
-        pre_votes = cluster.traffic.sent["PreVoteRequest"]
+        cluster.story.clear()
 
         cluster.remove("n1")
         cluster.run_until(lambda: settled(cluster) and cluster.leader() != "n1")
 
         assert cluster.now_ms - asked_at < cluster.election_timeout_ms / 2
-        assert cluster.traffic.sent["PreVoteRequest"] == pre_votes
+        assert not any("pre-candidate" in event for event in cluster.story), "nobody timed out"
         assert cluster.configuration().voters == ("n2", "n3")
 
 
@@ -326,7 +326,7 @@ def test_a_removed_leader_that_cannot_hand_over_leads_until_its_removal_is_commi
 def test_a_leader_that_is_removed_does_not_count_itself():
     with Scenario() as cluster:
         cluster.elect("n1")
-        cluster.isolate("n3")
+        appends = cluster.drop(Append, receiver="n3")
         cluster.remove("n1")
         cluster.run(500)
 
@@ -336,7 +336,7 @@ def test_a_leader_that_is_removed_does_not_count_itself():
         assert log.commit_index < log.configurations.newest_index
         assert cluster.leader() == "n1"
 
-        cluster.heal()
+        cluster.release(appends)
         cluster.run_until(lambda: settled(cluster) and cluster.leader() != "n1")
 
 

@@ -141,9 +141,8 @@ def test_a_member_keeps_its_new_address_through_a_crash_before_its_disk_has_the_
         settle(cluster)
         cluster.move("n4", "n5", swap=True)
         cluster.stall_disk("n5", 5000)
-        cluster.run(1000)
         log = cluster.node("n5").log
-        assert log.durable_index < log.configurations.newest_index <= log.commit_index
+        cluster.run_until(lambda: log.durable_index < log.configurations.newest_index <= log.commit_index, 4000)
         cluster.crash("n5")
         cluster.expect_success(cluster.transfer("n4"))
 

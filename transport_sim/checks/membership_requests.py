@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.errors import MemberTooOld, NotCaughtUp, OutcomeUnknown, ProposalRefused
+from raft.errors import MemberTooOld, NotCaughtUp, OutcomeUnknown, ProposalRefused, SilentVoters
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.roll import Roll, Rolls
 
@@ -74,7 +74,7 @@ class MembershipRequests:
         if error is None:
             assert isinstance(index, int)
             self._told.append((host, changes, request, index))
-        elif isinstance(error, (NotCaughtUp, MemberTooOld)):  # the member may have become a learner
+        elif isinstance(error, (NotCaughtUp, MemberTooOld, SilentVoters)):  # the member may have become a learner
             request.parts = {member: LEARNER for member, part in request.parts.items() if part == VOTER}
         elif isinstance(error, ProposalRefused):
             self._open.remove(request)

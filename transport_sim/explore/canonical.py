@@ -62,11 +62,10 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "taken_bytes",  # disks are never full
         }
     ),
-    # The round matters only for quiescent leaders, which do not occur, and for proving losses.
-    Follower: frozenset({"_round"}),
+    # The round matters only for quiescent leaders, which do not occur, and for proving losses. Nobody hands over.
+    Follower: frozenset({"_round", "_pre_vote", "_take_over_ms"}),
     Leader: frozenset(
         {
-            "_voted",  # needed only to bind incarnations
             "_followers",  # always the other members
             "_stuck",  # a report for people
             "_stamp_ms",  # log time, see above

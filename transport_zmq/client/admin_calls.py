@@ -38,7 +38,8 @@ class AdminCalls(ABC):
             timeout: seconds, 0 or more. This includes the time in which new voters catch up.
 
         Raises:
-            InvalidChange, LastVoter, WitnessMajority: the change is not possible; nothing has changed.
+            InvalidChange, LastVoter, WitnessMajority: the change is not possible, or too few of the new voters answer;
+                the voters are unchanged.
             NotCaughtUp: a new voter did not catch up. It stays a learner; `promote` it later.
             Unauthorized: the client's key does not have the role admin.
             InvalidConfig: the timeout is not a number of seconds.
