@@ -51,7 +51,7 @@ class Setting:
     Attributes:
         ids: all hosts, members and standby machines.
         configuration: the initial configuration.
-        witnesses: the hosts that are witnesses whenever they are members.
+        witnesses: the hosts whose first disk is for a witness.
         config: the `Config` of every node.
         limits: limits of client sessions, until the log sets others.
         wanted_limits: limits that some hosts set when they lead; hosts that are not listed keep `limits`.

@@ -91,7 +91,7 @@ class Scenario:
     Args:
         nodes: number of initial members: n1, n2, …
         spares: number of standby machines; their names continue those of the members.
-        witnesses: the machines that are witnesses whenever they are members.
+        witnesses: the machines whose first disk is for a witness.
         seed: determines what the script leaves open: timeouts and latencies.
         priorities: priorities of the initial members, where not 0.
         drifts_ppm: clock drift of some machines in parts per million; positive runs fast.
@@ -349,11 +349,11 @@ class Scenario:
             self.lose_disk(id)
             self._gone.add(id)
 
-    def lose_disk(self, id: str, joins: bool = True) -> None:
+    def lose_disk(self, id: str, joins: bool = True, witness: bool | None = None) -> None:
         """Crash a machine and replace its disk; see `Host.lose_disk`."""
         self.crash(id)
         self._tell(f"{id} gets a new disk")
-        self.host(id).lose_disk(joins)
+        self.host(id).lose_disk(joins, witness)
 
     def pause(self, id: str, milliseconds: int) -> None:
         """Suspend a node; its clock keeps running."""

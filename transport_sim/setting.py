@@ -31,6 +31,9 @@ ALL_REPLIES = (1_500, 1 << 26, 1 << 26, 1 << 26)
 REAL_SHARE = 0.25
 """Share of the runs with the real storage on their disks. They are slower than those with the model."""
 
+PRIORITIES = 0.25
+"""Share of the runs in which two initial members are preferred as leaders."""
+
 MOVING = 0.2
 """Share of the runs with crashes in which machines may restart at another address."""
 
@@ -122,9 +125,13 @@ def draw_setting(
     may_move = policy is ALWAYS and not of_users and "crash" in profile.struck and moving.happens(MOVING)
     has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have none
     addresses = {id: first_place(id) for id in first if has_addresses}
+    ranked = rng.fork("priorities")
+    favourites = ranked.shuffle(first) if "transfer" in kinds and ranked.happens(PRIORITIES) else []
+    priorities = dict(zip(favourites, (5, 4), strict=False))
+    initial_witnesses = tuple(sorted(witnesses.intersection(first)))
     return Setting(
         ids=ids,
-        configuration=Configuration(first, witnesses=tuple(sorted(witnesses.intersection(first))), addresses=addresses),
+        configuration=Configuration(first, witnesses=initial_witnesses, addresses=addresses, priorities=priorities),
         witnesses=witnesses,
         config=config,
         limits=limits,
@@ -194,7 +201,7 @@ def _draw_policy(rng: RandomSource) -> SyncPolicy:
 
 
 def _draw_witnesses(rng: RandomSource, ids: list[str], nodes: int, kinds: Sequence[str]) -> set[str]:
-    """Draw the hosts that are witnesses whenever they are members: an initial member, a standby machine, or none."""
+    """Draw the hosts whose first disk is for a witness: an initial member, a standby machine, or none."""
     witnesses = set()
     if "membership" in kinds and nodes > 2 and rng.happens(0.3):
         witnesses.add(ids[1])

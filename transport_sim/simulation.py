@@ -23,6 +23,7 @@ from transport_sim.faults.operator import Operator
 from transport_sim.faults.replacement import Replacement
 from transport_sim.faults.rolling import RollingRestart
 from transport_sim.faults.targeted_faults import TargetedFaults
+from transport_sim.faults.turnover import Turnover
 from transport_sim.traces.recording import TRACE_VERSION, Line, Recorder
 from transport_sim.workloads.caller import Caller
 from transport_sim.workloads.processes import ClientProcess, Process, start_processes
@@ -182,13 +183,17 @@ class Simulation:
         self._idle_periods = IdlePeriods(scheduler, root.fork("lull"), timeout_us, self._fall_silent)
         if self.config.quiescent_timeouts and self._usurper is None:
             self._idle_periods.begin()
-        self._replacement = Replacement(scheduler, hosts, self.checker, self.operator, self.leader, timeout_us)
+        self._replacement = Replacement(
+            scheduler, root.fork("replacement"), hosts, self.checker, self.operator, self.leader, timeout_us
+        )
         self._injector = Injector(
             scheduler, root.fork("injector"), self.network, hosts, profile, timeout_us, self.leader, self._replacement
         )
         if profile.worst_moments or profile.themes:
             targeted = TargetedFaults(cluster, profile, self._injector, self.operator, self._read_at, self._propose_to)
             cluster.looked_at = targeted.turn_ended
+        if "membership" in self._kinds and "crash" in profile.struck and not hosts[0].disk.forgets:
+            Turnover(cluster, root.fork("turnover"), self._injector, self._replacement, "bit-rot" in self._kinds)
         self._lasting: Lasting | None = None
         if profile.lasting and not hosts[0].disk.forgets:
             rng = root.fork("lasting")

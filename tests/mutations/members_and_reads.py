@@ -11,8 +11,8 @@ MEMBERS_AND_READS = (
     in_core(
         "messages of another cluster taken",
         "identity",
-        "if self.cluster and message.cluster != self.cluster and (message.cluster or not is_member):",
-        "if self.cluster and not message.cluster and not is_member:",
+        "if self.cluster and not is_ours and (message.cluster or not is_listed):",
+        "if self.cluster and not message.cluster and not is_listed:",
     ),
     in_core("no joint quorum", "quorum", "    return min(lowest)", "    return lowest[0]"),
     Mutation(

@@ -11,6 +11,7 @@ from __future__ import annotations
 from .clusters import CLUSTERS
 from .connections import CONNECTIONS
 from .histories import HISTORIES
+from .identity import IDENTITY
 from .key_value import KEY_VALUE
 from .members_and_reads import MEMBERS_AND_READS
 from .moving import MOVING
@@ -78,8 +79,8 @@ MUTATIONS = (
     in_core(
         "votes twice in a term",
         "role",
-        "            node.vote is None and self.leader is None",
-        "            self.leader is None",
+        "(node.vote is None and self.leader is None and",
+        "(self.leader is None and",
     ),
     in_core(
         "candidate's log not compared",
@@ -391,4 +392,5 @@ MUTATIONS = (
     *UPGRADES,
     *SESSIONS,
     *RACES,
+    *IDENTITY,
 )

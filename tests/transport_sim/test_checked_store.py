@@ -13,6 +13,7 @@ from transport_sim.world.rng import RandomSource
 
 
 @pytest.mark.parametrize("small_share", [0.0, 1.0], ids=["shipped limits", "small limits"])
+@pytest.mark.contract("C6", "C7")
 def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_share, monkeypatch):
     monkeypatch.setattr(store, "SMALL_SHARE", small_share)
     simulation = Simulation(1, 1, "none", seconds=20)

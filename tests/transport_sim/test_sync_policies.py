@@ -13,6 +13,7 @@ from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
 from raft.observer import AcknowledgedLost
 from raft.ready import Write
 from transport_sim import Simulation
+from transport_sim.checks import evidence
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe
 from transport_sim.scenario import Scenario
@@ -104,7 +105,8 @@ def test_a_witness_may_hold_what_a_power_loss_took_from_the_only_full_voter():
 
 @pytest.mark.contract("S4", "S8")
 @pytest.mark.parametrize("sync", ["always", LONG])
-def test_a_write_that_is_lost_without_any_power_loss_is_no_matter_of_policy(sync):
+def test_a_write_that_is_lost_without_any_power_loss_is_no_matter_of_policy(sync, monkeypatch):
+    monkeypatch.setattr(evidence, "_check_vote", lambda *_: None)  # it would report the vote, before anything is lost
     with (
         pytest.raises(InvariantError, match="S4: n3 leads term [0-9]+ without") as broken,
         Scenario(sync=sync) as cluster,
@@ -257,7 +259,6 @@ def test_most_runs_sync_always_and_the_others_draw_from_what_is_theirs_alone():
 
 
 @pytest.mark.parametrize(("seed", "kind"), [(0, "interval"), (1, "always"), (2, "never")])
-@pytest.mark.long
 def test_a_run_is_the_same_whether_its_policy_is_drawn_or_given(seed, kind):
     lines = []
     drawn = Simulation(seed, seconds=2, trace=lines.append).run()

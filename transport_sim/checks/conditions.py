@@ -137,9 +137,8 @@ def _end_of(host: Host) -> tuple[int, int]:
 
 
 def _counts(configuration: Configuration, host: Host) -> bool:
-    incarnation = host.disk.incarnation
-    bound: int = configuration.incarnations.get(host.id, incarnation)
-    return configuration.votes(host.id) and bound == incarnation
+    is_bound = configuration.incarnations.get(host.id) == host.disk.incarnation
+    return configuration.votes(host.id) and (is_bound if configuration.cluster else not host.had_another_disk)
 
 
 def _suffice(configuration: Configuration, hosts: Sequence[Host]) -> bool:

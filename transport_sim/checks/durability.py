@@ -4,7 +4,7 @@ This includes the disks of nodes that are down, because they may come back.
 
 If entries are synced at intervals, power loss may take acknowledged entries (contract D6). A committed entry may then
 be lost, but only if a leader without it needs the votes of members that lost it in this way. `CommittedLost` reports
-this.
+this, and ends the run (assumption 7 of docs/contract.md).
 """
 
 from __future__ import annotations
@@ -259,18 +259,15 @@ class Durability:
             if known is None or self._holds(id, index):
                 continue
             configuration = known.newest
-            if self._states[id].lost_chain and not configuration.cluster:
-                continue  # with its new disk it could only found another cluster (contract M12)
             halves = configuration.halves
-            is_voter = any(id in half for half in halves) and id not in configuration.witnesses
-            if not is_voter or not self._is_bound(configuration, host):
+            if id in configuration.witnesses or not self._would_count(configuration, host):
                 continue
             others_grant = known.newest_index >= self._inherited
             grant = [
                 voter
                 for voter in configuration.members
                 if (
-                    ends[voter] <= ends[id] and self._is_bound(configuration, self._hosts[voter])
+                    ends[voter] <= ends[id] and self._would_count(configuration, self._hosts[voter])
                     if voter in self._hosts
                     else others_grant
                 )
@@ -280,37 +277,18 @@ class Durability:
                     "S8", f"{id} could be elected without the committed entry {index}, under {configuration!r}"
                 )
 
-    def _is_bound(self, configuration: Roll, host: Host) -> bool:
-        incarnation = host.disk.incarnation
-        return configuration.incarnations.get(host.id, incarnation) == incarnation
-
-    def is_remembered(self, id: str) -> bool:
-        """Whether another host still uses a configuration with this member, or would after a crash or a truncation.
-
-        That host would not vote for a new incarnation of this id, a limit described in docs/adr/0013.
-        """
-        return any(
-            id in configuration.members
-            for other in self._hosts
-            if other != id
-            for configuration in self._known_by(other)
-        )
+    def _would_count(self, configuration: Roll, voter: Host) -> bool:
+        """Whether a candidate can get and count a vote. Empty disks may found a second cluster (assumption 3)."""
+        if not configuration.cluster and self._states[voter.id].lost_chain:
+            return False
+        return configuration.counts(voter.id, voter.disk.incarnation)
 
     def configurations(self) -> list[Roll]:
-        """Return every configuration that any host may use, including after a crash or a truncation.
-
-        Hosts that wait to be added have none and elect nobody.
-        """
-        known = [configuration for id in self._hosts for configuration in self._known_by(id)]
-        return [configuration for configuration in known if configuration.voters]
-
-    def _known_by(self, id: str) -> list[Roll]:
-        state = self._states[id]
-        known = [state.roll]
-        if state.disk_rolls is not None:
-            chain = state.disk_chain
-            kept = min(len(chain), len(self._committed)) - 1
-            while chain[kept] != self._committed[kept]:
-                kept -= 1
-            known += [state.disk_rolls.newest, state.disk_rolls.at(kept)]
+        """Return the newest committed configuration, and every later one that a leader may still commit."""
+        last = len(self._committed) - 1
+        known = [self._rolls.newest]
+        for state in self._states.values():
+            for chain, rolls in ((state.chain, state.rolls), (state.disk_chain, state.disk_rolls)):
+                if rolls is not None and chain[last : last + 1] == self._committed[last:]:
+                    known += rolls.since(last)
         return known

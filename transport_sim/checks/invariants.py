@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from raft.entries import CONFIGURATION
+from raft.follower import Follower
 from raft.leader import Leader
 from raft.membership import Configuration
 from raft.messages import (
@@ -20,8 +21,10 @@ from raft.messages import (
     Message,
     PreVoteReply,
     PreVoteRequest,
+    SnapshotChunk,
     VoteReply,
     VoteRequest,
+    WrongIncarnation,
 )
 from transport_sim.world.checker_state import CheckerState, InvariantError
 from transport_sim.world.roll import Roll, Rolls
@@ -29,7 +32,15 @@ from transport_sim.world.roll import Roll, Rolls
 from .committed import CommittedLog, Heritage
 from .durability import Durability, Election
 from .failover import check_campaign_slot
-from .parts import check_may_lead, check_step, check_takes_part, check_understood, in_force, votes_for
+from .parts import (
+    check_may_campaign,
+    check_new_voters_answer,
+    check_step,
+    check_takes_part,
+    check_understood,
+    in_force,
+    votes_for,
+)
 from .quorums import is_quorum
 from .session_model import SessionModel
 
@@ -38,6 +49,7 @@ if TYPE_CHECKING:
     from raft.ready import Write
     from transport_sim.world.host import Host
 
+_REQUESTS = (PreVoteRequest, VoteRequest, Append, Heartbeat, SnapshotChunk)
 _RECOUNT_EVERY = 16  # turns of a node between two recounts of its pending bytes, which take linear time
 
 
@@ -127,6 +139,8 @@ class Checker:
         state.commit_index = state.applied_index = 0 if node.snapshots.newest is None else node.snapshots.newest.index
         state.applied_commands = 0  # so that the whole restored state is checked
         state.leads = None
+        state.role = node.role
+        state.refusable.clear()
         state.heard_ms = state.hearing = state.down = None
         state.asked.clear()
         state.vote_terms.clear()
@@ -143,6 +157,8 @@ class Checker:
     def delivered(self, host: Host, message: Message) -> None:
         """Record a message that was put in a node's mailbox."""
         state = self._states[host.id]
+        if not isinstance(message, _REQUESTS) or not message.cluster or message.cluster != state.roll.cluster:
+            state.refusable.add(message.sender)
         if isinstance(message, PreVoteRequest):
             state.asked.add(message.campaign)
             return
@@ -217,6 +233,10 @@ class Checker:
         length = len(state.entries)
         if log.last_index != length or (length > log.base_index and log.entry(length) is not state.entries[-1]):
             self._follow_log(host, state, same_term)
+        if node.role is not state.role:
+            if isinstance(state.role, Follower) and not isinstance(node.role, Follower):
+                check_may_campaign(host, state, self.rolls)
+            state.role = node.role
         led = state.leads  # a leader that steps down may have committed entries in the same turn
         if leads != led:
             state.leads = leads
@@ -320,6 +340,8 @@ class Checker:
                 state.rolls.append(entry)
                 if index > len(self.inherited):
                     check_step(host, state, index)
+                    if state.leads == entry.term:
+                        check_new_voters_answer(host, state, index, self._election_timeout_ms)
 
     def _check_election(self, host: Host, state: CheckerState) -> None:
         term = host.node.term
@@ -329,7 +351,6 @@ class Checker:
             raise InvariantError("S1", f"{other} and {host.id} both lead term {term}")
         if host.id != state.disk_vote or term != state.disk_term:
             raise InvariantError("E1", f"{host.id} leads term {term} without a durable vote for itself")
-        check_may_lead(host, state)
         votes = votes_for(host, state)
         counted_by = in_force(state)
         if not any(is_quorum(votes, halves) for halves in counted_by):
@@ -379,8 +400,9 @@ class Checker:
             entry = state.entries[missing - 1]
             assert entry is not None
             self._log.add(entry, state.chain[missing], led)
-        self._durability.check_committed(host, index, in_force(state))
+        # First, because a later leader that power loss left without the entry also explains why the disks lack it.
         self._durability.committed_in(led, index)
+        self._durability.check_committed(host, index, in_force(state))
 
     def _check_applied(self, host: Host, state: CheckerState) -> None:
         log = host.node.log
@@ -415,16 +437,12 @@ class Checker:
         self._durability.lost(host, self._known_at_first(host))
         self._votes = {key: vote for key, vote in self._votes.items() if key[0] != host.id}
 
-    def is_remembered(self, id: str) -> bool:
-        """Whether another host does not yet know durably that a former member was removed."""
-        return self._durability.is_remembered(id)
-
     def check_somebody_may_lead(self) -> None:
         """See `Durability.check_somebody_may_lead`."""
         self._durability.check_somebody_may_lead()
 
     def configurations(self) -> list[Roll]:
-        """Return every configuration that any host may use."""
+        """See `Durability.configurations`."""
         return self._durability.configurations()
 
     # Sent messages
@@ -459,6 +477,8 @@ class Checker:
             state.reported.append((message.commit, state.disk_chain[message.commit : message.commit + 1]))
         elif isinstance(message, PreVoteReply) and message.granted and message.campaign in state.asked:
             self._check_stickiness(host, state, receiver)
+        elif isinstance(message, WrongIncarnation) and receiver not in state.refusable:
+            raise InvariantError("E5", f"{host.id} refuses a request of {receiver}, which is of its own cluster")
 
     def _check_vote(self, host: Host, state: CheckerState, candidate: str, message: VoteReply) -> None:
         voted = state.disk_term == message.term and state.disk_vote == candidate

@@ -69,7 +69,6 @@ class Liveness:
         self._applied = 0  # by leaders that are not among the able members
         self._elections = 0
         self._leader: Host | None = None
-        self._may_hand_over = True
         self._periods = 0  # how many periods have passed without a change, at most 2
         self._reached: dict[str, tuple[int, int, int, int]] = {}
 
@@ -102,7 +101,6 @@ class Liveness:
 
     def _begin(self, now_us: int) -> None:
         self._since_us = self._advanced_us = now_us
-        self._may_hand_over = True
         self._periods = 0
         self._committed = len(self._checker.committed)
         self._elections = self._checker.elections
@@ -182,10 +180,9 @@ class Liveness:
         before, self._leader = self._leader, leader or self._leader
         if self._elections == elections or not is_settled:
             return
-        if self._may_hand_over and before and leader and self._elections == elections + 1:
+        if before and leader and self._elections == elections + 1:
             priority = leader.node.configuration.priority
             if priority(leader.id) > priority(before.id):
-                self._may_hand_over = False
                 return
         who = "a leader" if leader is None else f"{leader.id}, in term {leader.node.term},"
         ago = self._seconds(self._since_us)

@@ -1,13 +1,13 @@
-"""The contract's promises about members (M1 to M8), checked against the checker's own decoding of the log."""
+"""The contract's promises about members (M1 to M8, M17), checked against the checker's own decoding of the log."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from transport_sim.world.checker_state import CheckerState, InvariantError
-from transport_sim.world.roll import Roll
+from transport_sim.world.roll import Roll, Rolls
 
-from .quorums import Halves
+from .quorums import Halves, is_quorum
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host
@@ -34,7 +34,10 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
             raise InvariantError("M8", f"with entry {index} of {host.id}, witnesses alone are a majority: {after!r}")
         if all(voter in after.witnesses for voter in half):
             raise InvariantError("M6", f"entry {index} of {host.id} leaves no full voter: {after!r}")
-    if not node.leads(log.term_at(index) or 0) or before.halves == after.halves:
+    binds_late = bool(before.cluster) and any(
+        id in after.incarnations and id not in before.incarnations for id in before.members
+    )
+    if not node.leads(log.term_at(index) or 0) or (before.halves == after.halves and not binds_late):
         return
     if log.term_at(log.commit_index) != node.term:
         raise InvariantError(
@@ -55,23 +58,39 @@ def in_force(state: CheckerState) -> list[Halves]:
 
 
 def votes_for(host: Host, state: CheckerState) -> list[str]:
-    """Return the voters that elected a node: itself, and those whose incarnation is the configured one (E2, M6)."""
-    roll = state.rolls.newest
-    granted = {
-        voter
-        for voter, term, incarnation in state.granted
-        if term == host.node.term and roll.incarnations.get(voter, incarnation) == incarnation
-    }
-    return sorted(granted | {host.id})
+    """Return the voters that elected a node, by the members that it knew before its own first entries (E2, M6)."""
+    log = host.node.log
+    roll = state.rolls.at(log.last_at_most(log.last_index, host.node.term - 1))
+    granted = [(voter, incarnation) for voter, term, incarnation in state.granted if term == host.node.term]
+    return sorted({voter for voter, disk in (*granted, (host.id, host.disk.incarnation)) if roll.counts(voter, disk)})
 
 
-def check_may_lead(host: Host, state: CheckerState) -> None:
-    """Check that a new leader is a full voter (M4, M8), or was one by the last configuration it knows as committed."""
+def check_may_campaign(host: Host, state: CheckerState, committed: Rolls) -> None:
+    """Check a campaign against the history of the cluster, not against the configurations that the node consults.
+
+    The node's disk must hold commands (M8). This very disk must have been made a voter at some time (M4, M6), and the
+    node must not have seen that taken back for good (M5).
+    """
+    if host.disk.is_witness:
+        raise InvariantError("M8", f"{host.id} campaigns with the disk of a witness")
     incarnation = host.disk.incarnation
-    rolls = (state.roll, state.rolls.newest, state.rolls.at(state.commit_index))
-    if not any(roll.may_lead(host.id, incarnation) for roll in rolls):
-        promise = "M8" if host.id in state.rolls.newest.witnesses else "M4"
-        raise InvariantError(promise, f"{host.id} leads, but is not a full voter of {state.rolls.newest!r}")
+    own = state.rolls.newest
+    history = [roll for roll in (*committed.all, *state.rolls.all) if roll.cluster] if own.cluster else [own]
+    if not any(roll.may_lead(host.id, incarnation) for roll in history):
+        raise InvariantError("M4", f"{host.id} campaigns, but its disk was never made a voter: {own!r}")
+    if state.rolls.newest_index <= state.commit_index and not own.may_lead(host.id, incarnation):
+        raise InvariantError("M5", f"{host.id} campaigns, although it knows that {own!r} is committed")
+
+
+def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout_ms: int) -> None:
+    """Check that a leader has just heard a majority of the voters that its entry brings, and a full one (M17)."""
+    before, after = state.rolls.at(index - 1), state.rolls.at(index)
+    if after.voters == before.voters:
+        return
+    since_ms = host.node.now - timeout_ms
+    heard = [id for id in after.voters if id == host.id or state.echoes.get(id, since_ms - 1) >= since_ms]
+    if not is_quorum(heard, (after.voters,)) or all(id in after.witnesses for id in heard):
+        raise InvariantError("M17", f"{host.id} changes the voters to {after.voters}, of which it hears only {heard}")
 
 
 def check_takes_part(host: Host, state: CheckerState) -> None:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import TypeAlias
+from typing import TYPE_CHECKING, TypeAlias
 
 from raft.membership import Configuration
 from transport_sim.world.roll import Roll
+
+if TYPE_CHECKING:
+    from transport_sim.world.host import Host
 
 Halves: TypeAlias = tuple[tuple[str, ...], ...]
 
@@ -28,16 +31,17 @@ def is_quorum(members: Collection[str], halves: Halves) -> bool:
     return True
 
 
-def suffices(configurations: Iterable[Roll], up: Collection[str]) -> bool:
-    """Whether these hosts can elect a leader under every one of the configurations.
+def suffices(configurations: Iterable[Roll], up: Collection[Host]) -> bool:
+    """Whether these hosts, with their present disks, can elect a leader under every one of the configurations.
 
     With a witness all voters are needed: a voter that is down may be the only one with the entries that the witness has
     acknowledged.
     """
     for configuration in configurations:
         halves = configuration.halves
-        if configuration.witnesses and any(voter not in up for half in halves for voter in half):
+        voters = [host.id for host in up if configuration.counts(host.id, host.disk.incarnation)]
+        if configuration.witnesses and any(voter not in voters for half in halves for voter in half):
             return False
-        if not is_quorum(up, halves):
+        if not is_quorum(voters, halves):
             return False
     return True

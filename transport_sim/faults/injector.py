@@ -118,7 +118,7 @@ class Injector:
         down = [host for host in self._hosts if host.disk.is_damaged or host is waiting]
         if "crash" in self._profile.struck and not self._forget and self._rng.happens(0.5):
             for host in self._rng.shuffle(self._hosts):
-                if suffices(configurations, [other.id for other in self._hosts if other not in (*down, host)]):
+                if suffices(configurations, [other for other in self._hosts if other not in (*down, host)]):
                     down.append(host)
         for host in self._hosts:
             host.disk.fails = False
@@ -141,6 +141,11 @@ class Injector:
         self._scheduler.after(self._duration(), self._restart, host)
 
     # Faults at the worst moments
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether all faults have ended for good."""
+        return self._stopped
 
     @property
     def is_active(self) -> bool:
@@ -251,7 +256,7 @@ class Injector:
     def _move(self) -> None:
         """Restart some or all machines at other addresses, possibly at each other's."""
         places = self._network.places
-        # An assumption in docs/contract.md: a joining member does not move before it has received a configuration.
+        # Assumption 4 of docs/contract.md: a joining member does not move before it has received a configuration.
         running = [host for host in self._hosts if host.actor is not None and host.node.configuration.members]
         hosts = self._rng.shuffle(running)[: self._rng.pick((1, 2, len(self._hosts)))]
         swap = self._rng.happens(0.5) and len(hosts) > 1
@@ -297,7 +302,8 @@ class Injector:
             return
         share = self._rng.unit()
         comes_back = self._rng.happens(0.5)
-        if self._profile.rot and self._replacement.may_begin(host) and self._rng.strikes("bit-rot", self._profile.rot):
+        may_rot = self._profile.rot and host.disk.entries and self._replacement.may_begin(host)
+        if may_rot and self._rng.strikes("bit-rot", self._profile.rot):
             host.disk.rot(share)
         host.start()
         if host.disk.is_damaged:

@@ -98,8 +98,9 @@ class Lasting:
                 self._slow_down(host, slowest_us)
             else:
                 host.disk.speed = replace(host.disk.speed, stall=0.0)
-        for host in self._victims():
-            self._rng.pick(self._troubles)(host)
+        if not (self._rng.happens(0.5) and self._strand_favourite()):
+            for host in self._victims():
+                self._rng.pick(self._troubles)(host)
         self._scheduler.after(LASTS * (self._timeout_us + slowest_us), self._go_on)
 
     def _victims(self) -> list[Host]:
@@ -157,6 +158,16 @@ class Lasting:
 
     def _deafen(self, host: Host) -> None:
         self._cut({(other, host.id) for other in self._others(host)})
+
+    def _strand_favourite(self) -> bool:
+        """Link the voter of the highest priority only to the next one, which hands over to it in vain."""
+        leader = self._leader()
+        if leader is None or not leader.node.configuration.priorities or len(leader.node.configuration.voters) < 2:
+            return False
+        configuration = leader.node.configuration
+        first, second, *_ = sorted(configuration.voters, key=configuration.priority, reverse=True)
+        self._cut(partitions.between([first], [host.id for host in self._hosts if host.id not in (first, second)]))
+        return True
 
     def _others(self, host: Host) -> list[str]:
         return [other.id for other in self._hosts if other is not host]

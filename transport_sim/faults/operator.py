@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.membership import Configuration
 from transport_sim.world.host import Host
 from transport_sim.world.repeated import Repeated
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
-FEWEST_VOTERS = 2
 BREAKS_DOWN = 0.1  # probability that a joining machine crashes at once, so that it never catches up
 
 
@@ -93,7 +91,7 @@ class Operator(Repeated):
         # A member whose removal is not committed may become a member again, so it must keep its disk.
         log = leader.node.log
         members = set(log.configurations.at(log.commit_index).members + log.configurations.newest.members)
-        self.ask(leader, self._draw_changes(leader.node.configuration, members))
+        self.ask(leader, self._draw_changes(members))
 
     @property
     def waits(self) -> bool:
@@ -117,17 +115,12 @@ class Operator(Repeated):
         if leader.change(changes, reply):
             self._asked[number] = (leader, leader.starts, {change.member for change in changes})
 
-    def _draw_changes(self, configuration: Configuration, members: set[str]) -> list[Change]:
-        """Draw up to three changes that leave enough voters; the leader may still refuse them."""
+    def _draw_changes(self, members: set[str]) -> list[Change]:
+        """Draw up to three changes; the leader may refuse them."""
         changes = []
-        voters = set(configuration.voters)
         named = set().union(*self._under_way())  # members that may still be added must keep their disks
         for host in self._rng.shuffle(self._hosts)[: self._rng.pick((1, 1, 2, 3))]:
             part = self._rng.pick((VOTER, VOTER, LEARNER, REMOVED))
-            if part != VOTER and host.id in voters:
-                if len(voters) <= FEWEST_VOTERS:
-                    continue
-                voters.remove(host.id)
             if part != REMOVED and host.id not in members and host.id in named:
                 continue
             if part != REMOVED and host.id not in members:
@@ -142,5 +135,5 @@ class Operator(Repeated):
     def _change_of(self, host: Host, part: str) -> Change:
         if part == REMOVED:
             return Change(host.id, REMOVED)
-        priority = self._rng.pick((None, None, 0, 5))
+        priority = self._rng.pick((None, None, 0, 4, 5))
         return Change(host.id, part, host.address, host.disk.incarnation, host.is_witness, priority)

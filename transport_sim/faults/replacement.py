@@ -2,7 +2,7 @@
 
 Raft does not need this for safety: a member that cannot read its promises does not take part. But it must not return as
 if nothing had happened (contract M6). This is tested, too: some machines get a new disk first and return with their old
-id, and the others must not trust them.
+id, and the others must not trust them. The numbered assumptions are those of docs/contract.md.
 """
 
 from __future__ import annotations
@@ -12,12 +12,11 @@ from collections.abc import Callable, Sequence
 from raft.changes import REMOVED, VOTER, Change
 from transport_sim.checks.invariants import Checker
 from transport_sim.checks.quorums import suffices
-from transport_sim.world.host import Host
+from transport_sim.world.host import WITNESS_DISKS, Host
+from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
 from .operator import Operator
-
-PATIENCE_LOOKS = 20  # election timeouts to wait until no host remembers the member
 
 
 class Replacement:
@@ -28,7 +27,7 @@ class Replacement:
         checker: knows which configurations the hosts use.
         operator: changes the members; makes no other changes during a replacement.
         leader: returns the leading host, or None.
-        timeout_us: the election timeout, which is the interval between two steps.
+        timeout_us: the election timeout.
 
     Attributes:
         waiting: the machine that is being replaced, or None.
@@ -37,6 +36,7 @@ class Replacement:
     def __init__(
         self,
         scheduler: Scheduler,
+        rng: RandomSource,
         hosts: Sequence[Host],
         checker: Checker,
         operator: Operator,
@@ -45,28 +45,21 @@ class Replacement:
     ) -> None:
         self.waiting: Host | None = None
         self._scheduler = scheduler
+        self._rng = rng
         self._hosts = hosts
         self._checker = checker
         self._operator = operator
         self._leader = leader
         self._timeout_us = timeout_us
-        self._looks = 0
+        self._lost = 0  # the incarnation that is being replaced
 
     def may_begin(self, host: Host) -> bool:
-        """Whether a machine can be spared: the others can elect a leader under every possible configuration.
-
-        Its incarnation must also be known to all, so that they can tell its next one from this one.
-        """
-        if self.waiting is not None or self._operator.waits or not host.disk.entries:
+        """Whether a disk may be lost: the cluster has bootstrapped, and can do without it (assumptions 1 and 2)."""
+        if self.waiting is not None or self._operator.waits or not host.starts:
             return False
         known = self._checker.configurations()
-        others = [other.id for other in self._hosts if other is not host and not other.disk.is_damaged]
-        bound = all(
-            configuration.incarnations.get(host.id) == host.disk.incarnation
-            for configuration in known
-            if host.id in configuration.members
-        )
-        return bound and suffices(known, others)
+        others = [other for other in self._hosts if other is not host and not other.disk.is_damaged]
+        return bool(known[0].cluster) and suffices(known, others)
 
     def begin(self, host: Host, comes_back: bool) -> None:
         """Replace a machine that cannot start.
@@ -76,35 +69,36 @@ class Replacement:
             comes_back: whether it gets a new disk at once and returns with its old id before it is removed.
         """
         self.waiting = host
-        self._looks = 0
+        self._lost = host.disk.incarnation
         self._operator.is_busy = True
         if comes_back:
-            # Every other time, an initial member starts as at first, as if it should found the cluster (contract M12).
-            host.lose_disk(joins=host.joins or host.starts % 2 == 0)
+            if self._rng.happens(0.5) and self._may_bootstrap(host):
+                host.lose_disk(joins=False)
+            else:
+                host.lose_disk(witness=self._rng.happens(WITNESS_DISKS))
             host.start()
-        self._scheduler.after(self._timeout_us, self._look, host)
+        self._scheduler.after(self._timeout_us // 2, self._look, host)
+
+    def _may_bootstrap(self, host: Host) -> bool:
+        """Whether an empty disk may start as on the first day: such disks must stay a minority (assumption 3)."""
+        empty = [other for other in self._hosts if other is host or not (other.joins or other.disk.cluster)]
+        return not host.joins and 2 * len(empty) <= len(self._checker.rolls.all[0].voters)
 
     def _look(self, host: Host) -> None:
         leader = self._leader()
         if leader is not None and not self._operator.waits:
-            known = leader.node.log.configurations
-            committed = known.at(leader.node.log.commit_index)
-            if host.id in (*known.newest.members, *committed.members):
+            if any(host.id in roll.members for roll in self._checker.configurations()):
                 self._operator.ask(leader, [Change(host.id, REMOVED)])
-            elif not self._checker.is_remembered(host.id):
+            else:
                 self._bring_back(leader, host)
                 self._end()
                 return
-            else:
-                self._looks += 1
-                if self._looks > PATIENCE_LOOKS:  # a host that was removed earlier may remember it for ever
-                    self._end()
-                    return
-        self._scheduler.after(self._timeout_us, self._look, host)
+        self._scheduler.after(self._timeout_us // 2, self._look, host)
 
     def _bring_back(self, leader: Host, host: Host) -> None:
-        if host.disk.is_damaged:
-            host.lose_disk()
+        if host.disk.incarnation == self._lost:
+            host.crash()
+            host.lose_disk(witness=self._rng.happens(WITNESS_DISKS))
         if host.actor is None:
             host.start()
         address = host.address

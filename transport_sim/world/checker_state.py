@@ -65,6 +65,8 @@ class CheckerState:
         self.applied_commands = 0
         self.is_restoring = False
         self.leads: int | None = None  # the term that it led at the end of the last turn
+        self.role: object = None  # its role at that time
+        self.refusable: set[str] = set()  # senders of anything but requests from its own cluster, since its start
         self.heard_ms: int | None = None  # when a leader of its term was last heard, before this turn
         self.down: str | None = None  # whose process is said to have ended, unless it was heard since
         self.down_spoke = False  # whether a heartbeat or an append of it has arrived since

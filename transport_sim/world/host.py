@@ -54,6 +54,7 @@ MODEL, REAL = STORAGES = ("model", "real")
 """The storage on the disks: a model, or the real code, byte by byte."""
 
 TURN_DELAY_US = 5_000  # longest delay of a busy actor before a turn
+WITNESS_DISKS = 0.3  # share of the new disks that are for a witness, whatever the id was before
 COMPARE_ENTRIES = 50  # after which members compare their states
 UPGRADE_US = 500_000  # time until a program that is too old is replaced
 
@@ -119,7 +120,7 @@ class Host:
         machine: its state machine, without the client sessions around it.
         starts: number of starts of the node.
         joins: whether it starts without a configuration and waits to be added.
-        is_witness: whether it is a witness whenever it is a member; it then has no state machine.
+        had_another_disk: whether its disk was ever replaced.
         level: the least important events that it observes.
         changes: counts starts, stops, pauses, clock jumps, transfers and membership changes on this machine.
         restoring_us: how long restoring the state machine takes; None to draw it.
@@ -135,7 +136,7 @@ class Host:
 
     def __init__(self, id: str, world: World, is_witness: bool, drift_ppm: int) -> None:
         self.id = id
-        self.is_witness = is_witness
+        self.had_another_disk = False
         self.actor: SimActor | None = None
         self.starts = 0
         self.changes = 0
@@ -158,6 +159,11 @@ class Host:
             self.disk: SimDisk = StoredDisk(id, *disk, world.policy, self._disk_cut)
         else:
             self.disk = SimDisk(*disk, world.reserve_bytes, world.policy, self._disk_cut)
+
+    @property
+    def is_witness(self) -> bool:
+        """Whether its disk was formatted for a witness; it then has no state machine."""
+        return self.disk.is_witness
 
     @property
     def now_ms(self) -> int:
@@ -270,23 +276,27 @@ class Host:
         self.crash()
 
     def prepare_to_join(self) -> None:
-        """Prepare to be added: with the old disk, or with a new one if all members know of its removal."""
-        may_lose_disk = self.starts and not self.disk.is_new and not self._world.checker.is_remembered(self.id)
+        """Prepare to be added: with the old disk, or with a new one of any kind if it is certainly not a member."""
+        is_member = any(self.id in roll.members for roll in self._world.checker.configurations())
         loses_disk = self._rng.happens(0.5) or self.disk.is_damaged
-        if may_lose_disk and loses_disk:
+        if self.starts and not self.disk.is_new and not is_member and loses_disk:
             self.crash()
-            self.lose_disk()
+            self.lose_disk(witness=self._rng.happens(WITNESS_DISKS))
         if self.actor is None:
             self.start()
 
-    def lose_disk(self, joins: bool = True) -> None:
+    def lose_disk(self, joins: bool = True, witness: bool | None = None) -> None:
         """Replace the disk with an empty one. The node must be down.
 
         Args:
             joins: whether the node waits to be added; otherwise it starts again as an initial member.
+            witness: whether the new disk is for a witness; None to keep the kind.
         """
         self._world.faults["lost-disk"] += 1
         self.joins = joins
+        self.had_another_disk = True
+        if witness is not None:
+            self.disk.is_witness = witness
         self.disk.format()
         self._world.programs.put_back(self.id)
         self._world.checker.disk_lost(self)

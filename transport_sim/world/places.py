@@ -134,7 +134,7 @@ class Places:
             host.change(moved.changes, self._changed)
 
     def lost_links(self) -> set[tuple[str, str]]:
-        """Return the pairs of running members that need not find each other: an assumption in docs/contract.md.
+        """Return the pairs of running members that need not find each other: assumption 4 of docs/contract.md.
 
         Neither has a hint of the other's address, and no third member is in touch with both.
         """

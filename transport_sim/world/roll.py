@@ -54,10 +54,14 @@ class Roll:
         """The sets of voters; a quorum needs a majority of each."""
         return (self.voters, self.outgoing) if self.outgoing else (self.voters,)
 
+    def counts(self, id: str, incarnation: int) -> bool:
+        """Whether a disk counts as this voter: the bound one, or any before the cluster has an id."""
+        is_voter = id in self.voters or id in self.outgoing
+        return is_voter and (self.incarnations.get(id) == incarnation if self.cluster else True)
+
     def may_lead(self, id: str, incarnation: int) -> bool:
-        """Whether a host may lead: it must be a voter, not a witness, and have the right incarnation."""
-        votes = id in self.voters or id in self.outgoing
-        return votes and id not in self.witnesses and self.incarnations.get(id, incarnation) == incarnation
+        """Whether a disk counts as this voter, and the voter is not a witness."""
+        return self.counts(id, incarnation) and id not in self.witnesses
 
     def is_that_of(self, configuration: Configuration) -> bool:
         """Whether the core has decoded the same."""
@@ -105,9 +109,14 @@ class Rolls:
         """Return the one in force at an index."""
         return next((roll for since, roll in reversed(self._known) if since <= index), self._known[0][1])
 
+    @property
+    def all(self) -> list[Roll]:
+        """All of them, oldest first."""
+        return [roll for _, roll in self._known]
+
     def behind(self, roll: Roll) -> list[Roll]:
         """Return those that came after `roll`."""
-        rolls = [known for _, known in self._known]
+        rolls = self.all
         return rolls[next(at for at in range(len(rolls)) if rolls[at] is roll) + 1 :]
 
     def index_before(self, index: int) -> int:

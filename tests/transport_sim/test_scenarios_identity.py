@@ -1,0 +1,179 @@
+"""A member is an id together with its disk: scripted runs in which counting by id alone fails (contract M6, M17)."""
+
+import pytest
+
+from raft.changes import REMOVED, Change
+from raft.errors import InvalidChange, TransferFailed
+from raft.messages import Append, PreVoteRequest, TimeoutNow
+from transport_sim.scenario import Scenario
+
+pytestmark = pytest.mark.parametrize("seed", range(3))
+
+
+def is_bound(cluster, id, at):
+    return cluster.node(at).configuration.incarnations.get(id) == cluster.host(id).disk.incarnation
+
+
+@pytest.mark.contract("M8", "S4")
+def test_witness_does_not_lead_as_the_full_member_that_had_its_id(seed):
+    with Scenario(seed=seed, snapshot_entries=20, snapshot_tail_entries=0) as cluster:
+        cluster.elect("n1")
+        while cluster.node("n1").snapshots.newest is None:
+            cluster.expect_success(cluster.propose())
+        cluster.expect_success(cluster.remove("n3"))
+        cluster.lose_disk("n3", witness=True)
+        cluster.expect_success(cluster.add("n3"))
+        assert cluster.node("n3").snapshots.newest.configuration.may_lead("n3")
+        cluster.crash("n2")
+        cluster.expect_success(cluster.propose())  # only n1 has the command
+
+        cluster.crash("n1")
+        cluster.restart("n2", "n3")
+
+        assert not cluster.runs_into(lambda: cluster.leader() is not None)
+
+
+@pytest.mark.contract("S1", "M6")
+def test_empty_disk_does_not_elect_a_member_that_missed_its_binding(seed):
+    with Scenario(seed=seed) as cluster:
+        cluster.crash("n3")
+        cluster.elect("n1")
+        cluster.isolate("n2")
+        cluster.restart("n3")
+        cluster.run_until(lambda: is_bound(cluster, "n3", at="n1"))
+        cluster.expect_success(cluster.propose())  # on n1 and n3
+
+        cluster.lose_disk("n3")
+        cluster.heal()
+        cluster.isolate("n1")
+        cluster.restart("n3")
+
+        assert not cluster.runs_into(lambda: cluster.leader() == "n2")
+        cluster.heal()
+        cluster.elect(without=["n3"])
+        cluster.expect_success(cluster.remove("n3"))
+
+
+@pytest.mark.contract("E5", "M6")
+def test_replaced_member_is_elected_by_a_voter_that_missed_the_replacement(seed):
+    with Scenario(nodes=5, seed=seed) as cluster:
+        cluster.elect("n1")
+        cluster.crash("n4")
+        cluster.lose_disk("n5")
+        cluster.expect_success(cluster.remove("n5"))
+        cluster.expect_success(cluster.add("n5"))
+        cluster.isolate("n3")
+        cluster.expect_success(cluster.propose())  # only n5 can lead after n1 and n2
+
+        cluster.crash("n1", "n2")
+        cluster.heal()
+        cluster.restart("n4")
+
+        cluster.expect_leader("n5")
+
+
+@pytest.mark.contract("M5")
+def test_joined_leader_that_removes_itself_and_restarts_finishes_its_removal(seed):
+    with Scenario(nodes=1, spares=1, seed=seed) as cluster:
+        cluster.elect()
+        cluster.expect_success(cluster.add("n2"))
+        cluster.elect("n2")
+        cluster.drop(TimeoutNow)
+        cluster.remove("n2")
+        cluster.run_until(lambda: cluster.node("n2").transfer is not None)
+        appends = cluster.drop(Append)
+        log = cluster.node("n2").log
+        cluster.run_until(lambda: cluster.node("n2").configuration.members == ("n1",))
+        cluster.run_until(lambda: log.durable_index == log.last_index)
+
+        cluster.restart("n2")  # n1 is still joint and needs its vote, but has the shorter log
+        cluster.release(appends)
+
+        cluster.expect_leader("n1")
+
+
+@pytest.mark.contract("M6")
+def test_first_leader_binds_every_member_that_answered(seed):
+    with Scenario(nodes=5, seed=seed) as cluster:
+        leader = cluster.elect()
+
+        assert sorted(cluster.configurations(leader)[0].incarnations) == ["n1", "n2", "n3", "n4", "n5"]
+
+
+@pytest.mark.contract("M12", "S4")
+@pytest.mark.parametrize("joins", [False, True])
+def test_first_write_survives_the_loss_of_the_only_disk_that_knew_it_was_committed(seed, joins):
+    with Scenario(seed=seed) as cluster:
+        cluster.slow_disk("n1", 100)  # so that n2 has the command before anything is committed
+        cluster.drop(PreVoteRequest, sender="n2")
+        rules = [
+            cluster.drop(PreVoteRequest, sender="n3"),
+            cluster.drop(Append, receiver="n3"),
+            cluster.drop(Append, matches=lambda append: append.commit > 0),
+        ]
+        cluster.run_until(lambda: cluster.leader() == "n1")
+        cluster.expect_success(cluster.propose())
+        assert cluster.node("n2").identity.cluster == 0
+
+        cluster.lose_disk("n1", joins=joins)
+        for rule in rules:
+            cluster.release(rule)
+        cluster.restart("n1")
+
+        assert not cluster.runs_into(lambda: cluster.leader() is not None), "n1 and n3 have no entries"
+        cluster.traffic.end_all()
+        assert cluster.elect(without=["n1"]) == "n2"
+        cluster.expect_success(cluster.remove("n1"))
+
+
+@pytest.mark.contract("M17")
+def test_removing_a_healthy_member_beside_a_dead_one_is_rejected(seed):
+    with Scenario(seed=seed) as cluster:
+        cluster.elect("n2")
+        cluster.crash("n1")  # just now: its last echo is still recent
+
+        error = cluster.expect_error(cluster.remove("n3"), InvalidChange)
+
+        assert "the voters would be n1, n2, and there is no answer from n1" in str(error)
+        assert cluster.configuration().voters == ("n1", "n2", "n3")
+        cluster.expect_success(cluster.propose())
+        cluster.expect_success(cluster.remove("n1"))
+        cluster.expect_success(cluster.remove("n3"))
+
+
+@pytest.mark.contract("M17")
+def test_learner_is_added_beside_a_dead_voter(seed):
+    with Scenario(spares=1, seed=seed) as cluster:
+        cluster.elect("n2")
+        cluster.crash("n1")
+        cluster.isolate("n4")
+
+        cluster.expect_success(cluster.add_learner("n4"))
+
+
+@pytest.mark.contract("M17")
+def test_majority_of_the_new_voters_is_checked_after_they_have_caught_up(seed):
+    with Scenario(spares=1, seed=seed) as cluster:
+        cluster.elect("n1")
+        cluster.isolate("n4")
+        replaced = cluster.change(cluster.joining("n4"), Change("n1", REMOVED), Change("n2", REMOVED))
+        cluster.run(2 * cluster.election_timeout_ms)
+        cluster.crash("n3")
+        cluster.heal()
+
+        assert cluster.expect_error(replaced, InvalidChange).member == "n3"
+        assert cluster.configuration().learners == ("n4",)
+
+
+@pytest.mark.contract("L3", "P2", "E12")
+def test_leader_stays_if_the_preferred_member_cannot_reach_a_majority(seed):
+    with Scenario(nodes=5, seed=seed, priorities={"n1": 5, "n2": 4}) as cluster:
+        cluster.cut(*[link for id in ("n3", "n4", "n5") for link in (("n1", id), (id, "n1"))])
+        cluster.run_until(lambda: cluster.leader() == "n2")
+        term = cluster.node("n2").term
+
+        cluster.run(40 * cluster.election_timeout_ms)
+        cluster.run_until(lambda: cluster.node("n2").transfer is None)
+        cluster.expect_error(cluster.transfer("n1"), TransferFailed)
+
+        assert (cluster.leader(), cluster.node("n2").term) == ("n2", term)

@@ -1,0 +1,107 @@
+"""Faults around the times at which an id gets a disk: the bootstrap, and the replacement of a machine (contract M6).
+
+Members disagree about who is a member only if some of them miss these entries, and it shows only in an election. So
+each of these plots keeps a member away, and then takes the leader down.
+"""
+
+from __future__ import annotations
+
+from transport_sim.cluster import Cluster
+from transport_sim.world.host import Host
+from transport_sim.world.rng import RandomSource
+
+from . import partitions
+from .injector import Injector
+from .replacement import Replacement
+
+LATE_STARTS = 0.25  # share of the runs in which some initial members miss the first election
+REPLACEMENTS = 0.5  # share of the runs in which healthy machines are replaced
+MAX_TIMEOUTS = 20  # election timeouts after which a plot that does not advance is given up
+
+
+class Turnover:
+    """Starts initial members late, and replaces machines while another member is away.
+
+    Args:
+        injector: says when faults are allowed, and takes leaders down.
+        replacement: removes a member and adds it again.
+        loses_disks: whether machines may be replaced.
+    """
+
+    def __init__(
+        self, cluster: Cluster, rng: RandomSource, injector: Injector, replacement: Replacement, loses_disks: bool
+    ) -> None:
+        self._cluster = cluster
+        self._scheduler = cluster.scheduler
+        self._rng = rng
+        self._injector = injector
+        self._replacement = replacement
+        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
+        if rng.happens(LATE_STARTS):
+            self._scheduler.after(0, self._delay_minority)
+        if rng.happens(REPLACEMENTS) and loses_disks:
+            self._schedule_replacement()
+
+    def _delay_minority(self) -> None:
+        voters = self._cluster.setting.configuration.voters
+        for id in self._rng.shuffle(voters)[: (len(voters) - 1) // 2]:
+            delay_us = self._rng.between(4 * self._timeout_us, 8 * self._timeout_us)
+            if self._rng.strikes("late-start"):
+                self._cluster.host(id).crash()
+                self._scheduler.after(delay_us, self._arrive, self._cluster.host(id))
+
+    def _arrive(self, host: Host) -> None:
+        if not self._injector.is_stopped and host.actor is None:
+            host.start()
+            self._scheduler.after(self._rng.between(0, self._timeout_us // 4), self._depose)
+
+    def _depose(self) -> None:
+        """Force an election that the leader may, or may not, take part in."""
+        leader = self._cluster.leader()
+        restarts = self._rng.happens(0.5)
+        if leader is None or not self._injector.is_active or not self._rng.strikes("crash"):
+            return
+        if restarts:
+            leader.crash()
+            leader.start()
+        else:
+            self._injector.switch_off(leader)
+
+    def _schedule_replacement(self) -> None:
+        self._scheduler.after(self._rng.between(2 * self._timeout_us, 8 * self._timeout_us), self._replace)
+
+    def _replace(self) -> None:
+        if self._injector.is_stopped:
+            return
+        leader = self._cluster.leader()
+        voters = () if leader is None else leader.node.configuration.voters
+        others = [host for host in self._rng.shuffle(self._cluster.hosts) if host.id in voters and host is not leader]
+        comes_back = self._rng.happens(0.5)
+        may_begin = others and self._injector.is_active and self._replacement.may_begin(others[0])
+        if not may_begin or not self._rng.strikes("replacement"):
+            self._schedule_replacement()
+            return
+        victim = others[0]
+        victim.crash()
+        self._replacement.begin(victim, comes_back)
+        links: partitions.Links = set()
+        if len(voters) >= 5:  # the rest is still a majority
+            away = others[1].id
+            links = partitions.between([away], [host.id for host in self._cluster.hosts if host.id != away])
+            self._cluster.network.cut = links
+        self._wait_for_promotion(victim, links, self._scheduler.now_us + MAX_TIMEOUTS * self._timeout_us)
+
+    def _wait_for_promotion(self, host: Host, links: partitions.Links, deadline_us: int) -> None:
+        is_voter = self._replacement.waiting is not host and self._cluster.checker.rolls.newest.counts(
+            host.id, host.disk.incarnation
+        )
+        if not is_voter and self._scheduler.now_us < deadline_us and not self._injector.is_stopped:
+            self._scheduler.after(self._timeout_us // 4, self._wait_for_promotion, host, links, deadline_us)
+            return
+        if self._cluster.network.cut is links:
+            self._cluster.network.heal()
+        if is_voter and self._injector.is_active and host.actor is not None and self._rng.strikes("crash"):
+            host.crash()  # it forgets what is committed
+            host.start()
+            self._depose()
+        self._schedule_replacement()
