@@ -1,0 +1,54 @@
+"""Members of release e54d83b and of the working tree change their membership together, and upgrade one by one."""
+
+import pytest
+
+from tests.transport_zmq.daemon.daemons import leader_of, until
+from tests.transport_zmq.daemon.operated import DISK_LOST, IDS, Cluster
+
+MIXES = pytest.mark.parametrize("old", [("n1",), ("n1", "n3")], ids=" and ".join)
+
+
+def hand_over(cluster, id):
+    members = [member for member in cluster.members.values() if member.runs]
+    if until(lambda: leader_of(members), "a leader").id != id:
+        cluster.command("transfer", id)
+    until(lambda: leader_of(members) is cluster.members[id], f"the leadership of {id}")
+
+
+@pytest.mark.contract("M6", "M10", "M11", "L3")
+@MIXES
+def test_mixed_cluster_replaces_moves_removes_and_upgrades(old, previous, tmp_path, closing):
+    cluster = Cluster(tmp_path, closing, dict.fromkeys(old, previous))
+    cluster.start("n1", "n2")
+    cluster.write()
+    cluster.start("n3")  # late
+    cluster.ready()
+
+    for leader, replaced in (("n1", "n2"), ("n2", "n1")):
+        hand_over(cluster, leader)
+        cluster.lose_disk(replaced)
+        cluster.start(replaced)
+        cluster.why_not(replaced, DISK_LOST, "refused")
+        cluster.replace(replaced)
+        cluster.ready()
+
+    for id in IDS:  # the other two elect one of them, whichever release they run
+        hand_over(cluster, id)
+        cluster.kill(id)
+        cluster.write()
+        cluster.start(id)
+        cluster.ready()
+
+    cluster.stop()
+    cluster.move()
+    cluster.start()
+    cluster.ready()
+
+    cluster.command("member", "remove", "n3")
+    cluster.kill("n3")
+    for id in ("n1", "n2"):
+        cluster.stop(id)
+        cluster.programs.pop(id, None)
+        cluster.start(id)
+        cluster.ready("n1", "n2")
+    cluster.write()
