@@ -8,7 +8,7 @@ import pytest
 
 from raft.machines import kv, kv_history
 from transport_sim import Simulation
-from transport_sim.workloads import store, store_model
+from transport_sim.workloads import store, store_clients, store_model
 from transport_sim.world.rng import RandomSource
 
 
@@ -16,6 +16,7 @@ from transport_sim.world.rng import RandomSource
 @pytest.mark.contract("C6", "C7")
 def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_share, monkeypatch):
     monkeypatch.setattr(store, "SMALL_SHARE", small_share)
+    monkeypatch.setattr(store_clients, "SHARE", 1.0)
     simulation = Simulation(1, 1, "none", seconds=20)
 
     simulation.run().check()

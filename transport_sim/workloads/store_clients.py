@@ -20,6 +20,7 @@ from .requests import Request, SimClient
 from .store import Oracle
 from .store_model import Command, Item
 
+SHARE = 0.5  # of the runs have these processes, whose traffic makes a run about a fifth more expensive
 MAX_OPERATIONS = 150  # per process
 KEYS = (b"a", b"a/", b"a/1", b"a/2", b"a/3", b"a/\xff", b"a0", b"b/1", b"b/2", b"b/3", b"z", b"\xff")
 PREFIXES = (b"", b"", b"a", b"a/", b"b/")
@@ -37,12 +38,12 @@ class StoreClients:
         pause_s: typical pause between two operations, in seconds.
 
     Attributes:
-        clients: the processes.
+        clients: the processes; none in some runs.
         counting_from_s: until this time nobody uses transactions or leases, so the store counts no revisions.
     """
 
     def __init__(self, rng: RandomSource, oracle: Oracle, pause_s: float) -> None:
-        self.clients = [self._writer, self._writer, self._watcher]
+        self.clients = [self._writer, self._writer, self._watcher] if rng.fork(" store").happens(SHARE) else []
         self.counting_from_s = rng.pick((0.0, 0.0, 0.0, 2.5))
         self._oracle = oracle
         self._pause_s = pause_s
