@@ -1,6 +1,7 @@
 """Safety bugs that show only in a race, written from the core alone, without a look at what the simulator reaches.
 
-The comment on each says how it breaks a promise. They measure the simulator: `run.py --group races --seeds 40`.
+The comment on each says how it breaks a promise. Those that name a test are seldom found by random runs. To
+measure the simulator: `run.py --group races --seeds 40 --simulate`.
 """
 
 from __future__ import annotations
@@ -136,6 +137,7 @@ SNAPSHOTS = [
         "follower",
         "log.term_at(snapshot.index) == snapshot.term:",
         "log.term_at(snapshot.index) is not None:",
+        "tests/raft/test_snapshots.py",
     ),
     # A delayed snapshot deletes acknowledged entries after it, which the leader still counts.
     in_core(
@@ -143,6 +145,7 @@ SNAPSHOTS = [
         "follower",
         "if snapshot.index <= log.commit_index or log.term_at(snapshot.index) == snapshot.term:",
         "if snapshot.index <= log.commit_index:",
+        "tests/raft/test_snapshots.py",
     ),
     # After a crash in the middle of an installation, a deposed leader's entries count as committed.
     in_core(
@@ -150,6 +153,7 @@ SNAPSHOTS = [
         "log",
         "        if self.term_at(index) == snapshot.term:\n",
         "        if self.term_at(index) is not None:\n",
+        "tests/raft/test_snapshots.py",
     ),
     # If that configuration is truncated later, the snapshot keeps it in force.
     in_core(
@@ -252,6 +256,7 @@ MEMBERSHIP = [
         "            held = sorted([log.durable_index] + [self.match_of(id) for id in voters])\n"
         "            index = held[-(len(voters) // 2 + 1)]\n"
         "        if index > log.commit_index and log.term_at(index) == self.node.term:\n",
+        "tests/raft/test_changes.py",
     ),
     # After a restart the member counts quorums of the snapshot's voters, which need not overlap the current ones.
     in_core(

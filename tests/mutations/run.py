@@ -26,7 +26,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
@@ -235,13 +235,17 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, default=SEEDS, help=f"how many seeds to try (default {SEEDS})")
     parser.add_argument("--first", type=int, help="the first seed (default: a random one)")
     parser.add_argument("--jobs", type=int, help="how many processes to run at once (default: one per core)")
-    parser.add_argument("--record", action="store_true", help=f"write what finds them to {REMEMBERED.name}")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--simulate", action="store_true", help="use the simulator also for bugs that name a test")
+    mode.add_argument("--record", action="store_true", help=f"write what finds them to {REMEMBERED.name}")
     options = parser.parse_args()
     chosen = [m for m in options.group if not options.words or any(word in m.name for word in options.words)]
     if not chosen:
         parser.error("no bug has one of these words in its name")
     if options.seeds < 1 or (options.jobs is not None and options.jobs < 1):
         parser.error("--seeds and --jobs must be at least 1")
+    if options.simulate:
+        chosen = [replace(mutation, test="") for mutation in chosen]
     if options.record:
         lost = record(chosen, options.seeds, options.jobs)
     else:
