@@ -303,8 +303,8 @@ def test_a_third_member_passes_on_an_address_each_time_that_it_changes(closing):
 
     for _ in range(2):
         n3 = member(closing, "n3")
-        n3.transport.follow(configuration(n1="", n2=n2.address, n3=n3.address).replaced(**BOUND))
-        run_until([n1, n2, n3], lambda n3=n3: n1.transport.reached("n3") == n3.address)
+        n3.transport.follow(configuration(n2=n2.address, n3=n3.address))  # it does not look for n1
+        run_until([n1, n2, n3], lambda n3=n3: n1.transport.book.proven().get("n3") == (3, n3.address))
         n1.transport.send([("n3", BEAT)])
         wait_until(lambda n3=n3: n3.messages)
         n3.transport.release()
