@@ -33,6 +33,7 @@ from .committed import CommittedLog, Heritage
 from .durability import Durability, Election
 from .failover import check_campaign_slot
 from .parts import (
+    check_finishes_removal,
     check_may_campaign,
     check_new_voters_answer,
     check_step,
@@ -41,7 +42,7 @@ from .parts import (
     in_force,
     votes_for,
 )
-from .quorums import is_quorum
+from .quorums import halves_of, is_quorum
 from .session_model import SessionModel
 
 if TYPE_CHECKING:
@@ -141,12 +142,14 @@ class Checker:
         state.leads = None
         state.role = node.role
         state.refusable.clear()
+        state.replied.clear()
         state.heard_ms = state.hearing = state.down = None
         state.asked.clear()
         state.vote_terms.clear()
         state.other_terms.clear()
         state.reported.clear()
         state.granted.clear()
+        check_finishes_removal(host, state)
 
     def _known_at_first(self, host: Host) -> Rolls | None:
         """Return the members that a node with a new disk knows."""
@@ -171,6 +174,8 @@ class Checker:
         if isinstance(message, (Heartbeat, Append)):
             state.hearing = message.term
             state.down_spoke = state.down_spoke or message.sender == state.down
+        elif isinstance(message, PreVoteReply):
+            state.replied.add(message.sender)
         elif isinstance(message, VoteReply) and message.granted:
             state.granted.add((message.sender, message.term, message.incarnation))
         elif isinstance(message, HeartbeatEcho) and message.term == state.leads:
@@ -207,6 +212,7 @@ class Checker:
             check_campaign_slot(host, state.down)
         self._check_reported(host, state)
         state.asked.clear()
+        state.refusable.clear()
         state.vote_terms.clear()
         state.other_terms.clear()
         state.turns += 1
@@ -275,6 +281,10 @@ class Checker:
             raise InvariantError(
                 "E3", f"{host.id} raises its term to {node.term}, which it has not received from anyone"
             )
+        replied, state.replied = {host.id, *state.replied}, set()
+        quorums = [state.roll.halves, halves_of(node.configuration)]
+        if node.term not in told and not any(is_quorum(replied, halves) for halves in quorums):
+            raise InvariantError("L3", f"{host.id} raises its term for a campaign, but reaches only {sorted(replied)}")
         if not campaigned and not state.other_terms and state.leads is None and self._hears_leader(host, state):
             raise InvariantError("E6", f"{host.id} follows a candidate into term {node.term} while it hears its leader")
 

@@ -82,6 +82,18 @@ def check_may_campaign(host: Host, state: CheckerState, committed: Rolls) -> Non
         raise InvariantError("M5", f"{host.id} campaigns, although it knows that {own!r} is committed")
 
 
+def check_finishes_removal(host: Host, state: CheckerState) -> None:
+    """Check that a restarted voter still campaigns if the last configuration in its log takes its vote (M5).
+
+    That entry may be in no other log, and then nobody else can be elected.
+    """
+    rolls, incarnation = state.rolls, host.disk.incarnation
+    before = rolls.at(rolls.newest_index - 1)
+    is_leaving = before.cluster and before.may_lead(host.id, incarnation) and before.halves != rolls.newest.halves
+    if is_leaving and rolls.newest_index > host.node.log.commit_index and not host.node.eligibility.may_campaign:
+        raise InvariantError("M5", f"{host.id} does not campaign, although {before!r} may still be in force")
+
+
 def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout_ms: int) -> None:
     """Check that a leader has just heard a majority of the voters that its entry brings, and a full one (M17)."""
     before, after = state.rolls.at(index - 1), state.rolls.at(index)

@@ -1,7 +1,7 @@
 """Faults around the times at which an id gets a disk: the bootstrap, and the replacement of a machine (contract M6).
 
 Members disagree about who is a member only if some of them miss these entries, and it shows only in an election. So
-each of these plots keeps a member away, and then takes the leader down.
+each of these plots keeps a member away, and then forces one.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class Turnover:
             self._injector.switch_off(leader)
 
     def _schedule_replacement(self) -> None:
-        self._scheduler.after(self._rng.between(2 * self._timeout_us, 8 * self._timeout_us), self._replace)
+        self._scheduler.after(self._rng.between(self._timeout_us, 5 * self._timeout_us), self._replace)
 
     def _replace(self) -> None:
         if self._injector.is_stopped:
@@ -84,24 +84,30 @@ class Turnover:
         victim = others[0]
         victim.crash()
         self._replacement.begin(victim, comes_back)
-        links: partitions.Links = set()
-        if len(voters) >= 5:  # the rest is still a majority
-            away = others[1].id
-            links = partitions.between([away], [host.id for host in self._cluster.hosts if host.id != away])
+        away = [others[1].id] if len(voters) >= 5 else []  # the rest is still a majority
+        links = self._isolate(away)
+        if away:
             self._cluster.network.cut = links
-        self._wait_for_promotion(victim, links, self._scheduler.now_us + MAX_TIMEOUTS * self._timeout_us)
+        self._wait_for_promotion(victim, away, links, self._scheduler.now_us + MAX_TIMEOUTS * self._timeout_us)
 
-    def _wait_for_promotion(self, host: Host, links: partitions.Links, deadline_us: int) -> None:
-        is_voter = self._replacement.waiting is not host and self._cluster.checker.rolls.newest.counts(
-            host.id, host.disk.incarnation
-        )
+    def _isolate(self, ids: list[str]) -> partitions.Links:
+        return partitions.between(ids, [host.id for host in self._cluster.hosts if host.id not in ids])
+
+    def _wait_for_promotion(self, host: Host, away: list[str], links: partitions.Links, deadline_us: int) -> None:
+        """Once the new disk votes, let it campaign: right after a restart, and with only the absent member to ask."""
+        is_voter = host.actor is not None and host.node.configuration.votes(host.id)
+        is_voter = is_voter and host.node.configuration.incarnations.get(host.id) == host.disk.incarnation
         if not is_voter and self._scheduler.now_us < deadline_us and not self._injector.is_stopped:
-            self._scheduler.after(self._timeout_us // 4, self._wait_for_promotion, host, links, deadline_us)
+            self._scheduler.after(self._timeout_us // 4, self._wait_for_promotion, host, away, links, deadline_us)
             return
         if self._cluster.network.cut is links:
             self._cluster.network.heal()
-        if is_voter and self._injector.is_active and host.actor is not None and self._rng.strikes("crash"):
+        alone = self._rng.happens(0.7)
+        if is_voter and self._injector.is_active and self._rng.strikes("crash"):
             host.crash()  # it forgets what is committed
             host.start()
-            self._depose()
+            if alone:
+                self._injector.cut(self._isolate([host.id, *away]))
+            else:
+                self._depose()
         self._schedule_replacement()

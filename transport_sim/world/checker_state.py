@@ -66,7 +66,8 @@ class CheckerState:
         self.is_restoring = False
         self.leads: int | None = None  # the term that it led at the end of the last turn
         self.role: object = None  # its role at that time
-        self.refusable: set[str] = set()  # senders of anything but requests from its own cluster, since its start
+        self.refusable: set[str] = set()  # senders of anything but requests from its own cluster, in this turn
+        self.replied: set[str] = set()  # senders of replies to pre-votes, since its term last changed
         self.heard_ms: int | None = None  # when a leader of its term was last heard, before this turn
         self.down: str | None = None  # whose process is said to have ended, unless it was heard since
         self.down_spoke = False  # whether a heartbeat or an append of it has arrived since
