@@ -34,7 +34,8 @@ class Entry:
 
     def without_payload(self) -> "Entry":
         """Return the entry as a witness stores it (contract M8): without the command."""
-        return Entry(self.index, self.term, COMMAND, b"", self.stamp_ms) if self.kind == COMMAND else self
+        is_command = self.data and self.kind != CONFIGURATION  # or the mark that a leader has sent in its place
+        return Entry(self.index, self.term, COMMAND, b"", self.stamp_ms) if is_command else self
 
     def __eq__(self, other: object) -> bool:
         return (

@@ -9,6 +9,7 @@ from . import errors
 from .candidate import PreVote
 from .messages import AppendAccepted, AppendRejected, HeartbeatEcho, NoRoom, SnapshotReceived
 from .role import Role
+from .witness import chunk_to_store, entries_to_store
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -169,7 +170,11 @@ class Follower(Role):
             rejected = AppendRejected(node.id, node.term, prev_index, hint, hint_term, self._round)
             node.outbox.send_in_term(message.sender, rejected)
             return
-        entries = node.disk_space.fitting(message.entries)
+        entries = entries_to_store(message.entries, node.identity.is_witness)
+        if entries is None:
+            node.drop("wrong kind", message.sender)
+            return
+        entries = node.disk_space.fitting(entries)
         truncated = log.merge(entries, message.sender)
         if not node.identity.cluster:
             node.identity.take_over(log.configurations.all, message.cluster)
@@ -202,11 +207,15 @@ class Follower(Role):
                 node.tracer.committed()
             self._acknowledge(message.sender, snapshot.index)
             return
+        chunk = chunk_to_store(message, node.identity.is_witness)
+        if chunk is None:
+            node.drop("wrong kind", message.sender)
+            return
         node.features.check(snapshot.configuration)
         if node.snapshots.rests:
             return
         node.identity.take_over([snapshot.configuration], message.cluster)
-        size_bytes = node.snapshots.receive(message)
+        size_bytes = node.snapshots.receive(chunk)
         if node.snapshots.installing is None:
             received = SnapshotReceived(node.id, node.term, snapshot.index, message.offset, size_bytes)
             node.outbox.send_in_term(message.sender, received)

@@ -15,7 +15,7 @@ from .quorum import reached
 from .reads import ReadRounds, freshness_index
 from .reconfiguration import Reconfiguration
 from .role import Role
-from .witness import WitnessMode
+from .witness import WitnessMode, marked_chunk, marked_entries
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -385,7 +385,7 @@ class Leader(Role):
         progress.chunk_sent(now)
         if follower in node.configuration.witnesses:
             # A witness has no state machine: it needs only the position and the configuration.
-            node.outbox.send(follower, SnapshotChunk(node.id, node.term, snapshot, 0, 0, b"", True))
+            node.outbox.send(follower, marked_chunk(node.id, node.term, snapshot))
             return
         node.snapshots.ask_for_chunk(follower, snapshot, progress.snapshot_offset)
 
@@ -407,7 +407,7 @@ class Leader(Role):
         most = min(node.config.max_append_entries, last + 1 - first)
         entries: "tuple[Entry, ...]" = log.slice(first, most, node.config.max_append_bytes) if most > 0 else ()
         if for_witness:
-            entries = tuple([entry.without_payload() for entry in entries])
+            entries = marked_entries(entries)
             self.witness_mode.sent(first - 1 + len(entries))
         size_bytes = sum([entry.size_bytes for entry in entries])
         return Append(node.id, node.term, first - 1, log.term_at(first - 1) or 0, log.commit_index, entries), size_bytes

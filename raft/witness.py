@@ -7,17 +7,58 @@ leader changes to *degraded* mode: the witness receives everything that some ful
 included, and is needed to commit.
 
 Safety never depends on the mode: like any voter, a witness is counted for what it holds.
+
+A message names only the id of its receiver, and that id may have a disk of the other kind by the time it arrives. A
+full member that stored entries without their commands would diverge. So what is meant for a witness is marked.
 """
 
 from . import const
+from .entries import COMMAND, NOOP, Entry
+from .messages import SnapshotChunk
 from .quorum import majority
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .leader import Leader
+    from .snapshot import Snapshot
 
 
 STUCK_TIMEOUTS = const(3)  # election timeouts after which a full voter that is heard, but stores nothing, is stuck
+
+# The marks are well-formed content, so that witnesses of earlier releases simply store them.
+_COMMAND_MARK = const(b"w")  # as the payload of a no-op, which otherwise has none
+_SNAPSHOT_MARK = const(b"quorate witness")
+_SNAPSHOT_MARK_FINGERPRINT = const(0xF34AD705C)
+
+
+def marked_entries(entries: "tuple[Entry, ...]") -> "tuple[Entry, ...]":
+    """Return entries as a leader sends them to a witness: with a mark in place of each command."""
+    return tuple(
+        [
+            Entry(entry.index, entry.term, NOOP, _COMMAND_MARK, entry.stamp_ms) if entry.kind == COMMAND else entry
+            for entry in entries
+        ]
+    )
+
+
+def marked_chunk(leader: str, term: int, snapshot: "Snapshot") -> SnapshotChunk:
+    """Return a snapshot as a leader sends it to a witness: its position and configuration, and a mark as content."""
+    return SnapshotChunk(leader, term, snapshot, _SNAPSHOT_MARK_FINGERPRINT, 0, _SNAPSHOT_MARK, True)
+
+
+def entries_to_store(entries: "tuple[Entry, ...]", is_witness: "bool | None") -> "tuple[Entry, ...] | None":
+    """Return received entries as a storage of this kind keeps them; None if they are not for it."""
+    is_marked = NOOP in [entry.kind for entry in entries if entry.data]
+    if not (is_marked or is_witness):
+        return entries
+    return None if is_witness is False else tuple([entry.without_payload() for entry in entries])
+
+
+def chunk_to_store(chunk: SnapshotChunk, is_witness: "bool | None") -> "SnapshotChunk | None":
+    """Return a received chunk as a storage of this kind keeps it; None if it is not for it."""
+    if chunk.fingerprint != _SNAPSHOT_MARK_FINGERPRINT or chunk.data != _SNAPSHOT_MARK:
+        return None if is_witness and chunk.fingerprint else chunk
+    return None if is_witness is False else SnapshotChunk(chunk.sender, chunk.term, chunk.snapshot, 0, 0, b"", True)
 
 
 class WitnessMachine:

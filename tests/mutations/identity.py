@@ -60,6 +60,20 @@ IDENTITY = (
         _SCENARIOS,
     ),
     in_core(
+        "a full member stores a witness's entries",
+        "witness",
+        "None if is_witness is False else tuple(",
+        "tuple(",
+        _SCENARIOS,
+    ),
+    in_core(
+        "a full member installs a witness's snapshot",
+        "witness",
+        "None if is_witness is False else SnapshotChunk(",
+        "SnapshotChunk(",
+        _SCENARIOS,
+    ),
+    in_core(
         "voters change without a roll call",
         "reconfiguration",
         "if target.voters == node.configuration.voters:",

@@ -13,6 +13,7 @@ from raft.node import Node
 from raft.ready import Restored
 from raft.snapshot import Snapshot
 from raft.status import DEGRADED, NORMAL
+from raft.storage.fingerprint import EMPTY, extended
 from raft.witness import WitnessMachine, WitnessMode
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, leading, only
@@ -57,7 +58,7 @@ def test_a_witness_is_sent_no_payloads():
     [to_witness] = [m for to, m in member.sent if to == "w" and isinstance(m, Append) and m.entries]
     [to_full] = [m for to, m in member.sent if to == "b" and isinstance(m, Append) and m.entries]
 
-    assert [(entry.index, entry.term, entry.kind, entry.data) for entry in to_witness.entries] == [(3, 2, COMMAND, b"")]
+    assert [(entry.index, entry.term, entry.kind, entry.data) for entry in to_witness.entries] == [(3, 2, NOOP, b"w")]
     assert to_full.entries[0].data == b"secret"
 
 
@@ -266,7 +267,9 @@ def test_a_witness_that_needs_what_was_cut_off_is_sent_where_the_snapshot_goes_a
     member.hear(AppendRejected("w", 2, 1, 0, 0))
 
     assert member.node.snapshots.requests == []
-    assert only(SnapshotChunk, member.sent) == [SnapshotChunk("a", 2, snapshot, 0, 0, b"", True)]
+    assert only(SnapshotChunk, member.sent) == [
+        SnapshotChunk("a", 2, snapshot, extended(EMPTY, b"quorate witness"), 0, b"quorate witness", True)
+    ]
 
 
 @pytest.mark.contract("M8", "N3")

@@ -4,7 +4,7 @@ import pytest
 
 from raft.changes import REMOVED, Change
 from raft.errors import InvalidChange, TransferFailed
-from raft.messages import Append, PreVoteRequest, TimeoutNow
+from raft.messages import Append, PreVoteRequest, SnapshotChunk, TimeoutNow
 from transport_sim.scenario import Scenario
 
 pytestmark = pytest.mark.parametrize("seed", range(3))
@@ -31,6 +31,30 @@ def test_witness_does_not_lead_as_the_full_member_that_had_its_id(seed):
         cluster.restart("n2", "n3")
 
         assert not cluster.runs_into(lambda: cluster.leader() is not None)
+
+
+@pytest.mark.contract("M8", "S3", "S5")
+@pytest.mark.parametrize("was_witness", [True, False])
+@pytest.mark.parametrize("kind", [Append, SnapshotChunk])
+def test_new_disk_stores_nothing_that_was_meant_for_the_other_kind(seed, kind, was_witness):
+    settings = {"snapshot_entries": 5, "snapshot_tail_entries": 0} if kind is SnapshotChunk else {}
+    with Scenario(spares=1, witnesses=["n4"] * was_witness, seed=seed, **settings) as cluster:
+        cluster.elect("n1")
+        cluster.expect_success(*[cluster.propose() for _ in range(10)])
+        cluster.run(100)
+        late = cluster.hold(kind, receiver="n4", matches=lambda message: not getattr(message, "prev_index", 0))
+        cluster.expect_success(cluster.add_learner("n4"))
+        cluster.run_until(lambda: bool(late.taken))
+        cluster.expect_success(cluster.remove("n4"))
+        cluster.lose_disk("n4", witness=not was_witness)
+        cluster.restart("n4")
+
+        cluster.release(late)
+        cluster.run(100)
+
+        disk = cluster.host("n4").disk
+        assert not any(content for _, content in disk.snapshots)
+        cluster.expect_success(cluster.add("n4"))
 
 
 @pytest.mark.contract("S1", "M6")

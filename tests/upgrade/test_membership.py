@@ -2,8 +2,9 @@
 
 import pytest
 
-from tests.transport_zmq.daemon.daemons import leader_of, until
-from tests.transport_zmq.daemon.operated import DISK_LOST, IDS, Cluster
+from tests.transport_zmq.daemon.daemons import leader_of, trio, until
+from tests.transport_zmq.daemon.operated import DISK_LOST, IDS, QUICK, Cluster, quorate
+from tests.upgrade.programs import TODAYS
 
 MIXES = pytest.mark.parametrize("old", [("n1",), ("n1", "n3")], ids=" and ".join)
 
@@ -52,3 +53,30 @@ def test_mixed_cluster_replaces_moves_removes_and_upgrades(old, previous, tmp_pa
         cluster.start(id)
         cluster.ready("n1", "n2")
     cluster.write()
+
+
+@pytest.mark.contract("M8", "M10")
+@pytest.mark.parametrize("witness_is_old", [True, False])
+def test_witness_takes_entries_and_snapshots_from_the_other_release(witness_is_old, previous, tmp_path, closing):
+    options = ("--witnesses", "n3", "--snapshot-entries", "10", "--snapshot-tail-entries", "0", *QUICK)
+    *full, witness = [closing(daemon) for daemon in trio(tmp_path, options)]
+    of_witness, of_full = (previous, TODAYS) if witness_is_old else (TODAYS, previous)
+    witness.start(**of_witness.place)
+    for member in full:
+        member.start(**of_full.place)
+
+    def write(count):
+        for _ in range(count):
+            quorate("put", "key", "value", "--endpoints", full[0].client_address, "--timeout", 30)
+
+    until(lambda: witness.status.get("last_index"), "the witness has entries")
+    witness.kill()
+    write(15)
+    witness.start(**of_witness.place)
+    full[1].kill()
+    write(3)  # each needs the witness, which first needs a snapshot
+
+    witness.kill()
+    witness.start(**of_witness.place)
+    write(1)
+    assert witness.status["first_index"] > 1
