@@ -5,13 +5,12 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 1. its folder or file, by `PATHS`; a path that is not listed is fast;
 2. a marker, `system` or `long`;
 3. a fixture that starts MicroPython or a browser makes it a system test, and so does the marker `real_time`;
-4. a test with a parameter `seed` is a sweep, and all its seeds but the first two are long.
+4. a test with a parameter `seed` is a sweep, and all its seeds but the first are long.
 
 Without `--tier`, pytest runs every test that it is given.
 """
 
 import os
-from collections import defaultdict
 from pathlib import Path
 
 import pytest
@@ -19,7 +18,6 @@ import pytest
 TESTS = Path(__file__).resolve().parent
 TIERS = FAST, SYSTEM, LONG = "fast", "system", "long"
 SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
-SEEDS_PER_SWEEP = 2
 
 # The most specific path wins. Long tests start in this order, slowest first, so that the workers finish together.
 PATHS = {
@@ -91,17 +89,15 @@ def listed_path(file):
 def tiers_of(items):
     """Yield the tier of each collected test."""
     paths = {file: PATHS.get(listed_path(file), FAST) for file in {item.path for item in items}}
-    sweeps = defaultdict(list)
+    first_seeds = {}
     for item in items:
         tiers = [paths[item.path], *(marker.name for marker in item.iter_markers() if marker.name in TIERS)]
         if SYSTEM_FIXTURES.intersection(item.fixturenames) or item.get_closest_marker("real_time"):
             tiers.append(SYSTEM)
         parameters = item.callspec.params if hasattr(item, "callspec") else {}
         if "seed" in parameters:
-            seeds = sweeps[item.parent, item.originalname]
-            if parameters["seed"] not in seeds:
-                seeds.append(parameters["seed"])
-            if seeds.index(parameters["seed"]) >= SEEDS_PER_SWEEP:
+            first = first_seeds.setdefault((item.parent, item.originalname), parameters["seed"])
+            if parameters["seed"] != first:
                 tiers.append(LONG)
         yield max(tiers, key=TIERS.index)
 

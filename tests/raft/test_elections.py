@@ -248,6 +248,7 @@ def stays_in_office(cluster, leader):
     [*((RING, id) for id in "abcde"), *((BRIDGE, id) for id in "abcde"), (STAR, "c"), *((CHAIN, id) for id in "bcd")],
     ids=lambda value: "-".join(value),
 )
+@pytest.mark.long
 def test_a_leader_linked_both_ways_with_a_majority_stays_in_office(pairs, leader):
     cluster = Cluster("abcde")
     cluster.elect(leader)

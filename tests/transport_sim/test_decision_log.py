@@ -81,6 +81,7 @@ def test_keys_are_unique_within_a_run(seed):
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.long
 def test_all_keys_give_the_same_run(seed):
     simulation, result, lines = run(seed)
     again, same, same_lines = run(seed, only=simulation.decisions)

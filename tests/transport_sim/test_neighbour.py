@@ -27,6 +27,7 @@ def test_messages_stray_both_ways_and_both_clusters_work(monkeypatch):
 @pytest.mark.contract("M9", "C1", "M10")
 @pytest.mark.parametrize("origin", [RECOVERED, RESTORED])
 @pytest.mark.parametrize(("seed", "storage"), [(1, "model"), (2, "real")])
+@pytest.mark.long
 def test_a_cluster_made_of_the_first_goes_on_where_that_was_and_by_itself(monkeypatch, origin, seed, storage):
     run, result = run_beside(monkeypatch, origin, seed, faults=("crash",), storage=storage)
 

@@ -15,10 +15,9 @@ def test_any_number_of_nodes_works(nodes):
 
 
 @pytest.mark.parametrize("climate", CLIMATES)
-def test_every_climate_is_survived(climate):
-    for seed in range(2):
-        result = Simulation(seed, seconds=5, climate=climate).run()
-        assert result.violation is None
+@pytest.mark.parametrize("seed", range(2))
+def test_every_climate_is_survived(climate, seed):
+    assert Simulation(seed, seconds=5, climate=climate).run().violation is None
 
 
 @pytest.mark.long

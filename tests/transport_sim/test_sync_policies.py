@@ -259,6 +259,7 @@ def test_most_runs_sync_always_and_the_others_draw_from_what_is_theirs_alone():
 
 
 @pytest.mark.parametrize(("seed", "kind"), [(0, "interval"), (1, "always"), (2, "never")])
+@pytest.mark.long
 def test_a_run_is_the_same_whether_its_policy_is_drawn_or_given(seed, kind):
     lines = []
     drawn = Simulation(seed, seconds=2, trace=lines.append).run()

@@ -58,6 +58,7 @@ def test_a_check_touches_nothing(tmp_path):
     assert path.read_text() == "mine"
 
 
+@pytest.mark.long
 def test_a_full_disk_is_no_failure_of_the_run(tmp_path):
     """A limit on the size of files stands for the disk: what is beyond it cannot be written."""
     path = tmp_path / "run.ndjson"
