@@ -1,20 +1,24 @@
 """The commands of sessions as bytes; and boards can import all that decides about sessions, and decide alike."""
 
 import shutil
+import struct
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 import raft
 from raft.machines.session_commands import (
     CLOSE,
+    COMPARE,
+    EXPECT,
     FIRST_CHOSEN,
     HEADER_BYTES,
     LIMITS,
+    MACHINE,
     MAX_NUMBER,
     OPEN,
     PLAIN,
@@ -23,13 +27,16 @@ from raft.machines.session_commands import (
     STAMP,
     MalformedCommand,
     close,
+    compare,
     decode,
+    expect_state,
     in_session,
     numbers_in,
     open_as,
     plain,
     register,
     set_limits,
+    set_machine,
     stamp,
 )
 
@@ -56,6 +63,9 @@ def test_every_command_comes_back(payload, session, one, other):
     | st.binary(min_size=30, max_size=40).map(lambda data: b"\x02" + data)
     | st.tuples(st.sampled_from([b"\x05", b"\x06"]), st.binary(min_size=8, max_size=8)).map(b"".join)
 )
+@example(b"\x07")
+@example(b"\x08")
+@example(b"\x09" + bytes(range(16)))
 def test_a_command_has_one_encoding(data):
     try:
         kind, session, sequence, lowest, payload = fields(data)
@@ -66,6 +76,9 @@ def test_a_command_has_one_encoding(data):
         REGISTER: register,
         STAMP: stamp,
         LIMITS: lambda: set_limits(payload),
+        MACHINE: lambda: set_machine(payload),
+        COMPARE: compare,
+        EXPECT: lambda: expect_state(*struct.unpack(">QQ", payload)),
         CLOSE: lambda: close(session),
         OPEN: lambda: open_as(session),
         SESSION: lambda: in_session(session, sequence, lowest, payload),

@@ -355,7 +355,7 @@ GARBAGE_BY_FIELD = {"entries": GARBAGE_ENTRIES, "snapshot": GARBAGE_SNAPSHOTS}
 @st.composite
 def messages_full_of_garbage(draw):
     """A well-formed message in which some fields hold anything."""
-    message = draw(st.sampled_from(SAMPLES))
+    message = changed(draw(st.sampled_from(SAMPLES)), "sender", "b")  # a copy: other tests use the samples
     for field in message.FIELDS:
         if draw(st.booleans()):
             message = changed(message, field, draw(GARBAGE_BY_FIELD.get(field, GARBAGE)))
