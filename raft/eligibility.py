@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from .messages import PreVoteRequest, VoteRequest
     from .node import Node
 
-MAY_HAVE_LOST = "the own disk may have been lost"
-SLOWEST_DISK = const(5)  # election timeouts; of a slower write only so much is taken into account
+_MAY_HAVE_LOST = const("the own disk may have been lost")
+_SLOWEST_DISK = const(5)  # election timeouts; of a slower write only so much is taken into account
 
 
 class Eligibility:
@@ -88,7 +88,7 @@ class Eligibility:
     def slowest_write_ms(self) -> int:
         """How long recent writes took at most, up to a limit."""
         node = self._node
-        return min(node.log.writes.slowest_ms, SLOWEST_DISK * node.config.election_timeout_ms)
+        return min(node.log.writes.slowest_ms, _SLOWEST_DISK * node.config.election_timeout_ms)
 
     @property
     def may_campaign(self) -> bool:
@@ -114,7 +114,7 @@ class Eligibility:
         """Return why to ignore a vote request of a higher term, without even adopting the term, or None."""
         node = self._node
         if self.abstains(request):
-            return MAY_HAVE_LOST
+            return _MAY_HAVE_LOST
         # A removed member may obey a late `TimeoutNow`; its transfer mark does not count (contract E6, L3).
         configuration = node.configuration
         is_voter = request.sender in configuration.voters and configuration.has(request.sender, request.incarnation)
@@ -127,7 +127,7 @@ class Eligibility:
     def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":
         """Return why this node may not vote now, however complete the candidate's log is, or None."""
         if self.abstains(request):
-            return MAY_HAVE_LOST
+            return _MAY_HAVE_LOST
         return "promised to elect nobody" if now < self.promised_until_ms and not request.transfer else None
 
     def disk_is_stalled(self, now: int) -> bool:

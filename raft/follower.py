@@ -37,8 +37,8 @@ class Follower(Role):
         self._round = 0  # the newest round of heartbeats received
         self._quiet_ms = 0  # how much longer than usual to wait for a quiescent leader
         self._campaigns = False  # whether to campaign at the deadline
-        self._pre_vote: "PreVote | None" = None  # begun when the leader asked this node to take over
-        self._take_over_ms = 0  # when the leader gives that up
+        self.pre_vote: "PreVote | None" = None  # begun when the leader asked this node to take over
+        self._deadline_ms = 0  # when that pre-vote ends
         self.restart_timer(timer_start_ms)
 
     def hears_leader(self, now: int) -> bool:
@@ -100,27 +100,27 @@ class Follower(Role):
         if node.disk_space.is_full:
             node.outbox.send_in_term(message.sender, NoRoom(node.id, node.term, node.log.last_index))
         elif node.log.last_index >= message.last_index and self._may_take_over(now):
-            if self._pre_vote is None or now >= self._take_over_ms:
-                self._pre_vote = PreVote(node)
-                self._take_over_ms = now + node.config.election_timeout_ms
-            self._pre_vote.ask()
-            self._take_over(self._pre_vote, now)
+            if self.pre_vote is None or now >= self._deadline_ms:
+                self.pre_vote = PreVote(node)
+                self._deadline_ms = now + node.config.election_timeout_ms
+            self.pre_vote.ask()
+            self._count(self.pre_vote, now)
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
         """Count a voter that this node can reach, if it was asked to take over."""
-        pre_vote = self._pre_vote
+        pre_vote = self.pre_vote
         if pre_vote is None or message.campaign != pre_vote.campaign:
             Role.on_pre_vote_reply(self, message, now)
-        elif message.term <= self.node.term and now < self._take_over_ms and self._may_take_over(now):
+        elif message.term <= self.node.term and now < self._deadline_ms and self._may_take_over(now):
             pre_vote.granted[message.sender] = True
-            self._take_over(pre_vote, now)
+            self._count(pre_vote, now)
 
     def _may_take_over(self, now: int) -> bool:
         node = self.node
         is_fit = not node.eligibility.disk_is_stalled(now) and node.snapshots.restoring is None
         return is_fit and node.eligibility.may_campaign
 
-    def _take_over(self, pre_vote: PreVote, now: int) -> None:
+    def _count(self, pre_vote: PreVote, now: int) -> None:
         if pre_vote.is_won:
             self.node.become_candidate(now, transfer=True)
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from .messages import Message, PreVoteReply
     from .node import Node
 
-ASKING_TIMEOUTS = const(3)  # election timeouts to wait for members that do not answer
+_ASKING_TIMEOUTS = const(3)  # election timeouts to wait for members that do not answer
 
 
 class Founder:
@@ -36,7 +36,7 @@ class Founder:
         self._number = node.prng.draw()  # replies repeat this number
         self._pending = [member for member in node.configuration.members if member != node.id]
         self._refusing: "list[str]" = []
-        self._deadline_ms = now + ASKING_TIMEOUTS * node.config.election_timeout_ms
+        self._deadline_ms = now + _ASKING_TIMEOUTS * node.config.election_timeout_ms
         self.is_free = not self._pending
         self.deadline: "int | None" = None if self.is_free else now
 

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from .snapshot import Snapshot
     from .status import FollowerStatus
 
-FAR_MS = const(1 << 62)  # later than any time
+_FAR_MS = const(1 << 62)  # later than any time
 
 
 class Leader(Role):
@@ -272,7 +272,7 @@ class Leader(Role):
         """
         if not self.node.config.lease_promise_ms or self.transfers.sent_timeout_now or not self.has_committed:
             return False
-        return now < self._reached(FAR_MS, {id: self.progress[id].promised_until_ms for id in self._followers})
+        return now < self._reached(_FAR_MS, {id: self.progress[id].promised_until_ms for id in self._followers})
 
     # Proposals
 

@@ -11,9 +11,9 @@ if TYPE_CHECKING:
 MAX_MEMBERS = 64
 MAX_ID_LENGTH = 64
 MAX_ADDRESS_LENGTH = 255
-MAX_PRIORITY = const(1000)
+_MAX_PRIORITY = const(1000)
 LARGEST_INCARNATION = (1 << 64) - 1
-LEVEL = "level "  # precedes the feature level in an encoded configuration; the base level is left out
+_LEVEL = const("level ")  # precedes the feature level in an encoded configuration; the base level is left out
 
 
 class Configuration:
@@ -88,7 +88,7 @@ class Configuration:
             "incarnations", incarnations, self.members, _is_incarnation, "an integer from 1 to 2**64 - 1"
         )
         self.priorities = _of_members(
-            "priorities", priorities, self.members, _is_priority, f"an integer from 0 to {MAX_PRIORITY}"
+            "priorities", priorities, self.members, _is_priority, f"an integer from 0 to {_MAX_PRIORITY}"
         )
         for witness in self.witnesses:
             if witness not in self.members:
@@ -211,7 +211,7 @@ class Configuration:
         """
         texts = [str(self.cluster)]
         if self.feature_level > BASE_LEVEL:
-            texts.insert(0, LEVEL + str(self.feature_level))
+            texts.insert(0, _LEVEL + str(self.feature_level))
         for member in self.members:
             parts = ""
             for letter, ids in self._parts():
@@ -270,8 +270,8 @@ class Configuration:
             if len(texts) > 2 + 5 * MAX_MEMBERS:
                 raise ValueError("there are too many members")
         level = BASE_LEVEL
-        if texts[0].startswith(LEVEL):
-            level = int(texts.pop(0)[len(LEVEL) :])
+        if texts[0].startswith(_LEVEL):
+            level = int(texts.pop(0)[len(_LEVEL) :])
         parts: "dict[str, list[str]]" = {"v": [], "o": [], "l": [], "w": []}
         incarnations = {}
         priorities = {}
@@ -385,10 +385,10 @@ def _level_in_front(data: bytes) -> int:
     try:
         colon = data.index(b":")
         text = data[colon + 1 : colon + 1 + int(data[:colon].decode())].decode()
-        level = int(text[len(LEVEL) :])
+        level = int(text[len(_LEVEL) :])
     except ValueError:
         return BASE_LEVEL
-    return level if is_level(level) and data.startswith(_with_length(LEVEL + str(level))) else BASE_LEVEL
+    return level if is_level(level) and data.startswith(_with_length(_LEVEL + str(level))) else BASE_LEVEL
 
 
 def _with_length(text: str) -> bytes:
@@ -435,7 +435,7 @@ def _is_incarnation(value: object) -> bool:
 
 
 def _is_priority(value: object) -> bool:
-    return type(value) is int and 0 <= value <= MAX_PRIORITY
+    return type(value) is int and 0 <= value <= _MAX_PRIORITY
 
 
 def _checked(field: str, ids: object) -> "tuple[str, ...]":

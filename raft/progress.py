@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 PROBE = "probe"
 REPLICATE = "replicate"
 SNAPSHOT = "snapshot"
-SILENT_ECHOES = const(2)  # echoes without a restore report after which the state machine counts as restored
+_SILENT_ECHOES = const(2)  # echoes without a restore report after which the state machine counts as restored
 PRESUMED = (0, 1)  # restore progress of a follower that has just received a snapshot and not reported on it yet
 
 
@@ -283,7 +283,7 @@ class Progress:
         self.promised_until_ms = promised_until_ms
         self.feature_level = feature_level
         self._echoes_since += 1
-        if self._echoes_since >= SILENT_ECHOES:
+        if self._echoes_since >= _SILENT_ECHOES:
             self.restoring = None  # nothing had to be restored, or the final report was lost
         self.echoed_round = round
         self.heard_ms = sent_ms

@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from .leader import Leader
     from .membership import Configuration
 
-MAX_ROUNDS = const(10)
-STUCK_TIMEOUTS = const(10)  # election timeouts without any progress after which a new voter has failed to catch up
+_MAX_ROUNDS = const(10)
+_STUCK_TIMEOUTS = const(10)  # election timeouts without any progress after which a new voter has failed to catch up
 
 
 class CatchUp:
@@ -209,7 +209,7 @@ class Reconfiguration:
             if 0 < told < level:
                 self._fail(errors.MemberTooOld(one.member, level, told))
                 return
-            patience_ms = STUCK_TIMEOUTS * timeout_ms
+            patience_ms = _STUCK_TIMEOUTS * timeout_ms
             if progress.restoring is not None:
                 # Its log may be complete, but it could not lead yet: start the round again once it is restored.
                 one.goal = leader.sendable_to(one.member)
@@ -228,7 +228,7 @@ class Reconfiguration:
                 one.began_ms = now
             since_ms = max(one.asked_ms, progress.restored_ms)
             is_stuck = now - since_ms >= patience_ms and progress.is_stuck(now, patience_ms)
-            if one.rounds >= MAX_ROUNDS or is_stuck:
+            if one.rounds >= _MAX_ROUNDS or is_stuck:
                 self._fail(errors.NotCaughtUp(one.member, progress.match_index, leader.node.log.last_index))
                 return
 

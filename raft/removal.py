@@ -25,8 +25,8 @@ NOT_MEMBER_LEVEL = 2
 """The feature level from which members understand `NotMember`."""
 
 PATIENCE_TIMEOUTS = 5  # election timeouts without a leader after which a non-voter asks
-MOST_PATIENCE_TIMEOUTS = const(100)  # upper bound of the growing time between questions
-PAST_TERM = const(1)
+_MAX_ASKING_TIMEOUTS = const(100)  # upper bound of the growing time between questions
+_PAST_TERM = const(1)
 
 
 class Removal:
@@ -90,11 +90,11 @@ class Removal:
             alone_ms: how long there has been no leader.
         """
         node = self._node
-        request = PreVoteRequest(node.id, PAST_TERM, 0, node.log.last_index, node.log.last_term)
+        request = PreVoteRequest(node.id, _PAST_TERM, 0, node.log.last_index, node.log.last_term)
         for member in node.configuration.members:
             if member != node.id:
                 node.outbox.send(member, request)
-        return min(alone_ms, MOST_PATIENCE_TIMEOUTS * node.config.election_timeout_ms)
+        return min(alone_ms, _MAX_ASKING_TIMEOUTS * node.config.election_timeout_ms)
 
     def told(self, message: NotMember, now: int) -> None:
         """Record that this node is not a member, if the entry named by the sender is new enough to prove it."""

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .snapshot import Snapshot
 
 
-STUCK_TIMEOUTS = const(3)  # election timeouts after which a full voter that is heard, but stores nothing, is stuck
+_STUCK_TIMEOUTS = const(3)  # election timeouts after which a full voter that is heard, but stores nothing, is stuck
 
 # The marks are well-formed content, so that witnesses of earlier releases simply store them.
 _COMMAND_MARK = const(b"w")  # as the payload of a no-op, which otherwise has none
@@ -141,7 +141,7 @@ class WitnessMode:
         leader = self._leader
         if voter == leader.node.id:
             return True
-        patience_ms = STUCK_TIMEOUTS * leader.node.config.election_timeout_ms
+        patience_ms = _STUCK_TIMEOUTS * leader.node.config.election_timeout_ms
         return leader.hears(voter, now) and not leader.progress[voter].is_stuck(now, patience_ms)
 
     def _held_by_full_voters(self) -> int:

@@ -81,7 +81,7 @@ STORAGE_AND_CLOCKS = (
         "        self._node.snapshots.saved(snapshot)\n        self._storage.save_snapshot(snapshot, ",
     ),
     in_core("command taken without room", "leader", "            if size > free or (", "            if ("),
-    in_core("append taken without room", "follower", "node.disk_space.fitting(entries)", "message.entries"),
+    in_core("append taken without room", "follower", "node.disk_space.fitting(entries)", "entries"),
     in_core(
         "late refusal is taken for a loss of acknowledged entries",
         "progress",

@@ -63,7 +63,7 @@ LEFT_OUT: dict[type, frozenset[str]] = {
         }
     ),
     # The round matters only for quiescent leaders, which do not occur, and for proving losses. Nobody hands over.
-    Follower: frozenset({"_round", "_pre_vote", "_take_over_ms"}),
+    Follower: frozenset({"_round", "pre_vote", "_deadline_ms"}),
     Leader: frozenset(
         {
             "_followers",  # always the other members
