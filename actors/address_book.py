@@ -24,7 +24,7 @@ from raft.messages import REFUSALS, Message, PreVoteReply, VoteReply
 NOWHERE = ""
 KEPT_REPORTS = 3  # for each member id: a member that was replaced may still send frames
 MAX_PEERS = 2 * MAX_MEMBERS  # nodes outside the configuration are answered, too
-_FOR_THE_ASKER = {*REFUSALS, PreVoteReply, VoteReply}
+_FOR_THE_ASKER = {*REFUSALS, PreVoteReply}
 
 Proven = dict[str, tuple[int, str]]
 """Proven addresses, as members pass them on: (incarnation, address) by member id."""
@@ -180,11 +180,16 @@ class AddressBook:
         used = {id: address for id in self.proofs for address in self.addresses(id) if self._is_proven(id, address)}
         return {id: (self._incarnation(id), address) for id, address in used.items()}
 
-    def namesake(self, member: str, message: Message) -> str:
-        """Return the address of another incarnation of a member if a message is meant for that one, else `NOWHERE`.
+    def namesake(self, member: str, message: Message) -> str | None:
+        """Return the address of the one node with this id that a message is for.
 
         A refusal is for a node that was replaced. A vote is for whoever has asked: this member's log may be outdated.
+
+        Returns:
+            `NOWHERE` if the message is for the member, at its `addresses`; None if it must not be sent.
         """
+        if type(message) is VoteReply and message.candidate:
+            return self._candidate(member, message.candidate)
         if type(message) not in _FOR_THE_ASKER:
             return NOWHERE
         reports = list(self._reports.get(member, {}).values())
@@ -235,6 +240,19 @@ class AddressBook:
         ]
         changes = [Change(id, VOTER if id in configuration.voters else LEARNER, at) for id, at in moves.items()]
         return Moved(changes, disputes)
+
+    def _candidate(self, member: str, incarnation: int) -> str | None:
+        """Return where to send a vote, as `namesake` does. At any other disk it could elect a second leader."""
+        reports, addresses = self._reports.get(member, {}), self.addresses(member)
+        proofs = self.proofs.get(member, {})
+        if self._incarnation(member) in (0, incarnation):
+            others = {report.address for report in reports.values() if report.incarnation != incarnation}
+            if all(proofs.get(at, 0 if at in others else incarnation) == incarnation for at in addresses):
+                return NOWHERE
+        report = reports.get(incarnation)
+        if report is None or proofs.get(report.address, incarnation) != incarnation:
+            return None
+        return NOWHERE if [report.address] == addresses else report.address
 
     def _listed(self, member: str) -> str:
         """Return the entry or the configured address, never both: a copy of the cluster must not probe the original."""

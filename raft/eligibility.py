@@ -103,12 +103,15 @@ class Eligibility:
         newest = node.configuration
         if identity.is_witness or identity.removal.is_known:
             return False  # a witness's log has no commands, whatever an earlier member of this id was
-        if node.id in newest.members and not newest.has(node.id, identity.incarnation):
-            return False  # the id stands for another disk, which this node must not count as itself
-        return newest.may_lead(node.id) or any(
-            configuration.may_lead(node.id) and configuration.incarnations.get(node.id, 0) == identity.incarnation
-            for configuration in node.log.configurations.since(node.log.commit_index)
-        )
+        if newest.may_lead(node.id):
+            return newest.has(node.id, identity.incarnation)
+        for configuration in reversed(node.log.configurations.since(node.log.commit_index)):
+            if node.id in configuration.members:
+                if configuration.incarnations.get(node.id, 0) != identity.incarnation:
+                    break  # the id has gone to another disk since, so this one's removal is committed
+                if configuration.may_lead(node.id):
+                    return True
+        return False
 
     def why_ignored(self, request: "VoteRequest", now: int) -> "str | None":
         """Return why to ignore a vote request of a higher term, without even adopting the term, or None."""

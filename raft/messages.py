@@ -187,10 +187,13 @@ class VoteReply(Message):
 
     Attributes:
         granted: whether the sender's vote of this term is for the candidate.
+        candidate: the incarnation that asked. It is not sent: the transport must deliver the reply to no other, because
+            a replaced disk may still run, and campaign under the same id in the same term.
     """
 
     __slots__ = FIELDS = ("sender", "term", "granted")
     handler = "on_vote_reply"
+    candidate = 0
 
     def __init__(self, sender: str, term: int, granted: bool) -> None:
         self.sender = sender

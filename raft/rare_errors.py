@@ -32,8 +32,8 @@ class SilentVoters(InvalidChange):
     def __init__(self, silent: "list[str]", voters: "tuple[str, ...]") -> None:
         ChangeRefused.__init__(
             self,
-            f"the change would stop the cluster: the voters would be {', '.join(voters)}, and there is no answer from "
-            f"{', '.join(silent)}; bring them back, or remove them first",
+            f"the change would stop the cluster: the voters would be {', '.join(voters)}, and these do not answer or "
+            f"cannot store entries: {', '.join(silent)}; repair them, or remove them first",
         )
         self.member = silent[0]
 

@@ -165,7 +165,13 @@ class Reconfiguration:
             leader.beat(now)
             self.roll_call = (leader.round, now + node.config.election_timeout_ms)
         round, deadline = self.roll_call
-        silent = [id for id in target.voters if id != node.id and leader.progress[id].echoed_round < round]
+        timeout_ms = node.config.election_timeout_ms + 2 * node.eligibility.slowest_write_ms
+        silent = []
+        for id in target.voters:
+            progress = leader.progress.get(id)  # None for this leader
+            # Echoes do not wait for the disk, and a voter that cannot store the change is of no use either.
+            if progress and (progress.echoed_round < round or progress.no_room or progress.is_stuck(now, timeout_ms)):
+                silent.append(id)
         is_majority = len(target.voters) - len(silent) >= majority(len(target.voters))
         has_quorum = is_majority and any(id not in silent for id in target.full_voters(target.voters))
         if now < deadline:

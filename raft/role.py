@@ -113,7 +113,9 @@ class Role:
             # vote that has left may come from a candidate that hears nobody; it must not delay others' campaigns.
             self.on_vote_granted(now)
         # The reply waits until the vote and the log that it was judged by are durable (contract E1).
-        node.outbox.send_when_durable(message.sender, VoteReply(node.id, node.term, granted))
+        reply = VoteReply(node.id, node.term, granted)
+        reply.candidate = message.incarnation
+        node.outbox.send_when_durable(message.sender, reply)
 
     def on_vote_granted(self, now: int) -> None:
         """Give the candidate time to win; matters only to roles that might campaign against it."""

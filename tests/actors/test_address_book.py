@@ -164,7 +164,13 @@ def test_proofs_and_hints_of_another_incarnation_do_not_count():
     assert found.proven() == {}
 
 
-REFUSAL, VOTE, REQUEST = WrongIncarnation("a", 1, BOUND["b"]), VoteReply("a", 1, True), Heartbeat("a", 1, 1)
+REFUSAL, REQUEST = WrongIncarnation("a", 1, BOUND["b"]), Heartbeat("a", 1, 1)
+
+
+def vote_for(incarnation):
+    vote = VoteReply("a", 1, True)
+    vote.candidate = incarnation
+    return vote
 
 
 def test_a_replaced_node_that_still_runs_gets_refusals_and_nothing_of_its_successor():
@@ -174,7 +180,7 @@ def test_a_replaced_node_that_still_runs_gets_refusals_and_nothing_of_its_succes
     assert (found.namesake("b", REFUSAL), found.namesake("b", REQUEST)) == ("replaced", "")
 
     hear(found, b="old b")
-    assert (found.namesake("b", REFUSAL), found.namesake("b", VOTE)) == ("replaced", "")
+    assert (found.namesake("b", REFUSAL), found.namesake("b", vote_for(BOUND["b"]))) == ("replaced", "")
     found.hear("b", "old b", 99, CLUSTER)
     assert found.namesake("b", REFUSAL) == "", "it is answered where the member is"
 
@@ -184,7 +190,27 @@ def test_a_vote_goes_to_the_incarnation_that_has_asked_although_the_log_binds_an
     hear(found, b="old b")
     found.hear("b", "successor", 99, CLUSTER)
 
-    assert found.namesake("b", VOTE) == "successor"
+    assert found.namesake("b", vote_for(99)) == "successor"
+
+
+@pytest.mark.contract("S1")
+def test_vote_never_goes_to_another_disk_that_spoke_later():
+    found = book()
+    hear(found, b="new b")
+    found.hear("b", "old b", 99, CLUSTER)  # replaced, and still at the listed address
+
+    assert found.addresses("b") == ["new b", "old b"]
+    assert found.namesake("b", vote_for(BOUND["b"])) == "new b"
+    assert found.namesake("b", vote_for(123)) is None
+
+
+@pytest.mark.contract("S1")
+def test_vote_is_not_sent_over_a_connection_to_another_disk_at_the_same_address():
+    found = book()
+    found.proofs["b"] = {"old b": BOUND["b"]}
+    found.hear("b", "old b", 99, CLUSTER)
+
+    assert found.namesake("b", vote_for(99)) is None
 
 
 def test_the_leader_is_answered_although_the_log_binds_an_earlier_incarnation_that_still_runs():

@@ -11,7 +11,11 @@ IDENTITY = (
         "a member campaigns as the voter that had its id before",
         (
             ("raft/eligibility.py", "if identity.is_witness or identity", "if identity"),
-            ("raft/eligibility.py", " and configuration.incarnations.get(node.id, 0) == identity.incarnation", ""),
+            (
+                "raft/eligibility.py",
+                "if configuration.incarnations.get(node.id, 0) != identity.incarnation:",
+                "if False:",
+            ),
         ),
     ),
     in_core(
@@ -82,7 +86,7 @@ IDENTITY = (
     in_core(
         "an old echo answers the roll call",
         "reconfiguration",
-        "leader.progress[id].echoed_round < round",
+        "progress.echoed_round < round",
         "not leader.hears(id, now)",
         _SCENARIOS,
     ),

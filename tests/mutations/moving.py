@@ -58,8 +58,8 @@ MOVING = (
     ),
     _in_book(
         "a vote goes to the incarnation in the log, not to the one that has asked",
-        "not in _FOR_THE_ASKER:",
-        "not in REFUSALS:",
+        "return self._candidate(member, message.candidate)",
+        "return NOWHERE",
     ),
     _in_book(
         "an old list of addresses counts at every start",

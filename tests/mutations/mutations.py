@@ -52,8 +52,8 @@ MUTATIONS = (
     in_core(
         "vote reply before it is durable",
         "role",
-        "node.outbox.send_when_durable(message.sender, VoteReply(",
-        "node.outbox.send(message.sender, VoteReply(",
+        "node.outbox.send_when_durable(message.sender, reply",
+        "node.outbox.send(message.sender, reply",
     ),
     in_core(
         "acknowledgement before it is durable",

@@ -108,6 +108,25 @@ def test_unbound_member_never_campaigns():
     assert member.role == "follower"
 
 
+@pytest.mark.contract("S1", "M6")
+@pytest.mark.parametrize(("incarnation", "campaigns"), [(OWN, False), (OTHER, True)])
+def test_only_the_last_disk_of_a_removed_id_may_finish_its_removal(incarnation, campaigns):
+    without = Configuration(("b", "c"), incarnations={"b": OF_B, "c": OF_C}, cluster=77)
+    history = (bound(a=OWN, b=OF_B, c=OF_C), without, bound(a=OTHER, b=OF_B, c=OF_C), without)
+    log = tuple(Entry(index, 1, CONFIGURATION, each.encode()) for index, each in enumerate(history, 1))
+
+    node = Node("a", None, restored=Restored(1, None, log, incarnation=incarnation, cluster=77))
+
+    assert node.eligibility.may_campaign == campaigns
+
+
+@pytest.mark.contract("S1", "M6")
+def test_vote_names_the_disk_that_asked_for_the_transport():
+    [(_, reply)] = bound_follower().hear(signed(VoteRequest("b", 9, 9, 8), incarnation=OTHER, cluster=77))
+
+    assert reply.candidate == OTHER
+
+
 def test_initial_configuration_with_a_cluster_id_and_no_incarnations_is_bound():
     assert leader(configuration=bound()).node.configuration == bound(a=OWN, b=OF_B)
 

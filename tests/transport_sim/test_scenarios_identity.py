@@ -158,11 +158,26 @@ def test_removing_a_healthy_member_beside_a_dead_one_is_rejected(seed):
 
         error = cluster.expect_error(cluster.remove("n3"), InvalidChange)
 
-        assert "the voters would be n1, n2, and there is no answer from n1" in str(error)
+        assert "the voters would be n1, n2, and these do not answer or cannot store entries: n1;" in str(error)
         assert cluster.configuration().voters == ("n1", "n2", "n3")
         cluster.expect_success(cluster.propose())
         cluster.expect_success(cluster.remove("n1"))
         cluster.expect_success(cluster.remove("n3"))
+
+
+@pytest.mark.contract("M17")
+@pytest.mark.parametrize("fault", ["full", "stalled"])
+def test_removal_is_rejected_if_a_remaining_voter_answers_but_cannot_store(seed, fault):
+    with Scenario(seed=seed, reserve_bytes=1000) as cluster:
+        cluster.elect("n1")
+        cluster.fill_disk("n2") if fault == "full" else cluster.stall_disk("n2", 10_000)
+        for _ in range(10):
+            cluster.expect_success(cluster.propose(size=200))
+        cluster.run(2 * cluster.election_timeout_ms)
+
+        assert cluster.expect_error(cluster.remove("n3"), InvalidChange).member == "n2"
+
+        cluster.expect_success(cluster.propose())
 
 
 @pytest.mark.contract("M17")

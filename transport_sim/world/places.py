@@ -101,7 +101,7 @@ class Places:
         """Whether a message is sent to the address of its receiver."""
         book = self._books[sender]
         namesake = book.namesake(receiver, message)
-        return self.of(receiver) in ([namesake] if namesake else book.addresses(receiver))
+        return namesake is not None and self.of(receiver) in ([namesake] if namesake else book.addresses(receiver))
 
     def heard(self, receiver: str, message: Message) -> None:
         """Learn the sender's address from a received message."""

@@ -261,6 +261,8 @@ class PeerTransport:
         if board is not None:
             return board  # it is answered where it speaks from, also if it is no member
         place = self.book.namesake(receiver, message)
+        if place is None:
+            return None
         return self._namesake(receiver, place) if place else self._peers.get(receiver)
 
     def _namesake(self, name: str, address: str) -> Peer:
