@@ -480,7 +480,7 @@ class Simulation:
         self.cluster.world.disk_speed.stall = 0.0
         world = self.cluster.world
         world.busy = world.slow_restores = world.failing_snapshots = world.long_snapshots = 0.0
-        self._injector.stop(self.checker.configurations())
+        self._injector.stop(self.checker.configurations(), self.operator.waits)
         recovery.elect()
         recovery.commit()
         retrying: list[SessionClient | ProductClient | Process] = [*self.session_clients, *self.processes]

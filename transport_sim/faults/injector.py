@@ -103,11 +103,12 @@ class Injector:
                 self._actions += [self._crash_at_work] * _WEIGHTS["crash"]
             self._again()
 
-    def stop(self, configurations: Sequence[Roll]) -> None:
+    def stop(self, configurations: Sequence[Roll], is_changing: bool = False) -> None:
         """Stop injecting, repair every link, and run all hosts, or only as many as are needed to elect a leader.
 
         Args:
-            configurations: all configurations that any host may use.
+            configurations: all configurations that may be in force.
+            is_changing: whether a requested change may still bring another one, whose majority is not known yet.
         """
         self._stopped = True
         self._rolling.stop()
@@ -116,7 +117,7 @@ class Injector:
             self._network.release(hold)
         waiting = self._replacement.waiting
         down = [host for host in self._hosts if host.disk.is_damaged or host is waiting]
-        if "crash" in self._profile.struck and not self._forget and self._rng.happens(0.5):
+        if "crash" in self._profile.struck and not self._forget and self._rng.happens(0.5) and not is_changing:
             for host in self._rng.shuffle(self._hosts):
                 if suffices(configurations, [other for other in self._hosts if other not in (*down, host)]):
                     down.append(host)
