@@ -8,6 +8,7 @@ Scenarios in which nothing happens would prove nothing. So the seeds stay as lon
 that `reached.py` lists. If they do not, each cluster is played under many, and kept is what adds most to the others.
 """
 
+import random
 import sys
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
@@ -16,13 +17,9 @@ from functools import partial
 from tests.micropython.scenarios.clusters import CLUSTERS, Record, play, record, recorded, text
 from tests.micropython.scenarios.reached import MARKS
 
-SEEDS = range(1, 101)
-OFTEN = 3  # how often they should reach each mark together: small changes of the core may cost a few
-
-
-def worth(reached, rarity):
-    """How much of what is rare is reached at all, and then how near all marks are to being reached often enough."""
-    return sum(rarity[mark] for mark in MARKS if reached[mark]), sum(min(reached[mark], OFTEN) for mark in MARKS)
+MAX_SEED = 200
+BATCH = 20
+ATTEMPTS = 500  # searches from random seeds: one alone often ends in a local optimum
 
 
 def missing(plays):
@@ -32,26 +29,37 @@ def missing(plays):
 
 
 def search():
-    """Finds a seed for each cluster, so that it adds most to what the others reach."""
+    """Find a seed for each cluster so that together they reach every mark; try more seeds only while that fails."""
+    reached = {name: [] for name in CLUSTERS}
     with ProcessPoolExecutor() as pool:
-        reached = {name: list(pool.map(partial(reach, name), SEEDS, chunksize=4)) for name in CLUSTERS}
-    plays = [played for found in reached.values() for played in found]
-    rarity = {mark: 1 / max(1, sum(played[mark] > 0 for played in plays)) for mark in MARKS}
-    seeds = {}
+        for first in range(1, MAX_SEED, BATCH):
+            for name in CLUSTERS:
+                reached[name] += pool.map(partial(reach, name), range(first, first + BATCH))
+            rng = random.Random(first)
+            for _ in range(ATTEMPTS):
+                seeds = improved({name: rng.randrange(1, first + BATCH) for name in CLUSTERS}, reached)
+                if len(set().union(*(reached[name][seed - 1] for name, seed in seeds.items()))) == len(MARKS):
+                    return seeds
+    return seeds
+
+
+def improved(seeds, reached):
+    """Replace one cluster's seed at a time by the one that adds most to the others, until none does."""
     while True:
         before = dict(seeds)
-        for (
-            name
-        ) in CLUSTERS:  # again after the last: what the later ones reach may free an earlier one for something else
-            others = sum((reached[other][seeds[other] - 1] for other in seeds if other != name), Counter())
-            seeds[name] = max(SEEDS, key=lambda seed: worth(others + reached[name][seed - 1], rarity))  # noqa: B023
+        for name, plays in reached.items():
+            others = set().union(*(reached[other][seeds[other] - 1] for other in seeds if other != name))
+            gains = [len(marks - others) for marks in plays]
+            if max(gains) > gains[seeds[name] - 1]:
+                seeds[name] = 1 + gains.index(max(gains))
         if seeds == before:
             return seeds
 
 
 def reach(name, seed):
-    """What a cluster reaches under a seed."""
-    return play(name, seed).reached
+    """Return the marks that a cluster reaches under a seed."""
+    reached = play(name, seed).reached
+    return {mark for mark in MARKS if reached[mark]}
 
 
 def main(arguments):
