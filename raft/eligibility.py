@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from .messages import PreVoteRequest, VoteRequest
     from .node import Node
 
-_MAY_HAVE_LOST = const("the own disk may have been lost")
+_MAY_HAVE_LOST: str = const("the own disk may have been lost")
 _SLOWEST_DISK = const(5)  # election timeouts; of a slower write only so much is taken into account
 
 

@@ -30,8 +30,7 @@ class SilentVoters(InvalidChange):
     """
 
     def __init__(self, silent: "list[str]", voters: "tuple[str, ...]") -> None:
-        ChangeRefused.__init__(
-            self,
+        super(InvalidChange, self).__init__(  # its text is about one member
             f"the change would stop the cluster: the voters would be {', '.join(voters)}, and these do not answer or "
             f"cannot store entries: {', '.join(silent)}; repair them, or remove them first",
         )

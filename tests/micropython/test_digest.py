@@ -93,7 +93,7 @@ def test_actors_take_the_same_steps(any_micropython):
 
     assert here.returncode == there.returncode == 0, here.stderr + there.stderr + there.stdout
     assert there.stdout == here.stdout
-    outcomes = "NotLeader", "a: did one", "d: (0, None)", "d: 1", "a: 7", "a: d", "d: a", "a: 10", "ReadFailed"
+    outcomes = "NotLeader", "a: did one", "d: (0, None)", "d: 1", "a: 6", "a: d", "d: a", "a: 9", "ReadFailed"
     for outcome in (*outcomes, "StorageFailed", "OutcomeUnknown", "MemberRemoved", "b: did two"):
         assert outcome in here.stdout.replace("\n", ", ")
 

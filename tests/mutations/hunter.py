@@ -6,6 +6,7 @@ The bug is applied as its modules are imported, so nothing of the product may be
 from __future__ import annotations
 
 import json
+import os
 import re
 import signal
 import sys
@@ -41,7 +42,8 @@ class EditedModules:
         self._sources = sources
 
     def find_spec(self, name, path=None, target=None):
-        file = name.replace(".", "/") + ".py"
+        # By folder, not by name: the simulator imports the store a second time, under another name.
+        file = os.path.relpath(f"{next(iter(path))}/{name.rpartition('.')[2]}.py", ROOT) if path else ""
         if file not in self._sources:
             return None
         loader = SourceFileLoader(name, str(ROOT / file))
