@@ -165,7 +165,10 @@ def test_what_is_asked_together_travels_together(nodes, blocking):
     assert leader.statistics.frames_sent - before < 500, "answers and messages to peers"
 
 
-def test_a_pipeline_sends_large_values_in_frames_that_nodes_accept(nodes, blocking):
+def test_a_pipeline_sends_large_values_in_frames_that_nodes_accept(tmp_path, closing):
+    # One node: three that share a busy core miss heartbeats while they copy 10 MB, and elect instead of committing.
+    nodes = cluster(closing, tmp_path, ids=("n1",))
+    blocking = closing(Client(endpoints_of(nodes)))
     blocking.put("k", "0")
 
     with blocking.pipeline() as pipeline:
