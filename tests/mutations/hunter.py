@@ -79,8 +79,9 @@ def hunt(edits, seeds):
             continue
         if violation is None:
             continue
-        # Only a promise of the contract or an assertion counts. Any other error shows no check at work.
-        if re.fullmatch("[A-Z][0-9]+", violation.invariant) or (violation.place or "").startswith("AssertionError"):
+        # Only a promise, an assertion or a comparison of states (M16) counts. Any other error shows no check at work.
+        is_check = (violation.place or "").startswith(("AssertionError", "StateDiffers"))
+        if re.fullmatch("[A-Z][0-9]+", violation.invariant) or is_check:
             return seed, violation.invariant, violation.message
         own_error = own_error or violation.message
     return None, "", own_error

@@ -35,6 +35,7 @@ IDENTITY = (
         "eligibility",
         "configurations.since(node.log.commit_index)",
         "configurations.since(node.log.commit_index)[:1]",
+        _SCENARIOS,  # random runs find it, but seldom
     ),
     in_core(
         "a late member is bound before the term's first commit",

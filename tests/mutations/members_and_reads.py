@@ -92,11 +92,12 @@ MEMBERS_AND_READS = (
         "{id: min(log.last_index, self.progress[id].next_index - 1) if id in self.node.configuration.witnesses"
         " else self.progress[id].match_index for id in self._followers}",
     ),
-    in_core(
+    Mutation(
         "witness campaigns",
-        "membership",
-        "        return self.votes(member) and member not in self.witnesses\n",
-        "        return self.votes(member)\n",
+        (
+            ("raft/membership.py", "self.votes(member) and member not in self.witnesses\n", "self.votes(member)\n"),
+            ("raft/eligibility.py", "if identity.is_witness or identity", "if identity"),
+        ),
     ),
     in_core(
         "ReadIndex before the term's first commit",
@@ -136,6 +137,7 @@ MEMBERS_AND_READS = (
         "eligibility",
         "        self.promised_until_ms = now + node.config.lease_promise_ms if has_past else 0\n",
         "        self.promised_until_ms = 0\n",
+        "tests/raft/test_leases.py",  # a lease attack seldom completes within a short run
     ),
     Mutation(
         "leader keeps a stalled disk",
