@@ -65,11 +65,14 @@ def test_witness_takes_entries_and_snapshots_from_the_other_release(witness_is_o
     for member in full:
         member.start(**of_full.place)
 
+    endpoints = ",".join(member.client_address for member in full)
+
     def write(count):
         for _ in range(count):
-            quorate("put", "key", "value", "--endpoints", full[0].client_address, "--timeout", 30)
+            quorate("put", "key", "value", "--endpoints", endpoints, "--timeout", 30)
 
-    until(lambda: witness.status.get("last_index"), "the witness has entries")
+    until(lambda: all(member.is_ready for member in (*full, witness)), "all are ready")
+    write(1)
     witness.kill()
     write(15)
     witness.start(**of_witness.place)
