@@ -97,7 +97,8 @@ def test_members_that_have_moved_lose_nothing_and_find_each_other_once_they_are_
     mixed.stop()
     mixed.move()
     mixed.start()
-    has_run(mixed.members["n3"], LONG_AFTER_S)
+    for member in mixed.members.values():  # one that is stopped while it starts exits with 143
+        has_run(member, LONG_AFTER_S)
     mixed.nothing_missing()
 
     # With today's program all of them are found where they are.
