@@ -21,9 +21,9 @@ def subclasses(kind):
 
 
 def errors():
-    for module in modules():
-        import_module(module)
-    ours = {error for error in subclasses(BaseException) if error.__module__.split(".")[0] in PACKAGES}
+    # Only modules with a file of their own: an earlier simulation may have imported the store under another name.
+    names = {*PACKAGES, *(import_module(module).__name__ for module in modules())}
+    ours = {error for error in subclasses(BaseException) if error.__module__ in names}
     return sorted(ours, key=lambda error: (error.__module__, error.__name__))
 
 

@@ -56,5 +56,6 @@ def test_pasts_are_of_many_kinds():
 
 
 @pytest.mark.parametrize(("seed", "nodes", "seconds"), [(533, 3, 20), (83, 3, 1), (289, 5, 1), (876, 5, 1)])
+@pytest.mark.long
 def test_seeds_that_once_began_with_an_impossible_past(seed, nodes, seconds):
     assert Simulation(seed, nodes=nodes, seconds=seconds).run().violation is None
