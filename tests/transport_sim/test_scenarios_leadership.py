@@ -15,7 +15,7 @@ E = 1000
 def restart_one_after_the_other(cluster, transfers):
     """Restart every member; return how often an election timeout struck."""
     cluster.elect("n1")
-    missed = cluster.traffic.sent["PreVoteRequest"]
+    cluster.story.clear()
     for id in ("n1", "n2", "n3", "n4", "n5"):
         if transfers and cluster.leader() == id:
             cluster.expect_success(cluster.transfer())
@@ -23,7 +23,7 @@ def restart_one_after_the_other(cluster, transfers):
         cluster.elect()
         cluster.expect_success(cluster.propose())
         cluster.run(E)
-    return cluster.traffic.sent["PreVoteRequest"] - missed
+    return sum("pre-candidate" in event for event in cluster.story)
 
 
 @pytest.mark.contract("L3")

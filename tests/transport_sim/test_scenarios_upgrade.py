@@ -140,7 +140,7 @@ def test_random_runs_upgrade_their_members():
         result = run.run()
         result.check()
         too_old += result.faults["old-program"]
-        rises |= {host.node.features.level for host in run.hosts if host.starts}
+        rises |= {roll.feature_level for roll in run.checker.rolls.all}
 
     assert rises == {1, 2, 3, 4}
     assert too_old
