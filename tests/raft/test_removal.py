@@ -254,8 +254,10 @@ def test_a_configuration_that_is_not_committed_removes_nobody():
     cluster.elect("a")
     cluster.commit("a", b"x")
     cluster.run(2 * ELECTION_TIMEOUT_MS)
-    cluster.partition("a", "bcd")
     cluster.change("a", Change("d", REMOVED))
+    while "d" in cluster.nodes["a"].configuration.members:
+        cluster.deliver(*cluster.under_way()[0])
+    cluster.partition("a", "bcd")
     before = len(cluster.sent)
 
     who = {"cluster": cluster.nodes["a"].identity.cluster, "incarnation": cluster.disks["d"].incarnation}
