@@ -5,7 +5,6 @@ leader, a granted vote, and the node's own campaign, which ends this role. If re
 restarted it too, elections could be delayed for ever.
 """
 
-from . import errors
 from .candidate import PreVote
 from .messages import AppendAccepted, AppendRejected, HeartbeatEcho, NoRoom, SnapshotReceived
 from .role import Role
@@ -160,11 +159,9 @@ class Follower(Role):
             return  # the log is about to be replaced, with these entries; the leader will send them again
         log = node.log
         prev_index = message.prev_index
-        own_term = log.term_at(prev_index)
+        log.confirm(prev_index, message.prev_term, message.sender)
         # Entries before the base were committed here, so the leader's log has them too (leader completeness).
-        if own_term != message.prev_term and prev_index >= log.base_index:
-            if own_term is not None and prev_index <= log.commit_index:
-                raise errors.CommittedEntryConflict(prev_index, own_term, message.prev_term, message.sender)
+        if log.term_at(prev_index) != message.prev_term and prev_index >= log.base_index:
             hint = log.last_at_most(prev_index, message.prev_term)
             hint_term = log.term_at(hint) or 0
             rejected = AppendRejected(node.id, node.term, prev_index, hint, hint_term, self._round)
@@ -200,6 +197,7 @@ class Follower(Role):
         snapshot = message.snapshot
         if node.snapshots.installing is not None:
             return
+        log.confirm(snapshot.index, snapshot.term, message.sender)
         if snapshot.index <= log.commit_index or log.term_at(snapshot.index) == snapshot.term:
             # The log has everything that the snapshot covers: entries up to the commit index are never taken back, and
             # an entry with the same index and term keeps the log after it (contract N3).

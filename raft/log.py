@@ -203,8 +203,7 @@ class Log:
         """Append the leader's entries; their predecessor is already known to match (paper section 5.3).
 
         Entries that are here already stay. Only a term conflict truncates the log: a delayed or repeated append must
-        not remove what a later one has added (contract R1). Entries before the base are committed, so they are the
-        same.
+        not remove what a later one has added (contract R1). Entries before the base are skipped.
 
         Returns:
             The index from which the log was truncated, 0 if it was not.
@@ -218,14 +217,10 @@ class Log:
             entry = entries[position]
             if entry.index > known:
                 break
-            if entry.index <= self.base_index:
-                if entry.index == self.base_index and entry.term != self.base_term:
-                    raise errors.CommittedEntryConflict(entry.index, self.base_term, entry.term, leader)
+            if self.term_at(entry.index) == entry.term:
                 continue
-            own = self.entry(entry.index)
-            if own.term != entry.term:
-                if entry.index <= self.commit_index:
-                    raise errors.CommittedEntryConflict(entry.index, own.term, entry.term, leader)
+            self.confirm(entry.index, entry.term, leader)
+            if entry.index > self.base_index:
                 truncated = entry.index
                 self._truncate(truncated)
                 break
@@ -233,6 +228,19 @@ class Log:
             return 0
         self._add(entries[position:])
         return truncated
+
+    def confirm(self, index: int, term: int, leader: str) -> None:
+        """Confirm that a leader's entry does not contradict what is committed here, as it may after a power loss (D6).
+
+        Terms before the base are not stored, but none of them is later than that of the base.
+
+        Raises:
+            CommittedEntryConflict: it does.
+        """
+        if index <= self.commit_index:
+            own = self.term_at(index) or self.base_term
+            if term > own or (term < own and index >= self.base_index):
+                raise errors.CommittedEntryConflict(index, own, term, leader)
 
     def _add(self, entries: "tuple[Entry, ...] | list[Entry]") -> None:
         self._entries += entries

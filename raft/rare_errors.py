@@ -170,18 +170,19 @@ class StateDiffers(FatalError):
 class CommittedEntryConflict(FatalError):
     """A leader sent an entry that contradicts one already committed here.
 
-    Raft rules this out (State Machine Safety, paper section 5.4.3), so some member has damaged storage or a bug.
+    Raft rules this out (State Machine Safety, paper section 5.4.3), unless a power loss took an acknowledged entry
+    under the `interval` policy (contract D6). Otherwise some member has damaged storage or a bug.
 
     Attributes:
         index: the index of both entries.
-        own_term: the term of the entry committed here.
+        own_term: the term of the entry committed here; if it was compacted, the latest term that it may have had.
         sent_term: the term of the entry that the leader sent.
     """
 
     def __init__(self, index: int, own_term: int, sent_term: int, leader: str) -> None:
         super().__init__(
             f"entry {index} of term {own_term} is committed here, but leader {leader} sent entry {index} of term "
-            f"{sent_term}; stop this node and compare the logs of all members"
+            f"{sent_term}; the cluster has lost a committed entry. Restart this member; if it stops again, replace it"
         )
         self.index = index
         self.own_term = own_term

@@ -147,7 +147,21 @@ MUTATIONS = (
         "            self._truncate(entries[0].index)\n"
         "        known = self.last_index\n",
     ),
-    in_core("no truncation on conflict", "log", "            if own.term != entry.term:", "            if False:"),
+    in_core("no truncation on conflict", "log", "if self.term_at(entry.index) == entry.term:", "if True:"),
+    in_core(
+        "a conflict before the base goes unnoticed",
+        "log",
+        "        if index <= self.commit_index:\n            own",
+        "        if self.base_index <= index <= self.commit_index:\n            own",
+        "tests/transport_sim/test_sync_policies.py",
+    ),
+    in_core(
+        "a snapshot that contradicts a committed entry is acknowledged",
+        "follower",
+        "        log.confirm(snapshot.index, snapshot.term, message.sender)\n",
+        "",
+        "tests/raft/test_snapshots.py",
+    ),
     in_core(
         "applies before its own disk has it",
         "log",

@@ -189,6 +189,18 @@ def test_a_conflict_at_the_base_itself_is_fatal():
         member.hear(Append("b", 2, 4, 2, 4, ()))
 
 
+@pytest.mark.contract("D6")
+@pytest.mark.parametrize("index", [3, 4, 5], ids=["before the base", "at the base", "after the base"])
+def test_a_snapshot_that_contradicts_a_committed_entry_is_fatal(index):
+    member = Keeper(by_hand=True, term=2, log=[1] * 5, snapshot_tail_entries=0)
+    member.hear(Append("b", 2, 5, 1, 4, ()))
+    member.save()
+    member.hear(Append("b", 2, 5, 1, 5, ()))
+
+    with pytest.raises(CommittedEntryConflict):
+        member.hear(chunk(0, b"", snapshot=Snapshot(index, 2, 0, ABC)))
+
+
 # The leader sends (contract N2)
 
 
