@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from operator import attrgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from actors.cluster.leadership import Leadership
 from actors.storage.policy import ALWAYS, SyncPolicy
@@ -184,7 +184,7 @@ class Cluster:
             turn_ended=self._turn_ended,
             record=self._record_sent,
             role_changed=lambda host, role: self.role_changed(host, role),
-            broke=self._broke,
+            broke=self.report_failure,
             storage_failed=lambda host: self.storage_failed(host),
             coverage=Coverage(self.hosts, self.situations, config.election_timeout_ms),
             application=setting.application,
@@ -242,6 +242,25 @@ class Cluster:
         self.record(sorted(self.faults.items()), self.scheduler.events)
         return self._digest.hexdigest()
 
+    def forget_history(self, stopped: Callable[[str, Exception], None]) -> None:
+        """End all checks that rely on one committed log, and cut off the clients, which rely on it too.
+
+        Args:
+            stopped: called instead of `report_failure` when a node stops with an error.
+        """
+        world = self.world
+        world.checker = world.levels = world.audit = world.coverage = cast("Any", _Unchecked())
+        world.turn_ended = (lambda host: None) if self.trace is None else self.trace.turn_ended
+        world.broke = stopped
+        world.has_clients = False
+        self.setting.application.stop_comparing()
+
+    def report_failure(self, id: str, error: Exception) -> NoReturn:
+        """Report a node that stopped with an error; no simulated fault may cause that."""
+        if isinstance(error, (InvariantError, AssertionError)):
+            raise error
+        raise InvariantError("failure", f"{id} stopped with {described(error)}", place_of(error))
+
     # Callbacks of the network and the hosts
 
     def _deliver(self, receiver: str, message: Message) -> bool:
@@ -284,11 +303,12 @@ class Cluster:
         self._digest.update(line.encode())
         self.looked_at(host)
 
-    def _broke(self, id: str, error: Exception) -> None:
-        """Report a node that stopped with an error; no simulated fault may cause that."""
-        if isinstance(error, (InvariantError, AssertionError)):
-            raise error
-        raise InvariantError("failure", f"{id} stopped with {described(error)}", place_of(error))
+
+class _Unchecked:
+    """Stands in for a checker, and accepts everything."""
+
+    def __getattr__(self, name: str) -> Callable[..., None]:
+        return lambda *_: None
 
 
 @cache

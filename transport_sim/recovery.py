@@ -77,7 +77,7 @@ class Recovery:
         fresh = Client("fresh", cluster.scheduler, rng, cluster.hosts, pause_us, cluster.record)
         # New commands are not progress: a cluster that never answers would otherwise run on for ever.
         backlog = max(host.node.log.last_index for host in cluster.hosts if host.starts)
-        self._run_while_alive(lambda: bool(fresh.acknowledged), "a fresh command is not answered", backlog=backlog)
+        self.run_while_alive(lambda: bool(fresh.acknowledged), "a fresh command is not answered", backlog=backlog)
         fresh.stop()
 
     def raise_level(self, has_versions: bool = False) -> None:
@@ -89,10 +89,10 @@ class Recovery:
         """
         if not (self._cluster.programs.differ or has_versions):
             return
-        self._run_while_alive(self._level_has_risen, "the feature level does not rise", "M10")
+        self.run_while_alive(self._level_has_risen, "the feature level does not rise", "M10")
         # The leader needs the answers of all members to one question, and pauses before the next one.
         messages = 2 * len(self._members())
-        self._run_while_alive(
+        self.run_while_alive(
             self._machine_has_risen,
             "the version of the state machine does not rise",
             "M15",
@@ -137,17 +137,16 @@ class Recovery:
             leader = self._cluster.leader()
             return leader is not None and leader.machine.inner.due_ms() is None
 
-        self._run_while_alive(have_expired, "a lease that nobody renews does not expire", "C6")
+        self.run_while_alive(have_expired, "a lease that nobody renews does not expire", "C6")
 
     def converge(self) -> None:
         """Run until all members have applied the same log and have the same feature level.
 
         After half of the time, no more messages are lost: otherwise leaders might lose their quorum so often that a
-            snapshot
-        of many small chunks never completes.
+        snapshot of many small chunks never completes.
         """
         self._cluster.scheduler.after(LONGEST_RECOVERY_S * 1_000_000 // 2, self._lose_nothing)
-        self._run_while_alive(self._converged, "the logs differ")
+        self.run_while_alive(self._converged, "the logs differ")
         self.settled = self._members()  # before a pending membership change adds others
 
     def _lose_nothing(self) -> None:
@@ -171,7 +170,7 @@ class Recovery:
         in_vain = 1 - (1 - self._cluster.network.weather.drop) ** messages
         return ceil(log(UNLIKELY, in_vain)) if 0 < in_vain < 1 else 0
 
-    def _run_while_alive(
+    def run_while_alive(
         self,
         done: Callable[[], bool],
         complaint: str,

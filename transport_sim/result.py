@@ -101,8 +101,8 @@ class Result(Counters):
             the "simulator" itself. Otherwise the checks, if a `cost.Meter` measures them.
         digest: digest of all events, 32 hexadecimal digits.
         violation: the broken promise that ended the run, or None.
-        lost: the committed entries that were lost, as the sync policy of the run allows (contract D6). This ends the
-            run, but breaks no promise. None if nothing was lost.
+        lost: the committed entries that were lost, as the sync policy of the run allows (contract D6). This stops the
+            clients, but breaks no promise. None if nothing was lost.
         unchecked: why the machine was not replayed with another hash seed, if that was not possible; else empty.
         replay: the command or the Python expression that repeats the run.
     """

@@ -8,6 +8,7 @@ from dataclasses import replace
 from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
 from raft.config import Config
 from raft.errors import InvalidConfig
+from raft.features import BASE_LEVEL
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from transport_sim.faults.fault_profile import FaultProfile
@@ -34,8 +35,10 @@ REAL_SHARE = 0.25
 PRIORITIES = 0.25
 """Share of the runs in which two initial members are preferred as leaders."""
 
-MOVING = 0.2
+MOVING = 0.3
 """Share of the runs with crashes in which machines may restart at another address."""
+MOVING_AT_BASE_LEVEL = 0.5
+"""Share of those that begin at the base level, where members trust fewer reports of addresses."""
 
 
 def draw_setting(
@@ -125,6 +128,10 @@ def draw_setting(
     may_move = policy is ALWAYS and not of_users and "crash" in profile.struck and moving.happens(MOVING)
     has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have none
     addresses = {id: first_place(id) for id in first if has_addresses}
+    # A node whose program is too old stops, and with this policy its next start would cost it its disk.
+    programs = {} if policy is NEVER else _draw_programs(rng.fork("programs"), ids, nodes, profile)
+    if has_addresses and moving.happens(MOVING_AT_BASE_LEVEL):
+        programs = dict.fromkeys(ids, BASE_LEVEL)
     ranked = rng.fork("priorities")
     favourites = ranked.shuffle(first) if "transfer" in kinds and ranked.happens(PRIORITIES) else []
     priorities = dict(zip(favourites, (5, 4), strict=False))
@@ -149,8 +156,7 @@ def draw_setting(
         drift_ppm=rng.fork("drift").pick((0, config.max_clock_drift_ppm, config.max_clock_drift_ppm))
         if "drift" in kinds
         else 0,
-        # A node whose program is too old stops, and with this policy its next start would cost it its disk.
-        programs={} if policy is NEVER else _draw_programs(rng.fork("programs"), ids, nodes, profile),
+        programs=programs,
         application=application,
         may_move=may_move,
         reserve_bytes=1 << 26 if of_users else rng.fork("reserve").pick((1_000, 10_000, 1 << 26)),

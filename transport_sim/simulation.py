@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
+from actors.storage.policy import ALWAYS
 from raft.reads import PATIENCE_TIMEOUTS
 from transport_sim.checks.cost import Meter
 from transport_sim.faults.fault_profile import draw_climate, draw_profile
@@ -44,7 +45,9 @@ from transport_sim.world.programs import LATEST
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
+from .aftermath import Aftermath
 from .cluster import Cluster, described, place_of
+from .epilogue import Epilogue
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
 from .recovery import LONGEST_RECOVERY_S, Recovery
@@ -87,8 +90,8 @@ class Simulation:
         at_end: like `invariant`, but called for every member at the end, when all faults are healed and all logs are
             equal.
         sync: when the disks sync entries, see `actors.storage.policy.SyncPolicy`. None to draw it from the seed, or for
-            `always` with a machine or clients of your own. If committed entries are lost, as the policy allows, the run
-            ends, see `Result.lost`.
+            `always` with a machine or clients of your own. If committed entries are lost, as the policy allows, the
+            clients stop, see `Result.lost`.
         second_process: whether to replay the commands for `machine` in a process with another hash seed, and compare
             results and snapshots. That finds what depends on the order of a set.
 
@@ -120,6 +123,7 @@ class Simulation:
         self._kinds = checked_kinds(faults)
         self._seconds = seconds
         self._only = only
+        self._lost: str | None = None
         self._second_process = second_process
         self._user_test = user_test = UserTest(machine, tuple(clients), invariant, at_end)
         root = RandomSource(seed, DecisionLog(only))
@@ -312,16 +316,13 @@ class Simulation:
 
     def run(self) -> Result:
         """Run to the end, or to the first broken promise."""
-        violation = lost = None
+        violation = None
         stopwatch = self.cluster.setting.application.stopwatch
         try:
             if self._meter is None:
                 stopwatch.run(SIMULATOR, self._play)
             else:
                 self._meter.run(self._play)
-        except CommittedLost as loss:
-            self.faults["lost-commit"] += 1
-            lost = f"{loss.message} (at {self.scheduler.now_us / 1e6:.6f} s)"
         except InvariantError as broken:
             violation = self._violation(broken.invariant, broken.message, broken.node, broken.place, broken.__cause__)
         except Exception as error:
@@ -360,7 +361,7 @@ class Simulation:
             cost=dict(stopwatch.seconds if self._user_test else {} if self._meter is None else self._meter.seconds),
             digest=digest,
             violation=violation,
-            lost=lost,
+            lost=self._lost,
             unchecked="" if self._hash_seeds is None else self._hash_seeds.problem,
             replay=self._replay,
         )
@@ -368,8 +369,16 @@ class Simulation:
     def _play(self) -> None:
         self.start()
         self._begin_upgrades()
-        self.advance(self._seconds)
-        self.recover()
+        try:
+            self.advance(self._seconds)
+            self.recover()
+        except CommittedLost as loss:
+            self.faults["lost-commit"] += 1
+            self._lost = f"{loss.message} (at {self.scheduler.now_us / 1e6:.6f} s)"
+            aftermath = Aftermath(self.cluster)
+            self._end_faults()
+            aftermath.check()
+            return
         if self._hash_seeds is not None:
             self.cluster.setting.application.stopwatch.run(COMPARISON, self._hash_seeds.check)
 
@@ -448,13 +457,8 @@ class Simulation:
         longest_us = self.scheduler.now_us + LONGEST_RECOVERY_S * 1_000_000
         self.scheduler.run_until(longest_us, lambda: not rolling.is_under_way)
 
-    def _heal(self, recovery: Recovery) -> None:
-        """Heal all faults; the cluster must recover.
-
-        At first, perhaps only a bare majority runs; members with a longer log but a lower term must still elect a
-        leader. Later, messages are lost again while nobody proposes anything, so retransmission alone must bring all
-        logs to the same end.
-        """
+    def _end_faults(self) -> None:
+        """Stop the clients and the faults, and repair the network."""
         self.cluster.rng.decision_log.allow_all()
         if self.cluster.trace is not None:
             self.cluster.trace.record("heal")
@@ -481,6 +485,15 @@ class Simulation:
         world = self.cluster.world
         world.busy = world.slow_restores = world.failing_snapshots = world.long_snapshots = 0.0
         self._injector.stop(self.checker.configurations(), self.operator.waits)
+
+    def _heal(self, recovery: Recovery) -> None:
+        """Heal all faults; the cluster must recover.
+
+        At first, perhaps only a bare majority runs; members with a longer log but a lower term must still elect a
+        leader. Later, messages are lost again while nobody proposes anything, so retransmission alone must bring all
+        logs to the same end.
+        """
+        self._end_faults()
         recovery.elect()
         recovery.commit()
         retrying: list[SessionClient | ProductClient | Process] = [*self.session_clients, *self.processes]
@@ -500,6 +513,8 @@ class Simulation:
         recovery.answer()
         if self.workload is not None:
             recovery.expire_leases()
+            if self._kinds == KINDS and self.cluster.setting.policy is ALWAYS:
+                Epilogue(self.cluster, recovery).run()
         self._upgrade_all()
         recovery.raise_level(has_versions=self._versions > 1)
         # Last, because members that are still catching up may become voters, which must have every entry.

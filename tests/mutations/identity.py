@@ -35,7 +35,6 @@ IDENTITY = (
         "eligibility",
         "configurations.since(node.log.commit_index)",
         "configurations.since(node.log.commit_index)[:1]",
-        _SCENARIOS,  # random runs find it, but seldom
     ),
     in_core(
         "a late member is bound before the term's first commit",

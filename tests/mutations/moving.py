@@ -5,7 +5,6 @@ from __future__ import annotations
 from .mutation import Mutation, in_actors, in_core
 
 _BOOK = "tests/actors/test_address_book.py"
-_SCENARIOS = "tests/transport_sim/test_scenarios_moving.py"
 _ROUTES = "tests/transport_zmq/test_routes.py"
 
 
@@ -22,19 +21,19 @@ MOVING = (
         "            is_news = id not in self.entries or self.entries[id].address != address\n"
         "            self.entries[id] = Entry(address, is_news)\n",
     ),
-    _in_book(
+    in_actors(
         "proven addresses are not passed on",
+        "address_book",
         "for of, address in passed if incarnation in (0, of)]",
         "for of, address in passed if False]",
-        _SCENARIOS,
     ),
-    _in_book(
+    in_actors(
         "a report of the bootstrap address is ignored at the base level",
+        "address_book",
         "found = [report.address if report else NOWHERE, self._listed(member)]",
         "is_old = self._configuration.feature_level == BASE_LEVEL and report and report.address == "
         "self._founding.get(member)\n"
         "        found = [report.address if report and not is_old else NOWHERE, self._listed(member)]",
-        _SCENARIOS,
     ),
     _in_book(
         "the first hint is used without a proof",

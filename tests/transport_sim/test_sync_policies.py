@@ -13,6 +13,7 @@ from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
 from raft.observer import AcknowledgedLost
 from raft.ready import Write
 from transport_sim import Simulation
+from transport_sim.aftermath import Aftermath
 from transport_sim.checks import evidence
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe
@@ -85,6 +86,67 @@ def test_at_intervals_one_power_loss_may_lose_an_acknowledged_write_of_the_last_
         cluster.isolate("n1")
         cluster.restart("n2")
         cluster.run_until(lambda: cluster.leader() not in (None, "n1"))
+
+
+def lose_commands_of_n1(cluster, count):
+    """Commit commands on n1 and n2; then n2 loses power, and elects a leader with n3 that lacks them."""
+    settled(cluster)
+    cluster.isolate("n3")
+    cluster.host("n2").failing_snapshots = 1.0  # a snapshot would sync its log
+    for _ in range(count):
+        cluster.expect_success(cluster.propose())
+    cluster.run(500)
+    cluster.crash("n2")
+    cluster.heal()
+    cluster.isolate("n1")
+    cluster.restart("n2")
+    with pytest.raises(CommittedLost):
+        cluster.run_until(lambda: cluster.leader() not in (None, "n1"))
+    cluster.heal()
+    cluster.abandon()
+    return Aftermath(cluster._cluster)
+
+
+def test_a_member_that_has_applied_a_lost_write_stops_and_catches_up_after_a_restart():
+    with Scenario(sync=LONG, seed=3) as cluster:
+        aftermath = lose_commands_of_n1(cluster, 1)
+
+        aftermath.check()
+
+        assert (aftermath.restarted, aftermath.stranded) == ({"n1"}, set())
+        assert len(cluster.host("n1").machine.commands) == 5
+
+
+def test_a_member_whose_snapshot_has_a_lost_write_stops_even_if_the_new_log_is_shorter():
+    with Scenario(sync=LONG, seed=3, snapshot_entries=20, snapshot_tail_entries=0) as cluster:
+        aftermath = lose_commands_of_n1(cluster, 30)
+
+        aftermath.check()
+
+        assert aftermath.stranded == {"n1"}
+        assert cluster.node(cluster.leader()).log.last_index < cluster.node("n1").log.base_index
+
+
+def test_a_deposed_leader_may_commit_what_a_power_loss_has_already_taken():
+    # No disk but its own has the entry, and another one is committed there: neither is a breach of S8 or S5.
+    with (
+        pytest.raises(CommittedLost, match="committed in term 1, is missing in term 2"),
+        Scenario(sync=LONG) as cluster,
+    ):
+        last = settled(cluster)
+        cluster.isolate("n3")
+        late = cluster.hold(AppendAccepted, sender="n2")
+        cluster.propose()
+        cluster.run_until(lambda: cluster.node("n2").log.durable_index > last)
+        cluster.run(20)
+        cluster.host("n1").pause(5_000_000)
+        cluster.release(late)
+        cluster.run(20)
+        cluster.crash("n2")
+        cluster.heal()
+        cluster.isolate("n1")
+        cluster.restart("n2")
+        cluster.run(6000)
 
 
 def test_a_witness_may_hold_what_a_power_loss_took_from_the_only_full_voter():

@@ -4,7 +4,7 @@ This includes the disks of nodes that are down, because they may come back.
 
 If entries are synced at intervals, power loss may take acknowledged entries (contract D6). A committed entry may then
 be lost, but only if a leader without it needs the votes of members that lost it in this way. `CommittedLost` reports
-this, and ends the run (assumption 7 of docs/contract.md).
+this, and `aftermath.py` checks the rest of the run.
 """
 
 from __future__ import annotations
@@ -91,19 +91,20 @@ class Durability:
         while committed_in[index] >= term:
             index -= 1
         if not election.has(index, self._committed):
-            raise self._missing(election, index, f"{host.id} leads term {term} without the committed entry {index}")
+            message = f"{host.id} leads term {term} without the committed entry {index}"
+            raise self._missing(election, self._committed[index], message)
 
-    def committed_in(self, term: int, index: int) -> None:
-        """Check that the leaders of later terms have an entry that was committed only now (contract S4)."""
+    def committed_in(self, term: int, index: int, chain: Sequence[int]) -> None:
+        """Check that the leaders of later terms have the entry of a chain that is committed only now (contract S4)."""
         for later in sorted(self._elections):
             election = self._elections[later]
-            if later > term and not election.has(index, self._committed):
+            if later > term and not election.has(index, chain):
                 message = f"entry {index}, committed in term {term}, is missing in term {later}"
-                raise self._missing(election, index, message)
+                raise self._missing(election, chain[index], message)
 
-    def _missing(self, election: Election, index: int, message: str) -> InvariantError:
-        """Return the error for a leader that lacks a committed entry, depending on what power loss explains."""
-        trusty = [voter for voter in election.votes if not self._lost_power(voter, index)]
+    def _missing(self, election: Election, prefix: int, message: str) -> InvariantError:
+        """Return the error for a leader that lacks a committed prefix, depending on what power loss explains."""
+        trusty = [voter for voter in election.votes if prefix not in self._states[voter].lost_power]
         if any(is_quorum(trusty, halves) for halves in election.in_force):
             return InvariantError("S4", message)
         return CommittedLost(message)

@@ -390,12 +390,13 @@ class Checker:
         if index >= len(state.chain):
             raise InvariantError("S7", f"{host.id} commits {index}, beyond its last entry")
         state.commit_index = index
-        if index < len(self.committed):
-            if state.chain[index] != self.committed[index]:
-                raise InvariantError(
-                    "S5", f"{host.id} commits entry {index}, which differs from the one committed before"
-                )
+        if index < len(self.committed) and state.chain[index] == self.committed[index]:
             return
+        if led is not None and log.term_at(index) == led:
+            # First, because a later leader that power loss left without the entry explains all that may be found below.
+            self._durability.committed_in(led, index, state.chain)
+        if index < len(self.committed):
+            raise InvariantError("S5", f"{host.id} commits entry {index}, which differs from the one committed before")
         if state.chain[len(self.committed) - 1] != self.committed[-1]:
             raise InvariantError(
                 "S5", f"{host.id} commits entries below {index} that differ from those committed before"
@@ -410,8 +411,6 @@ class Checker:
             entry = state.entries[missing - 1]
             assert entry is not None
             self._log.add(entry, state.chain[missing], led)
-        # First, because a later leader that power loss left without the entry also explains why the disks lack it.
-        self._durability.committed_in(led, index)
         self._durability.check_committed(host, index, in_force(state))
 
     def _check_applied(self, host: Host, state: CheckerState) -> None:

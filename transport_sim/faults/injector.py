@@ -97,6 +97,8 @@ class Injector:
                 self._actions += [self._lose_disk] * _WEIGHTS["bit-rot"]
             if "crash" in profile.struck:
                 self._actions.append(lambda: self._refusals.refuse_falsely(leader()))
+            if {"crash", "partition"} <= set(profile.struck) and hosts[0].disk.policy.interval_ms:
+                self._actions += [self._lose_power] * _WEIGHTS["crash"]
             if network.places is not None:
                 self._actions += [self._move] * _WEIGHTS["crash"]
             if "crash" in profile.struck and isinstance(hosts[0].disk, StoredDisk):
@@ -337,10 +339,17 @@ class Injector:
     # Disks
 
     def _lose_disk(self) -> None:
-        """Wipe a member of a bare majority that knows some entries, and connect it only to members that lack them.
+        """Wipe a key member. If the others trusted it, they could elect a leader without committed entries (M6)."""
+        self._hit_key_member(self._replacement.may_begin, self._come_back)
 
-        If they trusted the returning member, they could elect a leader without committed entries (contract M6).
-        """
+    def _lose_power(self) -> None:
+        """Cut the power of a key member that syncs at intervals, so that committed entries may be lost (D6)."""
+        self._hit_key_member(lambda host: True, self._power_cycle)
+
+    def _hit_key_member(
+        self, may_hit: Callable[[Host], bool], hit: Callable[[Host, partitions.Links, int], None]
+    ) -> None:
+        """Let a bare majority commit entries, then hit one of its members and connect it only to those without them."""
         order = self._rng.shuffle(self._hosts)
         learning_us = self._rng.between(self._timeout_us // 2, 2 * self._timeout_us)
         duration_us = self._rng.between(2 * self._timeout_us, 6 * self._timeout_us)
@@ -349,7 +358,7 @@ class Injector:
             return
         voters = leader.node.log.configurations.newest.voters
         others = [host for host in order if host is not leader and host.id in voters]
-        victim = next((host for host in others if self._replacement.may_begin(host)), None)
+        victim = next(filter(may_hit, others), None)
         if victim is None or not self._rng.strikes("worst-moment"):
             return
         others.remove(victim)
@@ -358,7 +367,12 @@ class Injector:
         ignorant = [host.id for host in others[beside:]]
         self._cut(partitions.between([*knowing, victim.id], ignorant), learning_us)
         meeting = partitions.between(knowing, [*ignorant, victim.id])
-        self._scheduler.after(learning_us, self._come_back, victim, meeting, duration_us)
+        self._scheduler.after(learning_us, hit, victim, meeting, duration_us)
+
+    def _power_cycle(self, host: Host, meeting: partitions.Links, duration_us: int) -> None:
+        if not self._stopped and self._rng.strikes("crash"):
+            self._cut(meeting, duration_us)
+            self._switch_off(host, self._timeout_us // 10)
 
     def _come_back(self, host: Host, meeting: partitions.Links, duration_us: int) -> None:
         if self._stopped or not self._replacement.may_begin(host) or not self._rng.strikes("bit-rot"):

@@ -53,7 +53,11 @@ class Turnover:
     def _arrive(self, host: Host) -> None:
         if not self._injector.is_stopped and host.actor is None:
             host.start()
-            self._scheduler.after(self._rng.between(0, self._timeout_us // 4), self._depose)
+            leader = self._cluster.leader()
+            if leader is not None and self._rng.happens(0.6) and self._rng.strikes("crash"):
+                self._injector.switch_off(leader, 3 * self._timeout_us)  # before it can bind the newcomer
+            else:
+                self._scheduler.after(self._rng.between(0, self._timeout_us // 4), self._depose)
 
     def _depose(self) -> None:
         """Force an election that the leader may, or may not, take part in."""

@@ -33,9 +33,13 @@ class Agreement:
 
     Args:
         examples: an unused machine of each version, oldest first.
+
+    Attributes:
+        is_active: whether a difference is an error.
     """
 
     def __init__(self, examples: Sequence[object]) -> None:
+        self.is_active = True
         self._examples = examples
         self._machine = type(examples[-1]).__name__ if examples else ""
         self._replicas: dict[str, _Replica] = {}
@@ -65,7 +69,7 @@ class Agreement:
         """
         replica = self._replicas[owner]
         result, other = self._results.setdefault(position, (answer.encoded, replica))
-        if result == answer.encoded:
+        if result == answer.encoded or not self.is_active:
             return
         machines = self._examples[other.program], self._examples[replica.program]
         results = " and ".join(differing(command, machines, (result, answer.encoded)))
@@ -93,7 +97,7 @@ class Agreement:
         if restored:
             replica = self._replicas[owner] = replace(replica, is_restored=True)
         state, other = self._states.setdefault(position, (digest, replica))
-        if state == digest:
+        if state == digest or not self.is_active:
             return
         are_alike = other.program == replica.program
         if restored:

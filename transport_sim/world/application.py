@@ -71,6 +71,10 @@ class Application:
         """Return the same application for another cluster, whose replicas are not compared with those of this one."""
         return Application(self._makes or None)
 
+    def stop_comparing(self) -> None:
+        """Let replicas differ from now on, because they may apply different logs."""
+        self._agreement.is_active = self._versions.is_active = False
+
     @property
     def versions(self) -> int:
         """How many versions of the machine there are."""

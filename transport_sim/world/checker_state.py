@@ -32,7 +32,7 @@ class InvariantError(PortableError):
 
 
 class CommittedLost(InvariantError):
-    """Committed entries were lost as the sync policy allows (contract D6); the run cannot be checked any further."""
+    """Committed entries were lost as the sync policy allows (contract D6); see `aftermath.py` for what follows."""
 
     def __init__(self, message: str) -> None:
         super().__init__("D6", message)
@@ -76,8 +76,7 @@ class CheckerState:
         self.echoes: dict[str, int] = {}  # arrival of each member's last heartbeat reply in the term it leads
         self.hearing: int | None = None  # term of a leader whose message is handled in this turn
         # Other messages handled in this turn: the campaigns of pre-vote requests, the terms of vote requests, and the
-        # terms
-        # of all other messages that may raise the node's term.
+        # terms of all other messages that may raise the node's term.
         self.asked: set[int] = set()
         self.vote_terms: set[int] = set()
         self.other_terms: set[int] = set()

@@ -77,6 +77,7 @@ class World:
         failing_snapshots: probability that a state machine raises instead of giving its snapshot.
         long_snapshots: probability that it takes long to give one, while the node does nothing else.
         trace: the recorder of the trace, or None.
+        has_clients: whether hosts take requests and answer them.
     """
 
     scheduler: Scheduler
@@ -107,6 +108,7 @@ class World:
     coverage: Coverage
     application: Application
     trace: Recorder | None = None
+    has_clients: bool = True
 
 
 class Host:
@@ -399,15 +401,16 @@ class Host:
         def answered(error: Exception | None, result: object) -> None:
             if isinstance(error, InvariantError):
                 raise error  # a broken promise, which the node would report as an error of the query
-            world.coverage.answered(error, result)
-            reply(error, result)
+            if world.has_clients:
+                world.coverage.answered(error, result)
+                reply(error, result)
 
         if world.trace is None or self.actor is None:
             return answered
         return world.trace.asked(self, what, subject, answered)
 
     def _ask(self, request: object) -> bool:
-        if self.actor is None:
+        if self.actor is None or not self._world.has_clients:
             return False
         self.actor.actor_ref.tell(request)
         return True

@@ -6,9 +6,14 @@ from .checker_state import InvariantError
 
 
 class MachineVersions:
-    """The version that was in force at each command, by the first replica that applied it."""
+    """The version that was in force at each command, by the first replica that applied it.
+
+    Attributes:
+        is_active: whether a difference is an error.
+    """
 
     def __init__(self) -> None:
+        self.is_active = True
         self._known: dict[int, tuple[int, str]] = {}  # by position: the version, and the replica
 
     def applied(self, owner: str, position: int, version: int) -> None:
@@ -17,6 +22,8 @@ class MachineVersions:
         Raises:
             InvariantError: another replica applied it under another version, or an earlier one under a later version.
         """
+        if not self.is_active:
+            return
         known, other = self._known.setdefault(position, (version, owner))
         if known != version:
             raise InvariantError(

@@ -78,6 +78,17 @@ class Places:
         for number, host in enumerate(hosts):
             self.moves += 1
             self._at[host.id] = places[number - 1] if swap else f"{host.id}:{7000 + self.moves}"
+        self._tell_addresses(hosts)
+
+    def move_back(self, hosts: Sequence[Host]) -> None:
+        """Move machines that are down to their initial addresses, unless another machine is there."""
+        taken = {self.of(host.id) for host in self._hosts}
+        for host in hosts:
+            if first_place(host.id) not in taken:
+                del self._at[host.id]
+        self._tell_addresses(hosts)
+
+    def _tell_addresses(self, hosts: Sequence[Host]) -> None:
         for host in hosts:
             self._told[host.id] = {other.id: self.of(other.id) for other in self._hosts}
 

@@ -1,0 +1,86 @@
+"""The rest of a run in which power loss has taken a committed entry, as the `interval` policy allows (contract D6).
+
+History has forked, so the usual checks no longer apply: they compare every member with one committed log. What still
+must hold is that no member diverges silently. Each one ends with the leader's state, or stops with
+`CommittedEntryConflict`.
+"""
+
+from __future__ import annotations
+
+from raft.errors import CommittedEntryConflict
+from transport_sim.checks.quorums import halves_of, is_quorum
+from transport_sim.world.host import Host
+
+from .cluster import Cluster
+from .recovery import HEALING_TIMEOUTS, Recovery
+
+
+class Aftermath:
+    """Takes over a cluster that has raised `CommittedLost`. From then on, its hosts take no requests.
+
+    A member that stops with a conflict is restarted once. That helps unless its snapshot contains a lost entry.
+
+    Attributes:
+        restarted: the members that have stopped with a conflict.
+        stranded: those that stopped again, and must be replaced.
+    """
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.restarted: set[str] = set()
+        self.stranded: set[str] = set()
+        self._cluster = cluster
+        cluster.forget_history(self._stopped)
+
+    def check(self) -> None:
+        """Run the healed cluster until it has settled.
+
+        Raises:
+            InvariantError: a member has diverged, or there is no leader although there could be one.
+        """
+        cluster = self._cluster
+        for host in cluster.hosts:
+            if host.actor is None and host.starts:
+                self._restart(host)
+        complaint = "after the loss of a committed entry, the members neither agree nor stop"
+        Recovery(cluster).run_while_alive(self._has_settled, complaint, "D6", standstill_timeouts=HEALING_TIMEOUTS)
+
+    def _stopped(self, id: str, error: Exception) -> None:
+        if not isinstance(error, CommittedEntryConflict):
+            self._cluster.report_failure(id, error)
+        self._cluster.faults["conflict"] += 1
+        if id in self.restarted:
+            self.stranded.add(id)
+        else:
+            self.restarted.add(id)
+            self._cluster.scheduler.next(lambda: self._restart(self._cluster.host(id)))
+
+    def _restart(self, host: Host) -> None:
+        host.disk.crash(loses_power=False)
+        host.start()
+
+    def _has_settled(self) -> bool:
+        leader = self._cluster.leader()
+        if leader is not None:
+            return self._is_followed(leader)
+        return not any(self._could_lead(host) for host in self._cluster.hosts if host.actor is not None)
+
+    def _is_followed(self, leader: Host) -> bool:
+        """Whether every running member has applied the leader's whole log, and no other commands."""
+        last_index, commands = leader.node.log.last_index, leader.machine.commands
+        return all(
+            host.node.log.readable_index == last_index and (host.is_witness or host.machine.commands == commands)
+            for host in self._members(leader)
+        )
+
+    def _could_lead(self, host: Host) -> bool:
+        """Whether a voter has a majority of running voters whose logs do not end after its own."""
+        configuration = host.node.configuration
+        voters = [other.id for other in self._members(host) if other.disk.end <= host.disk.end]
+        may_campaign = host.node.eligibility.may_campaign
+        return may_campaign and is_quorum(voters, halves_of(configuration))
+
+    def _members(self, host: Host) -> list[Host]:
+        """Return the running hosts that are members by a host's configuration."""
+        configuration = host.node.configuration
+        running = [other for other in self._cluster.hosts if other.actor is not None]
+        return [other for other in running if configuration.has(other.id, other.disk.incarnation)]

@@ -1,0 +1,146 @@
+"""Operators' procedures on the healed cluster at the end of a run, each with one member absent or restarted.
+
+A procedure takes many steps, so among random faults it seldom completes, and the next election hides what it left
+behind. Here nothing else happens: a member that is rejected or not found never catches up (contract M5, M6, M11).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from raft.changes import REMOVED, VOTER, Change
+from transport_sim.checks.quorums import suffices
+from transport_sim.faults import partitions
+from transport_sim.world.host import Host, Reply
+
+from .cluster import Cluster
+from .recovery import HEALING_TIMEOUTS, Recovery
+
+SHARE = 0.15  # of the runs, for each change of members; moves happen in all runs that allow them
+
+
+class Epilogue:
+    """Plays some procedures in random order. Each one leaves all members running and all links repaired."""
+
+    def __init__(self, cluster: Cluster, recovery: Recovery) -> None:
+        self._cluster = cluster
+        self._recovery = recovery
+        self._rng = cluster.rng.fork("epilogue")
+        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
+
+    def run(self) -> None:
+        """Play the procedures; the logs must converge before each.
+
+        Raises:
+            InvariantError: a promise was broken.
+        """
+        procedures = [each for each in (self._replace_member, self._retire_new_leader) if self._rng.happens(SHARE)]
+        if self._cluster.network.places is not None:
+            procedures += [self._move_and_return, self._move_past_new_leader]
+        for procedure in self._rng.shuffle(procedures):
+            self._recovery.converge()
+            leader = self._cluster.leader()
+            assert leader is not None
+            followers = [host for host in self._rng.shuffle(self._recovery.settled) if host is not leader]
+            procedure(leader, followers)
+            for host in (leader, *followers):
+                if host.actor is None:
+                    host.start()
+            self._recovery.answer()
+
+    def _replace_member(self, leader: Host, followers: list[Host]) -> None:
+        """Give a member a new disk of either kind while another is absent; then leave the two alone."""
+        if not followers or not self._can_spare(followers[:1]):
+            return
+        away = followers[:2] if self._can_spare(followers[:2]) else followers[:1]
+        replaced = away[0]
+        for host in away:
+            host.crash()
+        if not self._change(leader, Change(replaced.id, REMOVED)):
+            return
+        replaced.lose_disk(witness=self._rng.happens(0.5))
+        replaced.start()
+        if not self._add(leader, replaced):
+            return
+        self._wait(1)
+        replaced.crash()  # it forgets what is committed
+        network = self._cluster.network
+        others = [host.id for host in self._cluster.hosts if host not in away]
+        network.cut = partitions.between([host.id for host in away], others)
+        for host in away:
+            host.start()
+        self._wait(3)
+        network.heal()
+
+    def _retire_new_leader(self, leader: Host, followers: list[Host]) -> None:
+        """Let a member that has just joined lead, remove itself, and restart once that is on its disk."""
+        successor = self._hand_over_to_spare(leader, followers)
+        if successor is None:
+            return
+        self._recovery.converge()
+        known, disk = successor.node.log.configurations, successor.disk
+        successor.change([Change(successor.id, REMOVED)], lambda error, index: None)
+        self._wait(HEALING_TIMEOUTS, lambda: not known.newest.votes(successor.id) and disk.end[1] >= known.newest_index)
+        successor.crash()
+        successor.start()
+
+    def _move_and_return(self, leader: Host, followers: list[Host]) -> None:
+        """Move a few members while the others are away from their first addresses, so that they learn wrong ones."""
+        members = self._rng.shuffle([leader, *followers])
+        few = self._rng.pick((1, 1, 1, 2))
+        self._move(members[few:])
+        self._move(members[:few])
+        self._move(members[few:], back=True)
+
+    def _move_past_new_leader(self, leader: Host, followers: list[Host]) -> None:
+        """Move a member that was down while its leader joined: neither of them looks for the other."""
+        if followers:
+            followers[0].crash()
+            self._hand_over_to_spare(leader, followers)
+            self._move(followers[:1])
+
+    # Steps
+
+    def _can_spare(self, hosts: Sequence[Host]) -> bool:
+        """Whether the other members can run the cluster (assumption 1 of docs/contract.md)."""
+        others = [host for host in self._recovery.settled if host not in hosts]
+        return suffices(self._cluster.checker.configurations(), others)
+
+    def _hand_over_to_spare(self, leader: Host, followers: list[Host]) -> Host | None:
+        """Add a standby machine and make it the leader; return it, or None if that has failed."""
+        spares = [host for host in self._cluster.hosts if host is not leader and host not in followers]
+        if not spares:
+            return None
+        spare = self._rng.pick(spares)
+        spare.prepare_to_join()
+        leads = spare.actor is not None and self._add(leader, spare)
+        return spare if leads and self._succeeds(lambda reply: leader.transfer(spare.id, reply)) else None
+
+    def _move(self, hosts: Sequence[Host], back: bool = False) -> None:
+        places = self._cluster.network.places
+        assert places is not None
+        self._cluster.faults["move"] += 1
+        for host in hosts:
+            host.crash()
+        if back:
+            places.move_back(hosts)
+        else:
+            places.move(hosts, swap=False)
+        for host in hosts:
+            host.start()
+
+    def _add(self, leader: Host, host: Host) -> bool:
+        return self._change(leader, Change(host.id, VOTER, host.address, host.disk.incarnation, host.is_witness))
+
+    def _change(self, leader: Host, change: Change) -> bool:
+        return self._succeeds(lambda reply: leader.change([change], reply))
+
+    def _succeeds(self, request: Callable[[Reply], bool]) -> bool:
+        errors: list[Exception | None] = []
+        request(lambda error, _: errors.append(error))
+        self._wait(HEALING_TIMEOUTS, lambda: bool(errors))
+        return errors == [None]
+
+    def _wait(self, timeouts: int, done: Callable[[], bool] | None = None) -> None:
+        scheduler = self._cluster.scheduler
+        scheduler.run_until(scheduler.now_us + timeouts * self._timeout_us, done)
