@@ -38,7 +38,7 @@ test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
 	$(BIN)/python -m pytest --tier system -n auto --dist worksteal $(ARGS)
 
 test-long: $(VENV)/.test ## Run seed sweeps, planted bugs, faults on real daemons, Kubernetes and Terraform
-	$(BIN)/python -m pytest --tier long -n 4 --dist loadfile --no-loadscope-reorder $(ARGS)
+	$(BIN)/python -m pytest --tier long -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
 versions: $(VENV)/.test ## Try the oldest and the newest versions of Python and of all libraries
 	tests/versions/run
@@ -83,7 +83,7 @@ architecture: $(VENV)/.dev ## Check which package imports which
 	$(BIN)/lint-imports --no-logo
 
 clean: ## Remove everything that was built or downloaded
-	rm -rf $(VENV) .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
+	rm -rf $(VENV) .python .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
 	rm -rf .pytest_cache .ruff_cache .mypy_cache .import_linter_cache .hypothesis
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 

@@ -18,20 +18,22 @@ import pytest
 TESTS = Path(__file__).resolve().parent
 TIERS = FAST, SYSTEM, LONG = "fast", "system", "long"
 SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
+# The kernel schedules all containers as one group, so these tests starve each other if they run at the same time.
+CONTAINERS = {"containers", "kubernetes", "machines_aws"}
 
 # The most specific path wins. Long tests start in this order, slowest first, so that the workers finish together.
 PATHS = {
     # Planted bugs, infrastructure and faults on real processes.
-    "mutations/test_mutations.py": LONG,
-    "terraform": LONG,
-    "transport_sim/test_many_seeds.py": LONG,
     "machines_aws": LONG,
-    "containers/test_cluster.py": LONG,
     "kubernetes": LONG,
-    "faults/test_faults.py": LONG,
-    "upgrade": LONG,
+    "containers/test_cluster.py": LONG,
     "containers/test_compose.py": LONG,
     "containers/test_image.py": LONG,
+    "mutations/test_mutations.py": LONG,
+    "terraform": LONG,
+    "faults/test_faults.py": LONG,
+    "upgrade": LONG,
+    "transport_sim/test_many_seeds.py": LONG,
     "faults/test_moving.py": LONG,
     "storage/test_kill.py": LONG,
     "transport_zmq/daemon/test_joining.py": LONG,
@@ -86,6 +88,12 @@ def listed_path(file):
     return next((path.as_posix() for path in (relative, *relative.parents) if path.as_posix() in PATHS), None)
 
 
+def group_of(file):
+    """Return the group of a long test: one worker runs all tests of a group, one after the other."""
+    relative = file.relative_to(TESTS)
+    return "containers" if relative.parts[0] in CONTAINERS else relative.with_suffix("").as_posix()
+
+
 def tiers_of(items):
     """Yield the tier of each collected test."""
     paths = {file: PATHS.get(listed_path(file), FAST) for file in {item.path for item in items}}
@@ -125,6 +133,8 @@ def pytest_collection_modifyitems(config, items):
     if tier == LONG:
         order = [path for path in PATHS if PATHS[path] == LONG]
         items.sort(key=lambda item: order.index(path) if (path := listed_path(item.path)) in order else len(order))
+        for item in items:
+            item.add_marker(pytest.mark.xdist_group(group_of(item.path)))
 
 
 @pytest.hookimpl(wrapper=True)

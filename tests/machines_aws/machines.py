@@ -27,7 +27,7 @@ IMAGE = "localhost/quorate-machine:bookworm"
 REQUIRED = "QUORATE_REQUIRE_MACHINES"
 REGION, CLUSTER, DOMAIN = "us-east-1", "quorate", "quorate.internal"
 PORT = 5000
-BOOT_S = 180
+BOOT_S = 600  # catches a machine that hangs; a busy host may take minutes to install the program
 AGENTS = ("ssm", "cloudwatch")
 
 # Nothing here may ever ask the real AWS.

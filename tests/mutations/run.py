@@ -128,7 +128,7 @@ def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
 def _run(folder: Path, arguments: list[str]) -> subprocess.CompletedProcess[str]:
     """Run Python with the sources in a folder."""
     return subprocess.run(
-        [sys.executable, *arguments],
+        ["nice", sys.executable, *arguments],  # tests of real daemons run at the same time
         cwd=folder,
         # Cached bytecode saves each process seconds; with wide lines pytest does not shorten errors.
         env={**os.environ, "PYTHONPATH": str(folder), "PYTHONDONTWRITEBYTECODE": "", "COLUMNS": "500"},

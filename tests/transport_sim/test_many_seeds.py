@@ -23,8 +23,8 @@ RARE = {
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "E1", "E2", "E5", "E6", "R1", "R2", "R3", "R9")
 def test_many_seeds_under_all_faults():
-    command = [sys.executable, "-m", "quorate", "sim", "run", "--seeds", str(SEEDS), "--nodes", "5", "--faults", "all"]
-    command += ["--seconds", "8", "--jobs", "2", "--json"]
+    command = ["nice", sys.executable, "-m", "quorate", "sim", "run", "--seeds", str(SEEDS), "--nodes", "5"]
+    command += ["--faults", "all", "--seconds", "8", "--jobs", "2", "--json"]
     work_s = fixed_work_s()
 
     ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
