@@ -47,7 +47,7 @@ class Transfer:
         elif self._is_declined(node):
             error = TransferFailed(self.target, "its disk is full")
         elif now >= self.deadline:
-            error = TransferFailed(self.target, "it did not take over within an election timeout")
+            error = TransferFailed(self.target, "it did not take over in time, and may be down or cut off")
         else:
             return False
         node.tracer.transfer_ended(self, error is None)
@@ -76,6 +76,7 @@ class Transfers:
     def __init__(self, leader: "Leader", now: int) -> None:
         self._leader = leader
         self._sent_in_round = 0  # the round of heartbeats in which the target was last sent `TimeoutNow`
+        self._asked: "dict[str, int]" = {}  # transfers of this term, by target; all but a current one have failed
         self.sent_timeout_now = False
         leader.node.back_off.elected(now)
 
@@ -97,26 +98,32 @@ class Transfers:
         elif target == node.id:
             raise TransferRefused(target, "it leads already")
         elif not node.configuration.may_lead(target):
-            raise TransferRefused(target, "it is not a voter with a state machine")
+            voters = ", ".join(node.configuration.full_voters(node.configuration.voters))
+            raise TransferRefused(target, f"it is not a voter with a state machine; those are {voters}")
         elif leader.progress[target].says_restoring:
             raise TransferRefused(target, "its state machine is being restored")
         leader.wake(now)
         self._sent_in_round = 0
+        self._asked[target] = self._asked.get(target, 0) + 1
         node.transfer = Transfer(ticket, node.term, target, now + node.config.election_timeout_ms)
         node.tracer.transfer_begun(target)
 
     def best(self, now: int, least_priority: int = 0) -> "str | None":
-        """Return the best successor: a reachable full voter of enough priority, with disk space and the longest log."""
+        """Return the best successor: a reachable full voter of enough priority, with disk space and the longest log.
+
+        Among those that have caught up, earlier targets come last: one that reaches only this leader can never win.
+        """
         leader = self._leader
         configuration = leader.node.configuration
-        best: "tuple[int, int] | None" = None
+        best: "tuple[bool, int, int, int] | None" = None
         chosen = None
         for voter in configuration.voters:
             priority = configuration.priority(voter)
             if voter == leader.node.id or not configuration.may_lead(voter) or priority < least_priority:
                 continue
             progress = leader.progress[voter]
-            rank = (progress.match_index, priority)
+            index = progress.match_index
+            rank = (index >= leader.node.log.commit_index, -self._asked.get(voter, 0), index, priority)
             can_lead = leader.hears(voter, now) and not progress.no_room and progress.restoring is None
             if can_lead and (best is None or rank > best):
                 best = rank
@@ -149,17 +156,21 @@ class Transfers:
     def yield_to_better(self, now: int) -> None:
         """Hand over to a caught-up member of higher priority; wait longer after each attempt (E12).
 
-        A leader with a full disk hands over to any member with space (D2). A member that took longer than an election
-        timeout to store its last entries is passed over, because it would soon be deposed for its disk.
+        A leader with a full disk hands over to any member with space (D2), and after a failure tries the next one
+        without a pause. A member that took longer than an election timeout to store its last entries is passed over,
+        because it would soon be deposed for its disk.
         """
         leader = self._leader
         node = leader.node
         if not node.configuration.priorities and not node.disk_space.is_full:
             return  # as usual
-        if now < node.back_off.due_ms or node.transfer is not None or not leader.has_committed:
+        waits = now < node.back_off.due_ms
+        if node.transfer is not None or not leader.has_committed:
+            return
+        if waits and not (node.disk_space.is_full and self._asked):
             return
         target = self.best(now, 0 if node.disk_space.is_full else node.configuration.priority(node.id) + 1)
-        if target is None:
+        if target is None or (waits and target in self._asked):
             return
         progress = leader.progress[target]
         if progress.match_index < node.log.commit_index:

@@ -170,7 +170,10 @@ class Reconfiguration:
         for id in target.voters:
             progress = leader.progress.get(id)  # None for this leader
             # Echoes do not wait for the disk, and a voter that cannot store the change is of no use either.
-            if progress and (progress.echoed_round < round or progress.no_room or progress.is_stuck(now, timeout_ms)):
+            if progress is None:
+                if node.disk_space.is_full or node.eligibility.disk_is_stalled(now):
+                    silent.append(id)
+            elif progress.echoed_round < round or progress.no_room or progress.is_stuck(now, timeout_ms):
                 silent.append(id)
         is_majority = len(target.voters) - len(silent) >= majority(len(target.voters))
         has_quorum = is_majority and any(id not in silent for id in target.full_voters(target.voters))

@@ -91,6 +91,20 @@ IDENTITY = (
         _SCENARIOS,
     ),
     in_core(
+        "the roll call ignores the leader's own disk",
+        "reconfiguration",
+        "if node.disk_space.is_full or node.eligibility.disk_is_stalled(now):",
+        "if False:",
+        _SCENARIOS,
+    ),
+    in_core(
+        "a target that failed is chosen again",
+        "leadership_transfer",
+        "-self._asked.get(voter, 0)",
+        "0",
+        _SCENARIOS,
+    ),
+    in_core(
         "the target of a transfer campaigns without reaching a majority",
         "follower",
         "if pre_vote.is_won:",

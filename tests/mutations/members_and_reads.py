@@ -179,7 +179,7 @@ MEMBERS_AND_READS = (
     in_core(
         "transfer that came to nothing is told as a success",
         "leadership_transfer",
-        'error = TransferFailed(self.target, "it did not take over within an election timeout")',
+        'error = TransferFailed(self.target, "it did not take over in time, and may be down or cut off")',
         "error = None",
     ),
     in_core(

@@ -181,6 +181,23 @@ def test_removal_is_rejected_if_a_remaining_voter_answers_but_cannot_store(seed,
 
 
 @pytest.mark.contract("M17")
+def test_removal_is_rejected_if_the_leader_itself_cannot_store(seed):
+    with Scenario(seed=seed, reserve_bytes=1000) as cluster:
+        cluster.elect("n1")
+        cluster.fill_disk("n1")
+        while not cluster.node("n1").disk_space.is_full:
+            cluster.propose(size=200)
+            cluster.run(5)
+
+        removal = cluster.remove("n3")
+        cluster.run_until(lambda: cluster.leader() not in (None, "n1"))
+
+        cluster.expect_success(cluster.propose(size=200))
+        assert removal.error is not None
+        assert cluster.node("n2").configuration.voters == ("n1", "n2", "n3")
+
+
+@pytest.mark.contract("M17")
 def test_learner_is_added_beside_a_dead_voter(seed):
     with Scenario(spares=1, seed=seed) as cluster:
         cluster.elect("n2")
@@ -216,3 +233,29 @@ def test_leader_stays_if_the_preferred_member_cannot_reach_a_majority(seed):
         cluster.expect_error(cluster.transfer("n1"), TransferFailed)
 
         assert (cluster.leader(), cluster.node("n2").term) == ("n2", term)
+
+
+@pytest.mark.contract("P1", "D2")
+def test_leader_with_a_full_disk_passes_over_members_that_cannot_reach_a_majority(seed):
+    with Scenario(nodes=7, seed=seed, reserve_bytes=1000) as cluster:
+        cluster.elect("n4")
+        cluster.run(cluster.election_timeout_ms)
+        others = [f"n{number}" for number in (1, 2, 3, 5, 6, 7)]
+        cluster.cut(*[link for a in others[:3] for b in others if a != b for link in ((a, b), (b, a))])
+        cluster.fill_disk("n4")
+        while not cluster.node("n4").disk_space.is_full:
+            cluster.propose(size=200)
+            cluster.run(20)
+
+        assert cluster.runs_into(lambda: cluster.leader() in others[3:], 5 * cluster.election_timeout_ms)
+
+
+@pytest.mark.contract("L3")
+def test_a_second_transfer_without_a_target_tries_another_member(seed):
+    with Scenario(nodes=5, seed=seed) as cluster:
+        cluster.elect("n2")
+        cluster.run(cluster.election_timeout_ms)
+        cluster.cut(*[link for id in ("n3", "n4", "n5") for link in (("n1", id), (id, "n1"))])
+        cluster.expect_error(cluster.transfer(), TransferFailed)
+
+        cluster.expect_success(cluster.transfer())
