@@ -197,6 +197,7 @@ class Link:
         self._number_of_peer = number
         self.max_bytes_of_peer = room * _UNIT
         self.connected = False
+        self.incarnation = 0  # of the peer, once it has sent a message in this session
         self._sent = 0
         self._newest = 0  # the highest counter that has arrived
         self._seen = 0  # bit n: whether that less n has arrived
@@ -226,6 +227,8 @@ class Link:
         room = self._body_bytes - around
         left = MOST_ROWS
         for message in messages:
+            if getattr(message, "candidate", 0) not in (0, self.incarnation):
+                continue  # a vote for another disk with the peer's id and key: here it could elect a second leader
             for rows, count in pack(message, self._body_bytes - around, self.max_bytes_of_peer - around):
                 if len(body) > 1 and (len(rows) > room or count > left):
                     datagrams += self._send_body(body, now)
@@ -275,7 +278,9 @@ class Link:
         if not body:
             return []
         signature = (int.from_bytes(body[:8], "big"), int.from_bytes(body[8:_SIGNATURE_BYTES], "big"))
-        return unpack(body, _SIGNATURE_BYTES, self.peer, signature)
+        messages: "list[object]" = unpack(body, _SIGNATURE_BYTES, self.peer, signature)
+        self.incarnation = signature[0]
+        return messages
 
     def _refuse(self, reason: str) -> "tuple[list[object], list[bytes]]":
         self.refused[reason] = self.refused.get(reason, 0) + 1

@@ -10,13 +10,33 @@ from micro.link import HELLO_MS, Link, sender_of
 from micro.requests import Request
 from raft.entries import COMMAND, Entry
 from raft.errors import InvalidConfig
-from raft.messages import Append, Heartbeat
+from raft.messages import Append, Heartbeat, VoteReply
 from tests.micro.network import KEY, SIGNATURE, Network, other, state_of
 from tests.micro.test_codec import run
 
 
 def numbers(messages):
     return [message.number for message in messages]
+
+
+@pytest.mark.contract("M6", "S1")
+@pytest.mark.parametrize("peer", ["the candidate", "another disk", "silent in a new session"])
+def test_a_vote_is_sent_only_to_the_disk_that_asked(peer):
+    network = Network(1)
+    network.run(100)
+    network.send("b", Heartbeat("b", 1, 1))
+    network.run(200)
+    if peer == "silent in a new session":
+        network.restart("b")
+        network.run(1000)
+    vote = VoteReply("a", 2, True)
+    vote.candidate = SIGNATURE[0] + (peer == "another disk")
+
+    network.send("a", vote, Heartbeat("a", 2, 1))
+    network.run(2000)
+
+    kinds = {type(message) for message in network.received["b"]}
+    assert kinds == ({VoteReply, Heartbeat} if peer == "the candidate" else {Heartbeat})
 
 
 def test_messages_arrive_as_they_were_sent():
