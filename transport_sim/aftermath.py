@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from raft.errors import CommittedEntryConflict
 from transport_sim.checks.quorums import halves_of, is_quorum
+from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 
 from .cluster import Cluster
@@ -47,12 +48,21 @@ class Aftermath:
     def _stopped(self, id: str, error: Exception) -> None:
         if not isinstance(error, CommittedEntryConflict):
             self._cluster.report_failure(id, error)
+        self._check_has_lost_entry(self._cluster.host(id))
         self._cluster.faults["conflict"] += 1
         if id in self.restarted:
             self.stranded.add(id)
         else:
             self.restarted.add(id)
             self._cluster.scheduler.next(lambda: self._restart(self._cluster.host(id)))
+
+    def _check_has_lost_entry(self, host: Host) -> None:
+        """Check that a member does not stop although its leader's log has all that it has committed."""
+        index = host.node.log.commit_index
+        for other in self._cluster.hosts:
+            leads = other.starts and other.node.leads(host.node.term)
+            if leads and other.node.log.term_at(index) == host.node.log.term_at(index):
+                raise InvariantError("D6", f"{host.id} stops, although {other.id} has all its committed entries")
 
     def _restart(self, host: Host) -> None:
         host.disk.crash(loses_power=False)

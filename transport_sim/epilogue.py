@@ -62,6 +62,7 @@ class Epilogue:
         replaced.start()
         if not self._add(leader, replaced):
             return
+        self._cluster.situations.reach("member-replaced")
         self._wait(1)
         replaced.crash()  # it forgets what is committed
         network = self._cluster.network
@@ -78,11 +79,15 @@ class Epilogue:
         if successor is None:
             return
         self._recovery.converge()
+        # Its attempt to hand over must fail, so that it writes the last entry of the change itself.
+        network, others = self._cluster.network, [host.id for host in self._cluster.hosts if host is not successor]
+        network.cut = {(a, b) for a in others for b in others}
         known, disk = successor.node.log.configurations, successor.disk
         successor.change([Change(successor.id, REMOVED)], lambda error, index: None)
         self._wait(HEALING_TIMEOUTS, lambda: not known.newest.votes(successor.id) and disk.end[1] >= known.newest_index)
         successor.crash()
         successor.start()
+        network.heal()
 
     def _move_and_return(self, leader: Host, followers: list[Host]) -> None:
         """Move a few members while the others are away from their first addresses, so that they learn wrong ones."""
@@ -113,8 +118,12 @@ class Epilogue:
             return None
         spare = self._rng.pick(spares)
         spare.prepare_to_join()
-        leads = spare.actor is not None and self._add(leader, spare)
-        return spare if leads and self._succeeds(lambda reply: leader.transfer(spare.id, reply)) else None
+        if spare.actor is None or not self._add(leader, spare):
+            return None
+        if not self._succeeds(lambda reply: leader.transfer(spare.id, reply)):
+            return None
+        self._cluster.situations.reach("spare-took-over")
+        return spare
 
     def _move(self, hosts: Sequence[Host], back: bool = False) -> None:
         places = self._cluster.network.places

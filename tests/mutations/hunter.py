@@ -100,6 +100,7 @@ def _features(simulation):
         f"neighbour {neighbour and neighbour._origin}": neighbour,
         "moves": setting.may_move,
         "upgrades": setting.programs,
+        "base level": set(setting.programs.values()) == {1},
         "witnesses": setting.witnesses,
         "leases": setting.config.lease_promise_ms,
         "lease attacks": setting.config.lease_promise_ms and profile.usurper,

@@ -7,7 +7,7 @@ import pytest
 from actors.storage.policy import ALWAYS, NEVER, InvalidPolicy, SyncPolicy
 from raft.actor import Persisted
 from raft.entries import COMMAND, Entry
-from raft.errors import InvalidConfig
+from raft.errors import CommittedEntryConflict, InvalidConfig
 from raft.machines.kv import KeyValue
 from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
 from raft.observer import AcknowledgedLost
@@ -115,6 +115,18 @@ def test_a_member_that_has_applied_a_lost_write_stops_and_catches_up_after_a_res
 
         assert (aftermath.restarted, aftermath.stranded) == ({"n1"}, set())
         assert len(cluster.host("n1").machine.commands) == 5
+
+
+def test_a_member_that_stops_after_a_loss_without_a_conflict_is_noticed():
+    def confirm(index, term, leader):
+        raise CommittedEntryConflict(index, term, term, leader)
+
+    with Scenario(sync=LONG, seed=3) as cluster:
+        aftermath = lose_commands_of_n1(cluster, 1)
+        cluster.node("n2").log.confirm = confirm
+
+        with pytest.raises(InvariantError, match="n2 stops, although n3 has all its committed entries"):
+            aftermath.check()
 
 
 def test_a_member_whose_snapshot_has_a_lost_write_stops_even_if_the_new_log_is_shorter():

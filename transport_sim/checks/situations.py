@@ -59,6 +59,8 @@ SITUATIONS = {
     "voter-too-slow": "a new voter did not catch up and remained a learner (M4)",
     "removed-leader-handed-over": "a leader removed by a joint configuration transferred leadership first (M5)",
     "removed-leader-stepped-down": "a leader stepped down after its removal was committed (M5)",
+    "member-replaced": "on the healed cluster, a member was removed and added again with a new disk (M6)",
+    "spare-took-over": "on the healed cluster, a standby machine was added and became the leader (M4, L3)",
     "wrong-incarnation": "a message from another incarnation was refused (M6)",
     "witness-decided-election": "an election needed the vote of a witness (M8)",
     "witness-decided-commit": "a commit needed the disk of a witness (M8)",
