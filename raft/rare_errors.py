@@ -182,7 +182,8 @@ class CommittedEntryConflict(FatalError):
     def __init__(self, index: int, own_term: int, sent_term: int, leader: str) -> None:
         super().__init__(
             f"entry {index} of term {own_term} is committed here, but leader {leader} sent entry {index} of term "
-            f"{sent_term}; the cluster has lost a committed entry. Restart this member; if it stops again, replace it"
+            f"{sent_term}; the cluster has lost a committed entry. Copy this data directory, which may be the only one "
+            "that has it, and restart the member; if it stops again, replace it"
         )
         self.index = index
         self.own_term = own_term

@@ -66,6 +66,9 @@ class WrongOwner(StorageError):
     """
 
     def __init__(self, owner: str, asked: str) -> None:
-        super().__init__(f"the data directory belongs to {owner}, but was opened for {asked}: name the right one")
+        super().__init__(
+            f"the data directory belongs to {owner}, but was opened for {asked}: start it as what it is, or use an "
+            "empty directory"
+        )
         self.owner = owner
         self.asked = asked

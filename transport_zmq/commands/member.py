@@ -121,6 +121,10 @@ def add(
         _check_program(client, min(timeout, LOOK_S), joining)
         incarnation = incarnation or joining.get("incarnation")
         address = address or joining.get("address")
+        if witness and joining.get("made_as_witness") is False:
+            raise click.UsageError(
+                f"{id} runs as a full member; drop --witness here, or start it with --witness and an empty directory"
+            )
         witness = witness or bool(joining.get("made_as_witness"))
         if address is None:
             raise click.UsageError(f"{id} does not know its address for other members; give it with --address")

@@ -100,6 +100,20 @@ def test_a_cluster_with_a_witness_loses_a_full_member_and_gets_others(tmp_path, 
     assert not any("Traceback" in daemon.told for daemon in (*daemons, new, late))
 
 
+def test_a_full_member_is_not_added_as_a_witness(tmp_path, closing):
+    ports = free_ports(3)
+    first = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}"))
+    ready(started(first))
+    new = closing(joining("n2", tmp_path))
+
+    arguments = ("n2", "--witness", "--client-endpoint", new.client_address, "--endpoints", first.client_address)
+    with quorate("member", "add", *arguments, "--timeout", "30", stderr=-1) as command:
+        assert "n2 runs as a full member" in command.stderr.read()
+
+    assert command.returncode == 2
+    assert first.status["configuration"]["learners"] == []
+
+
 def test_a_data_directory_of_a_full_member_is_not_a_witness(tmp_path, closing):
     ports = free_ports(3)
     daemon = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}"))
