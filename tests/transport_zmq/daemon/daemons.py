@@ -32,14 +32,14 @@ def quorate(
 
 
 def port_numbers():
-    """Numbers of ports, again and again; each process of a test run has its own.
+    """Numbers of ports, again and again; each process of a test run has its own, in whole tens, as the manual needs.
 
     They are below those that the kernel gives to whoever wants any port, so that nobody takes one meanwhile: a daemon
     listens only later, and is away while it restarts.
     """
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
     workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    numbers = range(10_000 + worker, 32_000, workers)
+    numbers = [port for port in range(10_000, 32_000) if port // 10 % workers == worker]
     begin = random.SystemRandom().randrange(len(numbers))  # another test run may be under way
     return itertools.cycle([*numbers[begin:], *numbers[:begin]])
 
