@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from transport_sim.checks.conditions import MOST_LATE, MOST_LOST
 from transport_sim.checks.liveness import STEPS
+from transport_sim.world.byte_disk import ByteDisk
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import Host
 from transport_sim.world.network import Network
@@ -58,6 +59,7 @@ class Lasting:
         self._stopped = False
         self._is_under_way = False
         self._broken: list[Host] = []  # machines to restart at the end
+        self._slowed: set[Host] = set()
         self._speeds = {host.id: host.disk.speed for host in hosts}
         self._weather = network.weather
         self._troubles = (self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop)
@@ -68,6 +70,10 @@ class Lasting:
         self._stopped = True
         if self._is_under_way:
             self._end()
+        for host in self._hosts:
+            # A job of many syncs that began on a slow disk would outlast the time that a healed cluster gets.
+            if isinstance(host.disk, ByteDisk) and host in self._slowed:
+                host.disk.retime()
 
     def _again(self) -> None:
         self._scheduler.after(self._rng.between(200_000, 3_000_000), self._begin)
@@ -148,6 +154,7 @@ class Lasting:
         self._broken.append(host)
 
     def _slow_down(self, host: Host, least_us: int) -> None:
+        self._slowed.add(host)
         host.disk.speed = DiskSpeed(least_us=least_us, hasty=0.0)
 
     def _cut_off(self, host: Host) -> None:

@@ -146,6 +146,10 @@ class ByteDisk(SimDisk):
         """Start nothing for a while; running operations are not delayed."""
         self._worker.stall(self._scheduler.now_us + duration_us)
 
+    def retime(self) -> None:
+        """Apply a higher speed to the running job, too; see `DiskWorker.retime`."""
+        self._worker.retime()
+
     def interrupt(self, kind: str, share: float, action: Callable[[], None]) -> None:
         """Call `action` while the disk is busy; see `DiskWorker.interrupt`."""
         self._worker.interrupt(kind, share, action)

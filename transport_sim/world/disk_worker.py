@@ -91,6 +91,15 @@ class DiskWorker:
         """Start no job before a time; the running one is not delayed."""
         self._stalled_until_us = until_us
 
+    def retime(self) -> None:
+        """Let the rest of the running job take no longer than it would at the present speed."""
+        if not self._due_us:
+            return
+        job, at_us = self.jobs[0], self._scheduler.now_us
+        for number, operation in enumerate(job.operations[-len(self._due_us) :]):
+            at_us = self._due_us[number] = min(self._due_us[number], at_us + self._lasts_us(operation[0]))
+        self._scheduler.at(at_us, self._end, job)
+
     def interrupt(self, kind: str, share: float, action: Callable[[], None]) -> None:
         """Call `action` in the middle of the next job that has an operation of this kind, unless the power fails first.
 
