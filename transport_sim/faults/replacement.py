@@ -75,9 +75,14 @@ class Replacement:
             if self._rng.happens(0.5) and self._may_bootstrap(host):
                 host.lose_disk(joins=False)
             else:
-                host.lose_disk(witness=self._rng.happens(WITNESS_DISKS))
+                witness = self._rng.happens(WITNESS_DISKS)
+                host.lose_disk(witness=witness if self._is_bound(host) else None)
             host.start()
         self._scheduler.after(self._timeout_us // 2, self._look, host)
+
+    def _is_bound(self, host: Host) -> bool:
+        """Whether its id has a disk; if not, a leader binds the next one, which must be of its kind (assumption 7)."""
+        return all(host.id in roll.incarnations for roll in self._checker.configurations() if host.id in roll.members)
 
     def _may_bootstrap(self, host: Host) -> bool:
         """Whether an empty disk may start as on the first day: such disks must stay a minority (assumption 3)."""
