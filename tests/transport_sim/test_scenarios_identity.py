@@ -3,7 +3,7 @@
 import pytest
 
 from raft.changes import REMOVED, Change
-from raft.errors import InvalidChange, TransferFailed
+from raft.errors import InvalidChange, TransferFailed, WrongKind
 from raft.messages import Append, PreVoteRequest, SnapshotChunk, TimeoutNow
 from transport_sim.scenario import Scenario
 
@@ -60,8 +60,10 @@ def test_new_disk_stores_nothing_that_was_meant_for_the_other_kind(seed, kind, w
 @pytest.mark.contract("S1", "M6")
 def test_empty_disk_does_not_elect_a_member_that_missed_its_binding(seed):
     with Scenario(seed=seed) as cluster:
+        cluster.isolate("n3")  # or the first leader would hear its pre-vote, and bind it
         cluster.crash("n3")
         cluster.elect("n1")
+        cluster.heal()
         cluster.isolate("n2")
         cluster.restart("n3")
         cluster.run_until(lambda: is_bound(cluster, "n3", at="n1"))
@@ -259,3 +261,27 @@ def test_a_second_transfer_without_a_target_tries_another_member(seed):
         cluster.expect_error(cluster.transfer(), TransferFailed)
 
         cluster.expect_success(cluster.transfer())
+
+
+@pytest.mark.contract("M8")
+def test_witness_disk_under_an_unbound_full_id_stops_and_can_be_replaced(seed):
+    stopped = []
+    with Scenario(seed=seed) as cluster:
+        cluster._cluster.world.broke = lambda id, error: stopped.append((id, type(error)))
+        cluster.isolate("n3")
+        cluster.crash("n3")
+        cluster.elect("n1")
+        cluster.heal()
+        late = cluster.host("n3")
+        late.lose_disk(witness=True)
+        late.start()
+        cluster.run_until(lambda: stopped)
+        assert stopped == [("n3", WrongKind)]
+        cluster.expect_success(cluster.propose())
+
+        cluster.expect_success(cluster.remove("n3"))
+        late.disk.crash()
+        late.lose_disk(witness=True)
+        cluster.expect_success(cluster.add("n3"))
+
+    assert len(stopped) == 1
