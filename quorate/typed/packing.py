@@ -10,6 +10,7 @@ import msgpack
 
 _INTEGER = 1  # the extension type of an int that needs more than 64 bits
 _REFUSAL = 2
+_MAX_NESTED_REFUSALS = 256
 
 # It calls no Python code, so no other thread can use it at the same time.
 _packer = msgpack.Packer()
@@ -61,12 +62,37 @@ def _large(value: Any) -> msgpack.ExtType:
 
 
 def _extended(kind: int, data: bytes) -> Any:
-    if kind == _INTEGER:
-        return int.from_bytes(data, "big", signed=True)
-    if kind == _REFUSAL:
-        code, *details = unpack(data)
-        return Refusal(code, details)
-    raise ValueError(f"there is no extension type {kind}")
+    return _refusal(data) if kind == _REFUSAL else _integer(kind, data)
+
+
+def _integer(kind: int, data: bytes) -> int:
+    if kind != _INTEGER:
+        raise ValueError(f"there is no extension type {kind}")
+    return int.from_bytes(data, "big", signed=True)
+
+
+def _refusal(data: bytes) -> Refusal:
+    """Decode a refusal, and validate the refusals inside it without recursion: msgpack would overflow the C stack.
+
+    Only a malformed request nests them. Its answer is replicated state and depends on whether they are valid, so they
+    cannot simply be rejected.
+    """
+    nested: list[bytes] = []
+
+    def defer(kind: int, data: bytes) -> Any:
+        if kind != _REFUSAL:
+            return _integer(kind, data)
+        nested.append(data)
+        return Refusal("", [])
+
+    code, *details = msgpack.unpackb(data, ext_hook=defer)
+    for _ in range(_MAX_NESTED_REFUSALS):
+        level, nested = nested, []
+        if not level:
+            return Refusal(code, details)
+        for each in level:
+            _, *_ = msgpack.unpackb(each, ext_hook=defer)
+    raise ValueError(f"refusals are nested more than {_MAX_NESTED_REFUSALS} deep")
 
 
 unpack: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_extended)

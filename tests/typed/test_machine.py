@@ -11,6 +11,7 @@ from itertools import count
 from types import MappingProxyType
 from typing import Annotated, ClassVar, Final, Literal
 
+import msgpack
 import pytest
 from loguru import logger
 
@@ -184,6 +185,22 @@ def test_bytes_that_are_no_command_are_refused_and_change_nothing(junk):
     assert saved(machine) == before
     assert machine.command_name(junk) in ("add", "unknown")
     assert machine.describe(junk).startswith(("unknown", "add("))
+
+
+@pytest.mark.contract("A3")
+@pytest.mark.parametrize(
+    ("depth", "innermost", "blamed"),
+    [(1, b"\x91\x01", "id"), (50, b"\x91\x01", "id"), (50, b"\x90", ""), (50, b"\xc1", ""), (5000, b"\x91\x01", "")],
+)
+def test_nested_refusals_in_a_request_are_rejected_without_recursion(depth, innermost, blamed):
+    body = innermost
+    for _ in range(depth):
+        body = b"\x91" + msgpack.packb(msgpack.ExtType(2, body))
+
+    with pytest.raises(UnknownCommand) as rejected:
+        First._typed.calls["add"].answer(First().apply(b"1 add(id)" + body))
+
+    assert rejected.value.argument == blamed  # part of the stored reply, so every release must agree on it
 
 
 def test_a_result_that_does_not_fit_is_told_to_the_caller_alone():
