@@ -9,12 +9,14 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from actors.text import one_line
 from raft.machines.protocols import StateMachine
 
 from .registry import Histogram, Sample
 
 DURATION = "machine_command_duration_seconds"
 MOST_NAMES = 100  # each is a label, and costs a time series for every bucket
+MAX_NAME_LENGTH = 100  # a name is repeated in every line of its histogram
 OTHER = "other"  # the name of all further ones
 
 
@@ -63,6 +65,6 @@ class _Measured:
 
     def _name(self, command: bytes) -> str:
         try:
-            return str(self._machine.command_name(command))
+            return one_line(str(self._machine.command_name(command))[:MAX_NAME_LENGTH])
         except Exception:
             return OTHER  # members without metrics go on, too

@@ -82,6 +82,21 @@ class Echo:
         return command.decode()
 
 
+@pytest.mark.contract("A4")
+def test_long_and_unprintable_names_become_short_printable_labels():
+    class Odd(Echo):
+        def command_name(self, command):
+            return command.decode(errors="surrogateescape")
+
+    metrics = Metrics()
+    with LocalCluster(1, machine=Odd, metrics=metrics) as cluster:
+        cluster.propose(b"x" * 10_000, T)
+        cluster.propose(b"a\xff\n", T)
+        names = {dict(labels).get("command") for name, labels in parsed(metrics.text()) if name.startswith("machine_")}
+
+    assert names == {"x" * 100, r"a\udcff\n"}
+
+
 def test_names_are_labels_up_to_a_limit():
     metrics = Metrics()
     with LocalCluster(1, machine=Echo, metrics=metrics) as cluster:
