@@ -26,8 +26,8 @@ def lines(text: str) -> str:
 
 
 def text_of(error: BaseException | None, form: Callable[[object], str] = str) -> str:
-    """Return the text of an error of any origin, whose own methods may raise another one."""
+    """Return the text of an error of any origin, in a form that UTF-8 can encode. Its own methods may raise."""
     try:
-        return form(error)
+        return form(error).encode(errors="backslashreplace").decode()
     except Exception as failure:
         return f"{type(error).__name__}, whose text raises {type(failure).__name__}"

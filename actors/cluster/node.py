@@ -239,8 +239,10 @@ class NodeActor(GeventActor):
         """Go down, because the node's state cannot be trusted after an error, and report the error."""
         assert exception_value is not None
         self._failure = describe(exception_value)
-        self._take_down(f"node {self.id} has failed: {self._failure}")
-        self._on_down(exception_value)
+        try:
+            self._take_down(f"node {self.id} has failed: {self._failure}")
+        finally:  # or the node would be dead while its supervisor reports it as running
+            self._on_down(exception_value)
 
     def crash(self) -> None:
         """Go down at once, as in a power failure: the mailbox and unfinished writes are lost."""

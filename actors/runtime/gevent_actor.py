@@ -389,12 +389,13 @@ class GeventActor(Actor):
                 item.reply_to.set_exception((ActorDeadError, error, None))
 
 
-def describe(error: BaseException | None) -> str:
+def describe(error: BaseException | None, *, with_text: bool = True) -> str:
     """Describe an exception in one line: its type, its text, its notes, and where it was raised.
 
     If it has passed through users' code, all calls there are listed, the innermost first, and none in libraries.
+    Text and notes may quote users' data; `with_text=False` leaves them out.
     """
-    text = f"{type(error).__name__}: {text_of(error)}"
+    text = f"{type(error).__name__}: {text_of(error)}" if with_text else type(error).__name__
     traceback = None if error is None else error.__traceback__
     if traceback is None:
         return text
@@ -402,6 +403,6 @@ def describe(error: BaseException | None) -> str:
     way = " < ".join(
         f"{call.tb_frame.f_code.co_filename}:{call.tb_lineno} in {call.tb_frame.f_code.co_name}" for call in calls
     )
-    notes = getattr(error, "__notes__", None)
+    notes = getattr(error, "__notes__", None) if with_text else None
     noted = ", ".join(map(text_of, notes)) + ": " if isinstance(notes, list) and notes else ""
     return f"{text} ({noted}{way})"

@@ -230,7 +230,7 @@ def test_an_error_that_cannot_be_shown_is_an_answer():
     assert type(told) is NotAnswerable
     assert "ZeroDivisionError" in str(told)
     assert len(str(told)) <= 1000
-    assert "a?b" in str(error_in(of_error(1, ValueError("a\ud800b"))))
+    assert r"a\ud800b" in str(error_in(of_error(1, ValueError("a\ud800b"))))
 
 
 @pytest.mark.contract("C2")

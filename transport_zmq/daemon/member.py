@@ -31,7 +31,7 @@ from actors.storage.policy import NEVER
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
-from raft.observer import ESSENTIAL
+from raft.observer import ESSENTIAL, SnapshotFailed
 from raft.storage.identity import Identity
 from transport_zmq.errors import KeyFileError, NotAnswerable
 from transport_zmq.peers.boards import Boards
@@ -387,6 +387,8 @@ class _Observers:
     def observe(self, event: object) -> None:
         level = getattr(event, "level", ESSENTIAL)
         self._supervisor.observe(event)
+        if type(event) is SnapshotFailed:  # the error's text may quote users' data, so only the log has it
+            event = SnapshotFailed(event.node, event.reason.partition(":")[0], event.retry_ms)
         self.recorder.observe(event)
         trace_id = ""
         if self.tracing is not None and level <= self.tracing.level:

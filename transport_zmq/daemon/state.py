@@ -145,7 +145,7 @@ class State:
 
     def _snapshot_failure(self) -> str | None:
         failure = None if self._actor is None else self._actor.snapshot_failure
-        return None if failure is None else describe(failure)
+        return None if failure is None else describe(failure, with_text=False)
 
     def sessions(self) -> dict[str, int] | None:
         """Return the number of client sessions and its limit; None without a state machine."""

@@ -1,8 +1,10 @@
 """What can be seen of one or two daemons: joining, keys, failures, systemd, logs, state machines, forgetful disks."""
 
 import json
+import re
 import signal
 import socket
+import subprocess
 
 import pytest
 
@@ -108,6 +110,54 @@ def test_a_node_that_fails_ends_the_daemon_with_code_1_and_says_why(tmp_path, cl
     assert (daemon.data / "crash.json").stat().st_mode & 0o777 == 0o600
     assert [event["role"] for event in crash["events"] if event["event"] == "RoleChanged"][-1] == "leader"
     assert crash["raft"]["log"]["commit_index"] > 0
+
+
+QUOTING = """
+class Quoting:
+    def __init__(self):
+        self.last = ""
+
+    def apply(self, command):
+        self.last = command.decode(errors="surrogateescape")
+        if not self.last.isascii():
+            raise ValueError(f"no such command: {self.last}")
+
+    def snapshot(self):
+        return [{"": b""}[self.last]]
+
+    def restore(self, chunks):
+        list(chunks)
+"""
+
+
+@pytest.mark.contract("A4")
+def test_an_error_with_a_lone_surrogate_ends_the_daemon_like_any_other(tmp_path, closing):
+    (tmp_path / "machines.py").write_text(QUOTING, encoding="utf-8")
+    daemon = ready(closing(founder(tmp_path, "--machine", "machines:Quoting")).start(folder=tmp_path))
+
+    with pytest.raises(OutcomeUnknown):
+        closing(Client(daemon.client_address, machine=None)).propose(b"\xff", timeout=2, session=False)
+
+    assert daemon.wait() == 1
+    assert r"the daemon ends: ValueError: no such command: \udcff" in daemon.told
+    assert (daemon.data / "crash.json").exists()
+
+
+def test_the_text_of_a_failed_snapshot_is_in_the_log_but_not_in_status_or_dump(tmp_path, closing):
+    (tmp_path / "machines.py").write_text(QUOTING, encoding="utf-8")
+    options = ("--machine", "machines:Quoting", "--snapshot-entries", "10")
+    daemon = ready(closing(founder(tmp_path, *options)).start(folder=tmp_path))
+    client = closing(Client(daemon.client_address, machine=None))
+    for _ in range(20):
+        client.propose(b"private-key", T)
+    until(lambda: daemon.status["snapshot_failure"] and "KeyError: 'private-key'" in daemon.told)
+
+    with quorate("debug", "dump", "--endpoints", daemon.client_address, stdout=subprocess.PIPE) as command:
+        dump = command.stdout.read()
+
+    assert re.fullmatch(r"KeyError \(.*machines.py:12 in snapshot\)", daemon.status["snapshot_failure"])
+    assert "SnapshotFailed" in dump
+    assert "private-key" not in dump
 
 
 MISTAKE = """
