@@ -146,8 +146,21 @@ class Recovery:
         snapshot of many small chunks never completes.
         """
         self._cluster.scheduler.after(LONGEST_RECOVERY_S * 1_000_000 // 2, self._lose_nothing)
+        self._reunite_moved_members()
         self.run_while_alive(self._converged, "the logs differ")
         self.settled = self._members()  # before a pending membership change adds others
+
+    def _reunite_moved_members(self) -> None:
+        """Restart members that need not find each other (assumption 4) with a current list, as the manual says."""
+        cluster = self._cluster
+        scheduler, places = cluster.scheduler, cluster.network.places
+        if places is None or scheduler.run_until(scheduler.now_us + 3 * self._timeout_us, self._converged):
+            return
+        lost = [cluster.host(id) for id in sorted({id for id, _ in places.lost_links()})]
+        places.tell_addresses(lost)
+        for host in lost:
+            host.crash()
+            host.start()
 
     def _lose_nothing(self) -> None:
         self._cluster.network.weather.drop = 0.0

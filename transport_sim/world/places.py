@@ -78,7 +78,7 @@ class Places:
         for number, host in enumerate(hosts):
             self.moves += 1
             self._at[host.id] = places[number - 1] if swap else f"{host.id}:{7000 + self.moves}"
-        self._tell_addresses(hosts)
+        self.tell_addresses(hosts)
 
     def move_back(self, hosts: Sequence[Host]) -> None:
         """Move machines that are down to their initial addresses, unless another machine is there."""
@@ -86,9 +86,10 @@ class Places:
         for host in hosts:
             if first_place(host.id) not in taken:
                 del self._at[host.id]
-        self._tell_addresses(hosts)
+        self.tell_addresses(hosts)
 
-    def _tell_addresses(self, hosts: Sequence[Host]) -> None:
+    def tell_addresses(self, hosts: Sequence[Host]) -> None:
+        """Give machines a list of all current addresses for their next start."""
         for host in hosts:
             self._told[host.id] = {other.id: self.of(other.id) for other in self._hosts}
 
