@@ -159,9 +159,11 @@ class Follower(Role):
             return  # the log is about to be replaced, with these entries; the leader will send them again
         log = node.log
         prev_index = message.prev_index
-        log.confirm(prev_index, message.prev_term, message.sender)
+        matches = log.term_at(prev_index) == message.prev_term
+        if not matches:
+            log.confirm(prev_index, message.prev_term, message.sender)
         # Entries before the base were committed here, so the leader's log has them too (leader completeness).
-        if log.term_at(prev_index) != message.prev_term and prev_index >= log.base_index:
+        if not matches and prev_index >= log.base_index:
             hint = log.last_at_most(prev_index, message.prev_term)
             hint_term = log.term_at(hint) or 0
             rejected = AppendRejected(node.id, node.term, prev_index, hint, hint_term, self._round)
