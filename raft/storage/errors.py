@@ -67,8 +67,8 @@ class WrongOwner(StorageError):
 
     def __init__(self, owner: str, asked: str) -> None:
         super().__init__(
-            f"the data directory belongs to {owner}, but was opened for {asked}: start it as what it is, or use an "
-            "empty directory"
+            f"the data directory belongs to {owner}, but was opened for {asked}: check the name and the kind of "
+            "the member; to change either, replace it"
         )
         self.owner = owner
         self.asked = asked
