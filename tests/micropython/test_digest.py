@@ -21,7 +21,9 @@ from tests.micropython.scenarios.reached import MARKS
 CHECKOUT = Path(__file__).resolve().parents[2]
 SCENARIOS = tuple(CLUSTERS)
 PYTHON = (sys.executable,)
-HEAP = ("-X", "heapsize=512k")  # a scenario keeps up to five nodes and their network in it
+# Scenarios compile the core from source, which fragments the heap, and the table of names grows by 14 kB at once.
+# tests/micro/test_memory.py measures what a board needs.
+HEAP = ("-X", "heapsize=4m")
 RECORD_ANEW = "python3 -m tests.micropython.record"
 
 
