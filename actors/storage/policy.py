@@ -3,8 +3,8 @@
 * `always`: before it is acknowledged. A member that loses power keeps everything that it has acknowledged.
 * `interval(ms)`: at most so many milliseconds after the write, plus the duration of a sync. Entries reach the operating
   system before they are acknowledged, so a killed process loses nothing. A machine that loses power, or whose disk
-  fails to sync, may lose the entries of the last interval. Terms, votes, truncations and snapshots are always synced
-  first.
+  fails to sync, may lose the entries of the last interval. Terms, votes, truncations, snapshots and membership
+  changes are always synced first.
 
   For the cluster this means: an acknowledged write is lost if the members that lost it, together with members that
   never received it, can elect a leader. In a cluster of three a single power failure is enough, if one of the other

@@ -4,6 +4,8 @@
 power fails: a `Write` becomes durable as `raft.ports.Storage.write` requires.
 """
 
+from raft.entries import CONFIGURATION
+
 from . import ballot, closing, snapshots
 from .ballot import Ballot
 from .disk import CREATE, DELETE, SYNC, SYNC_DIRECTORY, perform
@@ -17,6 +19,7 @@ from .snapshots import SAVED_PART, Received, SnapshotFile, SnapshotWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from raft.entries import Entry
     from raft.messages import SnapshotChunk
     from raft.ready import Write
     from raft.snapshot import Snapshot
@@ -73,6 +76,11 @@ def exists(disk) -> bool:
     return IDENTITY in disk.names()
 
 
+def changes_members(entries: "tuple[Entry, ...]") -> bool:
+    """Whether there is a configuration entry. A member that lost one could be elected by the former voters."""
+    return CONFIGURATION in [entry.kind for entry in entries]
+
+
 class Store:
     """The stored data of a member, opened for writing.
 
@@ -126,7 +134,8 @@ class Store:
 
         Args:
             writes: `Write`s, in the order of their numbers.
-            sync: whether their entries must be durable. Terms, votes, truncations and snapshots always are.
+            sync: whether their entries must be durable. Terms, votes, truncations, snapshots and configuration
+                entries always are.
 
         Returns:
             The operations, and the position to pass to `synced` when they are done.
@@ -143,7 +152,7 @@ class Store:
                 log.move_base(write.base[0], write.base[1])
                 must_sync = True
             if write.entries:
-                must_sync = must_sync or write.entries[0].index <= log.last
+                must_sync = must_sync or write.entries[0].index <= log.last or changes_members(write.entries)
                 log.append(write.entries)
             if write.install is not None:
                 operations += log.flush(True)

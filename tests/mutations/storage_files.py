@@ -146,6 +146,13 @@ STORAGE_FILES = (
         CACHE,
     ),
     in_storage(
+        "a configuration entry is not synced",
+        "store",
+        "    return CONFIGURATION in [entry.kind for entry in entries]\n",
+        "    return False\n",
+        "tests/transport_sim/test_sync_policies.py::test_a_replaced_sole_voter_does_not_lead_again_after_a_power_loss",
+    ),
+    in_storage(
         "the log is purged by the newest snapshot",
         "store",
         "        oldest = int(self._snapshots[0][:20])\n",

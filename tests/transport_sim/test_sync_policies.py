@@ -6,7 +6,7 @@ import pytest
 
 from actors.storage.policy import ALWAYS, NEVER, InvalidPolicy, SyncPolicy
 from raft.actor import Persisted
-from raft.entries import COMMAND, Entry
+from raft.entries import COMMAND, CONFIGURATION, Entry
 from raft.errors import CommittedEntryConflict, InvalidConfig
 from raft.machines.kv import KeyValue
 from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
@@ -236,6 +236,21 @@ def test_terms_and_votes_outlast_every_power_loss():
         assert cluster.node("n2").term > 1
 
 
+@pytest.mark.contract("S8")
+def test_a_replaced_sole_voter_does_not_lead_again_after_a_power_loss():
+    with Scenario(nodes=1, spares=1, sync=LONG) as cluster:
+        cluster.elect("n1")
+        cluster.expect_success(cluster.replace(["n1"], ["n2"]))
+        cluster.expect_leader("n2")
+        cluster.expect_success(cluster.propose())
+        cluster.isolate("n1")
+        cluster.crash("n1")
+        cluster.restart("n1")
+
+        assert not cluster.runs_into(lambda: cluster.node("n1").role.name == "leader")
+        cluster.heal()
+
+
 @pytest.mark.contract("R2")
 def test_at_intervals_who_has_lost_its_tail_is_caught_up_and_counts_on():
     with Scenario(sync=LONG) as cluster:
@@ -445,9 +460,9 @@ class Disk:
         self._number = 0
         self.write(term=1)  # there is no entry without one
 
-    def write(self, *indexes, term=None):
+    def write(self, *indexes, term=None, kind=COMMAND):
         self._number += 1
-        entries = tuple(Entry(index, 1, COMMAND, b"") for index in indexes)
+        entries = tuple(Entry(index, 1, kind, b"") for index in indexes)
         self.disk.write(Write(self._number, term, None, entries))
         self.run(1)
         assert self._number in [message.number for message in self.told if isinstance(message, Persisted)]
@@ -498,6 +513,15 @@ def test_ballots_and_truncations_are_synced_with_all_before_them(indexes, term, 
 
     assert disk.left() == [1, 2]
     assert disk.cut == []
+
+
+def test_a_configuration_entry_is_synced_with_all_before_it(make):
+    disk = make("interval(50)")
+    disk.write(1)
+    disk.write(2, kind=CONFIGURATION)
+    disk.write(3)
+
+    assert disk.left() == [1, 2]
 
 
 def test_who_takes_what_was_synced_is_found_out():

@@ -157,7 +157,7 @@ class Durability:
             state.synced_index = last  # a ballot is synced together with everything written before it
         if write.entries:
             self._follow_disk(host, state, write)
-            if write.entries[0].index <= last:
+            if write.entries[0].index <= last or any(entry.kind == CONFIGURATION for entry in write.entries):
                 state.synced_index = len(state.disk_chain) - 1
         if write.install is not None:
             index = write.install.index

@@ -20,6 +20,7 @@ from raft.ready import Restored, Write
 from raft.saving import SavingFailed
 from raft.snapshot import ChunkRequest, Download, Snapshot
 from raft.storage.fingerprint import EMPTY, extended
+from raft.storage.store import changes_members
 
 from .delays import Delays, DiskSpeed
 from .restorer import in_parts
@@ -332,12 +333,11 @@ class SimDisk(Storage):
         self._changed(write)
 
     def _syncs_all_of(self, write: Write) -> bool:
-        """Whether a write is durable at once, including its entries: by the policy, or because it truncates the log.
-
-        The same rule as in `raft.storage.store.Store.write`.
-        """
+        """Whether a write is durable at once, including its entries; the same rule as in `Store.write`."""
+        if not self.policy.interval_ms or changes_members(write.entries):
+            return True
         truncates = bool(write.entries) and write.entries[0].index <= self.end[1]
-        return not self.policy.interval_ms or truncates or write.base[0] > self.base[0] or write.install is not None
+        return truncates or write.base[0] > self.base[0] or write.install is not None
 
     def _sync_later(self, entries: int) -> None:
         """Schedule the sync for newly written entries, together with those written until then."""
