@@ -150,7 +150,7 @@ STORAGE_FILES = (
         "store",
         "    return CONFIGURATION in [entry.kind for entry in entries]\n",
         "    return False\n",
-        "tests/transport_sim/test_sync_policies.py::test_a_replaced_sole_voter_does_not_lead_again_after_a_power_loss",
+        "tests/transport_sim/test_sync_policies.py::test_a_former_sole_voter_does_not_elect_itself_after_a_power_loss",
     ),
     in_storage(
         "the log is purged by the newest snapshot",

@@ -237,14 +237,15 @@ def test_terms_and_votes_outlast_every_power_loss():
 
 
 @pytest.mark.contract("S8")
-def test_a_replaced_sole_voter_does_not_lead_again_after_a_power_loss():
-    with Scenario(nodes=1, spares=1, sync=LONG) as cluster:
+def test_a_former_sole_voter_does_not_elect_itself_after_a_power_loss():
+    with Scenario(nodes=1, spares=2, sync=LONG) as cluster:
         cluster.elect("n1")
-        cluster.expect_success(cluster.replace(["n1"], ["n2"]))
-        cluster.expect_leader("n2")
-        cluster.expect_success(cluster.propose())
+        cluster.expect_success(cluster.add("n2", "n3"))
+        cluster.run(500)
         cluster.isolate("n1")
         cluster.crash("n1")
+        cluster.expect_leader("n2", "n3")
+        cluster.expect_success(cluster.propose())
         cluster.restart("n1")
 
         assert not cluster.runs_into(lambda: cluster.node("n1").role.name == "leader")
