@@ -53,7 +53,8 @@ ONE_ELECTION := --nodes 3 --max-terms 1 --max-timeouts 1 --max-heartbeats 0 --ma
 
 nightly: bench-memory ## Simulate seeds that the tests do not (NIGHTLY_SEEDS=20000 for a long night), bench-memory too
 	$(MAKE) test ARGS=--random-order
-	QUORATE_SEEDS=1000 $(BIN)/python -m pytest tests/transport_sim/test_many_seeds.py
+	QUORATE_SEEDS=1000 $(BIN)/python -m pytest tests/transport_sim/test_many_seeds.py tests/typed/test_random_runs.py
+	QUORATE_FUZZ_SECONDS=60 $(BIN)/python -m pytest tests/typed/test_examples_fuzzed.py
 	QUORATE_EXAMPLES=20 $(BIN)/python -m pytest tests/raft/test_state_machine.py tests/transport_sim/test_any_schedule.py
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 5
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 3

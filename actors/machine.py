@@ -100,6 +100,11 @@ def takes_snapshots(machine: StateMachine) -> TypeGuard[SnapshotMachine]:
     return _has(machine, "snapshot") and _has(machine, "restore")
 
 
+def declared_name(machine: object) -> str:
+    """Return the name that all versions of a machine share; empty if it has no versions."""
+    return str(getattr(machine, "name", "")) if callable(getattr(machine, "use_version", None)) else ""
+
+
 def _has(machine: StateMachine, method: str) -> bool:
     """Whether a machine has a method; data under its name does not count."""
     return callable(getattr(machine, method, None))

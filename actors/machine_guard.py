@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from actors.log import logger
+from actors.storage.skipped import receipt
 from raft.entries import Entry
 from raft.machines.protocols import StateMachine
 from raft.machines.session_commands import HEADER_BYTES, PLAIN, MalformedCommand, decode, numbers_in
@@ -29,11 +30,16 @@ class MachineGuard:
         node: the id of the node.
         machine: the user's state machine.
         sessions: the same machine with client sessions around it; its methods are replaced by watched ones.
+
+    Attributes:
+        receipt: for the command that has raised, if it can be skipped; see `actors.storage.skipped`.
     """
 
     def __init__(self, node: str, machine: StateMachine, sessions: SessionMachine) -> None:
+        self.receipt = ""
         self._node = node
         self._machine = machine
+        self._sessions = sessions
         self._reported: dict[str, tuple[float, int]] = {}  # by kind of call: when it was logged, and how many since
         sessions.apply = self._watched(sessions.apply)  # type: ignore[method-assign, assignment]
         if isinstance(sessions, SnapshotSessionMachine):
@@ -57,6 +63,8 @@ class MachineGuard:
                 result = apply(entry)
             except Exception as error:
                 error.add_note(f"{self._named(entry)}entry {entry.index}")
+                if _command_in(entry.data) is not None and not self._sessions.has_failed_in_time:
+                    self.receipt = receipt(self._node, entry)
                 raise
             if now_s() - began_s > SLOW_COMMAND_S:
                 self._report(f"apply {self._named(entry)}".rstrip(" ,"), now_s() - began_s, f", at entry {entry.index}")

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 BASE_LEVEL = 1
 """The level that every program supports, and that is assumed for a member that reports none."""
 
-FEATURE_LEVEL = 4
+FEATURE_LEVEL = 5
 """The highest level that this program supports. Raise it with the first code that older programs cannot follow."""
 
 HIGHEST_LEVEL = 10_000

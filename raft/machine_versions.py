@@ -85,7 +85,8 @@ class MachineVersions:
         A later program need not know the versions that were in force before.
         """
         snapshots = self._node.snapshots
-        raised_index = snapshots.goal = self._version.raised_index
+        raised_index = self._version.raised_index
+        snapshots.goal = max(snapshots.goal, raised_index)
         if snapshots.newest is not None and snapshots.newest.index >= raised_index:
             self._node.log.compact(raised_index)
             self._compacted = raised_index

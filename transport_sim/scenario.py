@@ -101,6 +101,7 @@ class Scenario:
         storage: the storage on the disks, one of `host.STORAGES`.
         wanted_limits: limits of client sessions that some machines set when they lead.
         may_move: whether machines may restart at another address, see `move`.
+        compare_ms: the period of comparisons; 0 to compare by the number of entries alone.
         machine: creates the state machine, see `Application`; None for a list of commands with several versions.
         settings: settings of `Config`; defaults apply where none is given.
 
@@ -126,6 +127,7 @@ class Scenario:
         wanted_limits: Mapping[str, SessionLimits] | None = None,
         may_move: bool = False,
         machine: Callable[[], Any] | Sequence[Callable[[], Any]] | None = None,
+        compare_ms: int = 0,
         **settings: int,
     ) -> None:
         ids = [f"n{number}" for number in range(1, nodes + spares + 1)]
@@ -151,6 +153,7 @@ class Scenario:
             programs={id: programs.get(id, BASE_LEVEL) for id in ids} if programs else {},
             storage=storage,
             may_move=may_move,
+            compare_ms=compare_ms,
             application=Application(machine),
         )
         self.story: list[str] = []

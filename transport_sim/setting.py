@@ -35,6 +35,10 @@ REAL_SHARE = 0.25
 PRIORITIES = 0.25
 """Share of the runs in which two initial members are preferred as leaders."""
 
+PROMPT_COMPARISONS = 0.1
+"""Share of our own runs in which members also compare their states on a timer and after restores."""
+COMPARE_MS = 3_000
+
 MOVING = 0.3
 """Share of the runs with crashes in which machines may restart at another address."""
 MOVING_AT_BASE_LEVEL = 0.5
@@ -159,6 +163,7 @@ def draw_setting(
         programs=programs,
         application=application,
         may_move=may_move,
+        compare_ms=COMPARE_MS if of_users or rng.fork("comparisons").happens(PROMPT_COMPARISONS) else 0,
         reserve_bytes=1 << 26 if of_users else rng.fork("reserve").pick((1_000, 10_000, 1 << 26)),
     )
 

@@ -90,6 +90,8 @@ class NodeActor(GeventActor):
     ) -> None:
         super().__init__()
         self.id = id
+        restored = storage.load()
+        skipped = getattr(storage, "skipped", {})
         if tracing is not None:
             storage = TracedStorage(storage, tracing)
         self._storage = storage
@@ -98,14 +100,17 @@ class NodeActor(GeventActor):
         self._timer = GeventTimer(self.actor_ref, clock)
         self._on_down = on_down
         self._failure: str | None = None
-        self._node = Node(id, configuration, config, storage.load(), seed, clock.now_ms())
+        self._node = Node(id, configuration, config, restored, seed, clock.now_ms())
         measured = machine
         if metrics is not None and machine is not None:
             measured = metrics.commands.measured(machine)
         self._sessions = None if measured is None else with_sessions(measured, limits, wanted_limits)
         applies = WitnessMachine() if self._sessions is None else self._sessions
+        self._guard: MachineGuard | None = None
         if machine is not None and self._sessions is not None:
-            MachineGuard(id, machine, self._sessions)
+            self._sessions.skipped = skipped
+            self._guard = MachineGuard(id, machine, self._sessions)
+        self._hooks = getattr(machine, "__quorate__", None)
         if tracing is not None:
             trace_machine(applies, tracing)
         self._restorer = GeventRestorer(self.actor_ref.tell)
@@ -168,6 +173,28 @@ class NodeActor(GeventActor):
             return None
         version = self._sessions.version
         return {"name": version.name or None, "version": version.in_force, "newest": version.newest}
+
+    @property
+    def machine_failures(self) -> int:
+        """How many commands and alarms have raised an exception that the state machine contained."""
+        return 0 if self._sessions is None else self._sessions.failures
+
+    @property
+    def diverged(self) -> tuple[str, ...]:
+        """The members whose state differed at their last comparison; only the leader knows (contract M16)."""
+        if self._sessions is None or self._node.leading is None:
+            return ()
+        return tuple(id for id in self._sessions.state.diverged if id in self._node.configuration.members)
+
+    @property
+    def receipt(self) -> str:
+        """What `quorate wal skip` needs from this member, if a command has stopped it; else empty."""
+        return "" if self._guard is None else self._guard.receipt
+
+    def check_command(self, command: bytes) -> None:
+        """Raise `EntryTooLarge` if decoding a command of the state machine would exceed its limits (contract A3)."""
+        if self._hooks is not None:
+            self._hooks.check(command)
 
     @property
     def session_limits(self) -> SessionLimits | None:

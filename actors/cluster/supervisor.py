@@ -43,6 +43,7 @@ class MemberStatus:
             for a witness.
         snapshot_failure: the exception that the state machine has raised instead of giving its last snapshot; None if
             it gave one. The log grows until the node has one: it goes on trying.
+        diverged: at the leader, the members whose state differed at their last comparison.
     """
 
     id: str
@@ -51,6 +52,7 @@ class MemberStatus:
     refused: Refused | None = None
     sessions: int | None = None
     snapshot_failure: Exception | None = field(default=None, repr=False)
+    diverged: tuple[str, ...] = field(default=(), repr=False)
 
     @property
     def running(self) -> bool:
@@ -153,7 +155,13 @@ class Supervisor:
         if actor is None:
             return MemberStatus(self.id, None, self._failure, self._refused)
         return MemberStatus(
-            self.id, actor.status(), self._failure, self._refused, actor.sessions, actor.snapshot_failure
+            self.id,
+            actor.status(),
+            self._failure,
+            self._refused,
+            actor.sessions,
+            actor.snapshot_failure,
+            actor.diverged,
         )
 
     def observe(self, event: object) -> None:
@@ -180,10 +188,12 @@ class Supervisor:
         return self._actor is not None
 
     def _went_down(self, error: BaseException | None) -> None:
+        receipt = "" if self._actor is None else self._actor.receipt
         self._actor = None
         self._failure = error
         if error is not None:
-            logger.error("node {} is down: {}", self.id, describe(error))
+            remedy = receipt and f"; fix the cause, or see `quorate wal skip --help`: receipt {receipt}"
+            logger.error("node {} is down: {}{}", self.id, describe(error), remedy)
         self._on_down(self.id)
 
 

@@ -1,4 +1,4 @@
-"""`quorate wal`: checks and prints the write-ahead log of a data directory."""
+"""`quorate wal`: checks and prints the write-ahead log of a data directory, and skips a command in it."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import click
 from rich.console import Console
 from rich.table import Table
 
+from actors.storage import skipped
 from actors.storage.real_disk import ReadableDirectory, read_with_retries
 from actors.text import one_line
 from raft.entries import COMMAND, CONFIGURATION, NOOP
@@ -23,7 +24,7 @@ from raft.storage.segment import BASE, RESET, Record
 from raft.storage.snapshots import SnapshotFile
 from raft.storage.walk import walk
 
-from .common import DAMAGED, DIRECTORY, ended_by_reading, opened
+from .common import DAMAGED, DIRECTORY, ended_by_errors, ended_by_reading, opened
 
 KINDS = {NOOP: "noop", COMMAND: "command", CONFIGURATION: "configuration", BASE: "base", RESET: "reset"}
 """Names of the kinds of records. `base`: the log begins after this entry; `reset`: the same, and the log is empty."""
@@ -161,6 +162,23 @@ def dump(directory: Path, as_json: bool) -> None:
             is_damaged = True
     if is_damaged:
         _end_by_damage(directory)
+
+
+@command.command(short_help="Skip a command that stops every member.")
+@click.argument("directory", type=DIRECTORY)
+@click.argument("receipts", metavar="RECEIPT...", nargs=-1, required=True)
+@click.option("--without", metavar="ID", multiple=True, help="A member that is lost, or never received the entry.")
+def skip(directory: Path, receipts: tuple[str, ...], without: tuple[str, ...]) -> None:
+    """Make the stopped member of DIRECTORY skip a command that its state machine cannot apply.
+
+    Each member logs a RECEIPT when it stops at the command. Pass those of all members, which show that none has applied
+    it. Do this in every member's directory before you start any of them.
+
+    Exit code 0, or 1 when the directory is damaged, or 2 when nothing was changed for another reason.
+    """
+    with ended_by_errors(directory, directory):
+        index = skipped.skip(directory, receipts, without)
+    click.echo(f"This member will skip entry {index}. Run the same command for every other member, then start them.")
 
 
 def _as_object(name: str, record: Record) -> dict[str, Any]:

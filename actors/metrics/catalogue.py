@@ -148,6 +148,16 @@ SECTIONS = {
             ("command",),
             _COMMANDS_S,
         ),
+        Metric(
+            "machine_failures_total",
+            COUNTER,
+            "Commands and alarms of a typed machine that raised an exception; those replayed at a start count again.",
+        ),
+        Metric(
+            "machine_diverged_members",
+            GAUGE,
+            "Members whose state differed at their last comparison. Only the leader reports it.",
+        ),
     ),
     "Snapshots": (
         Metric("snapshot_taken_total", COUNTER, "Snapshots that the member has taken of its state machine."),

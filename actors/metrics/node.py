@@ -75,6 +75,14 @@ class Member(Protocol):
     def committed(self) -> tuple[int, Configuration]:
         """The commit index, and the configuration as of that entry."""
 
+    @property
+    def machine_failures(self) -> int:
+        """How many exceptions the state machine has contained since the node started."""
+
+    @property
+    def diverged(self) -> tuple[str, ...]:
+        """The members whose state differs, if this one leads."""
+
 
 class NodeMetrics:
     """Counts what happens at a node, over all its starts; an `Observer` and a `Source`.
@@ -91,6 +99,7 @@ class NodeMetrics:
         self._leader_changes = 0
         self._leader: str | None = None
         self._proposals = 0
+        self._earlier_failures = 0  # of the state machine, before the last start
         self._batches = Histogram("raft_batch_entries")
         self._commits = Histogram("raft_commit_duration_seconds")
         self._uncommitted: deque[tuple[int, float]] = deque(maxlen=MOST_BATCHES)  # last index, beginning of the turn
@@ -108,7 +117,12 @@ class NodeMetrics:
 
     def end(self) -> None:
         """The node has gone down: from now on there are only counters."""
+        self._earlier_failures = self._failures
         self._member = self._node = None
+
+    @property
+    def _failures(self) -> int:
+        return self._earlier_failures + (0 if self._member is None else self._member.machine_failures)
 
     def observe(self, event: object) -> None:
         """Count an event of the node."""
@@ -157,6 +171,7 @@ class NodeMetrics:
         yield Sample("server_proposals_total", self._proposals)
         yield Sample("raft_batch_entries", self._batches)
         yield Sample("raft_commit_duration_seconds", self._commits)
+        yield Sample("machine_failures_total", self._failures)
         yield from self.commands.samples()
         if self._member is not None and self._node is not None:
             yield from self._of_running(self._member, self._node)
@@ -188,6 +203,7 @@ class NodeMetrics:
         yield Sample("disk_full", status.disk_full)
         yield Sample("mailbox_messages", len(member.actor_inbox))
         if leads:
+            yield Sample("machine_diverged_members", len(member.diverged))
             yield from _of_leader(status)
 
 

@@ -36,7 +36,7 @@ from raft.storage.identity import Identity, read_identity
 from raft.storage.log import SEGMENT_BYTES
 from raft.storage.store import Store
 
-from . import first_limits, transfers
+from . import first_limits, skipped, transfers
 from .alarms import LoopAlarms
 from .batches import Batches
 from .disk_latency import DiskLatency
@@ -88,6 +88,7 @@ class DirectoryStorage:
         self.policy = policy
         self.store: Store | None = None
         self.fsyncs: Histogram | None = None
+        self.skipped: dict[int, int] = {}  # see `skipped.py`; known after `load`
         self._node = node
         self._is_witness = is_witness
         self._first = b"" if first is None else first.encode()
@@ -139,6 +140,7 @@ class DirectoryStorage:
             incarnation = 1 + secrets.randbelow(LARGEST_INCARNATION)
             store.create(disk, Identity(self._node, incarnation, self._is_witness, self._first), self._segment_bytes)
         self.store = Store(disk, self._segment_bytes)
+        self.skipped = skipped.read(self.directory)
         if self._limits is not None and first_limits.FILE not in disk.names():
             # Before any entry is written that depends on them. If there is no space for them, there is none for a log.
             carry_out(disk, first_limits.creation(self._limits))

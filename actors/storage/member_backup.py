@@ -24,7 +24,7 @@ from raft.storage.errors import DamagedStorage, StorageError
 from raft.storage.recovery import Recovered, recover
 from raft.storage.snapshots import SnapshotFile
 
-from . import first_limits
+from . import first_limits, skipped
 from .backup_file import BackupFile, check_is_free, write_backup
 from .bootstrap import MachineFailed, Told
 from .real_disk import read_with_retries
@@ -103,6 +103,8 @@ def backup_directory(
             raise MachineNeeded(covered, snapshot.index)
         configurations = _log(found).configurations
         core.follow_levels(lambda index: configurations.at(index).feature_level)
+        core.skipped = skipped.read(directory)
+        core.state.is_outdated = lambda index, stamp_ms: True  # there is nobody to compare with
         return write_backup(file, snapshot, _content(core, stored, entries, told), force=force)
     finally:
         disk.close()

@@ -18,13 +18,13 @@ from raft.storage.identity import FILE as IDENTITY
 from raft.storage.identity import Identity, read_identity
 from raft.storage.snapshots import PART
 
-from . import address_file, first_limits
+from . import address_file, first_limits, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held
 
 CRASH = "crash.json"
 """The file in which a daemon leaves what it was doing when it failed."""
 
-_REPLACED = (address_file.FILE, first_limits.FILE, CRASH)  # each by a new file
+_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH)  # each by a new file
 _BESIDE_THE_LOG = (LOCK,) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # every file of a member begins so, unless it is empty or all zeros

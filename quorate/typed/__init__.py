@@ -8,11 +8,14 @@ from typing import TYPE_CHECKING
 from actors.lazy import names_from
 
 if TYPE_CHECKING:
+    from .calls import AsyncCalls
     from .declarations import Since, command, query
-    from .errors import InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument, WrongState
+    from .errors import CommandFailed, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument, WrongState
     from .machine import Machine
 
 __all__ = [
+    "AsyncCalls",
+    "CommandFailed",
     "InvalidMachine",
     "Machine",
     "NeedsVersion",
@@ -28,8 +31,9 @@ __all__ = [
 __getattr__ = names_from(
     __name__,
     {
+        ".calls": "AsyncCalls",
         ".declarations": "Since command query",
-        ".errors": "InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState",
+        ".errors": "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState",
         ".machine": "Machine",
     },
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from heapq import heapify, heappop, heappush
 from typing import Any, NamedTuple
 
+MAX_ALARMS = 1_000_000
 SPARE = 64  # canceled alarms that may stay in the heap, beside as many as there are others
 
 
@@ -32,6 +33,9 @@ class Alarms:
         self._set: dict[Alarm, tuple[int, int]] = {}  # when it is due, and a number that grows with each call of `set`
         self._heap: list[tuple[int, int, Alarm]] = []  # also has alarms that were canceled or set again
         self._number = 0
+
+    def __len__(self) -> int:
+        return len(self._set)
 
     def set(self, alarm: Alarm, due_ms: int) -> None:
         """Set an alarm, or set it again for another time."""

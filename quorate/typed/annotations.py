@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
+import builtins
 import dataclasses
 import inspect
-import re
 import sys
 import types
-from collections import deque
-from collections.abc import Callable
-from datetime import date, datetime, timedelta
-from decimal import Decimal
+from collections import Counter, OrderedDict, abc, defaultdict, deque
+from collections.abc import Callable, Iterator
+from copy import deepcopy
 from enum import Enum, Flag
 from functools import partial
 from operator import attrgetter
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
-from uuid import UUID
 
 from .constants import example_of
+from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .errors import InvalidMachine
-from .kinds import Choice, Converted, Items, Kind, Mapping, Member, Natural, OneOf, OrNone, Plain, Row
-from .records import Record, default_of
+from .kinds import Composite, Kind, reachable
+from .records import Field, Models, Named, Record, Tuples, TypedDicts
+from .scalars import CONVERTED, Choice, Member, Plain
+from .type_names import written
 
 NONE = type(None)
 
@@ -32,21 +33,15 @@ _PLAIN: dict[Any, tuple[type, ...]] = {
     str: (str,),
     bytes: (bytes,),
 }
-_MICROSECOND = timedelta(microseconds=1)
-_CONVERTED = {
-    datetime: Converted(datetime, datetime.isoformat, datetime.fromisoformat),
-    date: Converted(date, date.isoformat, date.fromisoformat),
-    timedelta: Converted(
-        timedelta, lambda span: span // _MICROSECOND, lambda count: timedelta(microseconds=count), timedelta
-    ),
-    UUID: Converted(UUID, lambda id: id.bytes, lambda data: UUID(bytes=data)),
-    Decimal: Converted(Decimal, str, Decimal, Decimal),
-}
+_UNIONS = (Union, types.UnionType)
 _MANY = (list, set, frozenset, deque)
-_COLLECTIONS = (*_MANY, tuple, dict)
+_DICTS = (dict, OrderedDict, defaultdict, Counter)
+_COLLECTIONS = (*_MANY, *_DICTS, tuple, abc.Sequence, abc.MutableSequence, abc.Mapping, abc.MutableMapping)
+_QUALIFIERS = ("Required", "NotRequired", "ReadOnly")  # of the keys of a TypedDict
 KNOWN = (
-    "None, bool, int, float, str, bytes, list, tuple, set, frozenset, dict, deque, dataclasses, enums, Literal, "
-    "datetime, date, timedelta, UUID, Decimal, unions of these, or Any for what JSON has"
+    "None, bool, int, float, str, bytes, list, tuple, set, frozenset, dict, deque, defaultdict, Counter, OrderedDict, "
+    "Sequence, Mapping, dataclasses, NamedTuple, TypedDict, pydantic models, enums, Literal, datetime, date, "
+    "timedelta, UUID, Decimal, unions of these, or Any for what JSON has"
 )
 
 
@@ -63,11 +58,34 @@ class Since(NamedTuple):
     version: int
 
 
+def _layers(annotation: Any) -> Iterator[Any]:
+    """Yield an annotation and those inside it that describe the same value, or the same unless it is None."""
+    while True:
+        yield annotation
+        origin, parts = get_origin(annotation), get_args(annotation)
+        if origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS:
+            annotation = parts[0]
+        elif origin in _UNIONS and len(parts) == 2 and NONE in parts:
+            annotation = parts[parts[0] is NONE]
+        elif _is_alias(annotation) and annotation not in get_args(annotation.__value__):
+            annotation = annotation.__value__
+        else:
+            return
+
+
+def _is_alias(annotation: Any) -> bool:
+    return type(annotation).__name__ == "TypeAliasType"
+
+
+def marks_of(annotation: Any) -> list[int]:
+    """Return the versions of the `Since` marks that are outermost in an annotation."""
+    extras = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
+    return [extra.version for extra in extras if isinstance(extra, Since)]
+
+
 def since_of(annotation: Any) -> int:
     """Return the version with which an annotated argument or field came."""
-    if get_origin(annotation) is Annotated:
-        return next((extra.version for extra in get_args(annotation)[1:] if isinstance(extra, Since)), 1)
-    return 1
+    return next((version for layer in _layers(annotation) for version in marks_of(layer)), 1)
 
 
 def annotations_of(thing: Any, module: str) -> dict[str, Any]:
@@ -80,9 +98,9 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
     try:
         return get_type_hints(
             # Not the class itself: a command that is called `list` would hide the type.
-            type("", (), {"__annotations__": inspect.get_annotations(thing), "__module__": module}),
+            type("", (), {"__annotations__": _unresolved(thing), "__module__": module}),
             globalns=names,
-            localns={},
+            localns={thing.__name__: thing} if isinstance(thing, type) and thing.__name__ not in names else {},
             include_extras=True,
         )
     except NameError as error:
@@ -92,111 +110,235 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
         ) from None
 
 
-def written(annotation: Any) -> str:
-    """Return an annotation as in source code, without modules."""
-    if annotation is NONE:
-        return "None"
-    if isinstance(annotation, type) and not get_args(annotation):
-        return annotation.__name__
-    return re.sub(r"(?:[\w<>]+\.)+", "", str(annotation)).replace("NoneType", "None")
+def _unresolved(thing: Any) -> dict[str, Any]:
+    """Return the annotations as they were written.
+
+    From Python 3.14 on they are evaluated when the class is complete (PEP 649), so that a method called `list` hides
+    the type even from the annotations above it. They are evaluated here without such members of the class.
+    """
+    annotate = getattr(thing, "__annotate__", None)
+    if not inspect.isfunction(annotate) or "__classdict__" not in annotate.__code__.co_freevars:
+        return dict(inspect.get_annotations(thing))
+    cells = dict(zip(annotate.__code__.co_freevars, annotate.__closure__ or (), strict=True))
+    outer = {*annotate.__globals__, *vars(builtins), *cells}
+    members = cells["__classdict__"].cell_contents.items()
+    cells["__classdict__"] = types.CellType(
+        {name: value for name, value in members if name not in outer or isinstance(value, type) or get_origin(value)}
+    )
+    annotations = dict(types.FunctionType(annotate.__code__, annotate.__globals__, closure=tuple(cells.values()))(1))
+    inspect.unwrap(thing).__annotations__ = annotations  # for `inspect.signature`, and whoever else asks
+    return annotations
 
 
 class Kinds:
-    """Makes kinds, one for each type.
-
-    Args:
-        is_strict: see `Record`.
+    """Makes kinds, one for each type. They are usable after `finish`.
 
     Attributes:
-        latest: the latest version with which a field of a dataclass came.
+        latest: the latest version with which a field of a record came.
     """
 
-    def __init__(self, is_strict: bool) -> None:
+    def __init__(self) -> None:
         self.latest = 1
-        self._is_strict = is_strict
-        self._records: dict[type, Record | None] = {}  # None while it is made
+        self._named: dict[type, Named] = {}
+        self._hashed: list[tuple[str, Kind]] = []  # collections, with the kind of the values that they hash
+        self._aliases: list[Any] = []  # those that are being resolved
 
-    def of(self, annotation: Any) -> Kind:
-        """Return the kind of an annotation.
+    def of(self, annotation: Any, is_whole: bool = True) -> Kind:
+        """Return the kind of an annotation; `is_whole` if it describes a whole field, argument or result.
 
         Raises:
             InvalidMachine: values of this type cannot travel.
         """
         origin, parts = get_origin(annotation), get_args(annotation)
         text = written(annotation)
-        if origin is Annotated:
-            return self.of(parts[0])
+        if not is_whole and marks_of(annotation):
+            raise InvalidMachine(f"Since in {text} marks only a part of a value; put it around the whole annotation")
+        if origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS:
+            return self.of(parts[0], is_whole)
         if hasattr(annotation, "__supertype__"):  # NewType
-            return self.of(annotation.__supertype__)
-        if type(annotation).__name__ == "TypeAliasType":
-            return self.of(annotation.__value__)
+            return self.of(annotation.__supertype__, False)
+        if _is_alias(annotation):
+            return self._alias(annotation, is_whole)
         if annotation is None:
             annotation = NONE
         if annotation in (Any, object):
             return Natural()
-        if origin in (Union, types.UnionType):
-            return self._union(text, [part for part in parts if part is not NONE], NONE in parts)
+        if origin in _UNIONS:
+            others = [part for part in parts if part is not NONE]
+            return _union(text, [self.of(part, is_whole and len(others) == 1) for part in others], NONE in parts)
         if origin is Literal and {NONE, bool, int, str, bytes}.issuperset(map(type, parts)):
             return Choice(text, parts)
         collection = annotation if origin is None else origin
-        if not parts and collection in _COLLECTIONS and annotation != tuple[()]:
-            raise InvalidMachine(f"{text} does not say what is in it; write {example_of(collection)}, for example")
-        if origin in _MANY:
-            return Items(text, origin, self.of(parts[0]))
-        if origin is tuple and parts[1:] == (...,):
-            return Items(text, tuple, self.of(parts[0]))
-        if origin is tuple:
-            return Row(text, [self.of(part) for part in parts])
-        if origin is dict:
-            return Mapping(text, self.of(parts[0]), self.of(parts[1]))
+        if collection in _COLLECTIONS:
+            if not parts and annotation != tuple[()]:
+                example = example_of(collection) or f"{collection.__name__}[…]"
+                raise InvalidMachine(f"{text} does not say what is in it; write {example}, for example")
+            return self._collection(text, collection, parts)
         if isinstance(annotation, type):
             return self._class(annotation, text)
         raise _impossible(text)
 
-    def _class(self, cls: type, text: str) -> Kind:
+    def field(
+        self, owner: str, name: str, annotation: Any, default: Callable[[], Any] | None, is_optional: bool = True
+    ) -> Field:
+        """Return a field of a record or of a machine."""
+        kind = in_place(f"{owner}.{name}", partial(self.of, annotation))
+        since = since_of(annotation)
+        self.latest = max(self.latest, since)
+        return Field(name, kind, default, since, bool(marks_of(annotation)), is_optional or since > 1)
+
+    def finish(self) -> None:
+        """Find the recursive classes.
+
+        Raises:
+            InvalidMachine: instances of a mutable one would be hashed, which a restore does before they are complete.
+        """
+        for kind in self._named.values():
+            kind.is_recursive = kind in reachable(kind.inner)
+            kind.is_linked = kind.is_recursive and kind.is_mutable and isinstance(kind, Record)
+        for union in reachable(self._named.values()):
+            if isinstance(union, OneOf):
+                union.is_recursive = union in reachable(union.inner)
+        for text, key in self._hashed:
+            for inner in reachable([key]):
+                if isinstance(inner, Composite) and inner.is_linked:
+                    raise InvalidMachine(
+                        f"{text} hashes {inner.text}, which is mutable and recursive; use a list, or ids"
+                    )
+
+    def _alias(self, alias: Any, is_whole: bool) -> Kind:
+        if alias in self._aliases:
+            raise InvalidMachine(f"the alias {alias.__name__} contains itself; use a dataclass, or Any")
+        self._aliases.append(alias)
+        try:
+            return self.of(alias.__value__, is_whole)
+        finally:
+            self._aliases.pop()
+
+    def _collection(self, text: str, cls: Any, parts: tuple[Any, ...]) -> Kind:
+        if cls is tuple and parts[1:] != (...,):
+            return Row(text, [self.of(part, False) for part in parts])
+        first = self.of(parts[0], False)
+        if cls in (abc.Sequence, abc.MutableSequence):
+            return OneOf(text, [Items(each.__name__, each, first) for each in (list, tuple, deque)], list)
+        if cls in (set, frozenset) or issubclass(cls, abc.Mapping):
+            self._hashed.append((text, first))
+        if not issubclass(cls, abc.Mapping):
+            return Items(text, cls, first)
+        item = self.of(int if cls is Counter else parts[1], False)
+        if cls is defaultdict and item.empty is None:
+            raise InvalidMachine(f"there is no empty {item.text} to be the default of {text}; use a dict")
+        if cls in _DICTS:
+            return Mapping(text, cls, first, item)
+        return OneOf(text, [Mapping(each.__name__, each, first, item) for each in _DICTS], dict)
+
+    def _class(self, cls: Any, text: str) -> Kind:
         if cls in _PLAIN:
             return Plain(text, _PLAIN[cls], (lambda: None) if cls is NONE else cls)
-        if cls in _CONVERTED:
-            return _CONVERTED[cls]
+        if cls in CONVERTED:
+            return CONVERTED[cls]
         if issubclass(cls, Flag):
             return Member(cls, lambda flag: flag.value, cls)
         if issubclass(cls, Enum):
             return Member(cls, attrgetter("name"), cls.__members__.__getitem__)
-        if dataclasses.is_dataclass(cls):
-            return self._record(cls)
-        raise _impossible(text)
+        if cls in self._named:
+            return self._named[cls]
+        describe = next((each for recognizes, each in _RECORDS if recognizes(cls)), None)
+        if describe is None:
+            raise _impossible(text)
+        kind, members = describe(cls)
+        self._named[cls] = kind
+        aliases, self._aliases = self._aliases, []  # an alias may recur through a class
+        fields = [self.field(cls.__name__, *member) for member in members]
+        self._aliases = aliases
+        for field in fields:
+            check_default(f"{cls.__name__}.{field.name}", field.since, field.default is not None)
+        kind.define(fields)
+        return kind
 
-    def _union(self, text: str, parts: list[Any], or_none: bool) -> Kind:
-        kinds = [self.of(part) for part in parts]
-        if all(kind.types for kind in kinds):
-            plain = frozenset((NONE,) if or_none else ()).union(*[kind.types for kind in kinds])
-            return Plain(text, plain, (lambda: None) if or_none else None)
-        kind = kinds[0] if len(kinds) == 1 else OneOf(text, kinds)
-        return OrNone(text, kind) if or_none else kind
 
-    def _record(self, cls: type) -> Kind:
-        if cls in self._records:
-            known = self._records[cls]
-            if known is None:
-                raise InvalidMachine(
-                    f"{cls.__name__} contains itself; keep a dict of them, and refer to each by its key"
-                )
-            return known
-        self._records[cls] = None
-        annotations: dict[str, Any] = {}
-        for base in reversed(cls.__mro__):
-            if base is not object:
-                annotations |= annotations_of(base, base.__module__)
-        fields = []
-        for field in dataclasses.fields(cls):
-            annotation = annotations[field.name]
-            since = since_of(annotation)
-            self.latest = max(self.latest, since)
-            place = f"{cls.__name__}.{field.name}"
-            check_default(place, since, default_of(field) is not None)
-            fields.append((field, in_place(place, partial(self.of, annotation)), since))
-        made = self._records[cls] = Record(cls, fields, self._is_strict)
-        return made
+def _union(text: str, kinds: list[Kind], or_none: bool) -> Kind:
+    if all(kind.types for kind in kinds):
+        plain = frozenset((NONE,) if or_none else ()).union(*[kind.types for kind in kinds])
+        return Plain(text, plain, (lambda: None) if or_none else None)
+    kind = kinds[0] if len(kinds) == 1 else OneOf(text, kinds)
+    return OrNone(text, kind) if or_none else kind
+
+
+# Classes with fields
+
+_Member = tuple[str, Any, Callable[[], Any] | None, bool]
+"""The last four arguments of `Kinds.field`."""
+
+
+def _inherited(cls: type) -> dict[str, Any]:
+    annotations: dict[str, Any] = {}
+    for base in reversed(cls.__mro__[:-1]):
+        annotations |= annotations_of(base, base.__module__)
+    return annotations
+
+
+def _constant(value: Any) -> Callable[[], Any]:
+    return lambda: value
+
+
+def _dataclass(cls: Any) -> tuple[Named, list[_Member]]:
+    annotations = _inherited(cls)
+    members: list[_Member] = []
+    has_defaults = True
+    for field in dataclasses.fields(cls):
+        default = None if field.default is dataclasses.MISSING else _constant(field.default)
+        factory = None if field.default_factory is dataclasses.MISSING else field.default_factory
+        members.append((field.name, annotations[field.name], factory or default, factory in (None, *_COLLECTIONS)))
+        has_defaults = has_defaults and (factory is not None or default is not None or not field.init)
+    is_value = cls.__dataclass_params__.frozen and cls.__dataclass_params__.eq
+    return Record(cls, cls if has_defaults else None, not is_value), members
+
+
+def _named_tuple(cls: Any) -> tuple[Named, list[_Member]]:
+    annotations, defaults = _inherited(cls), cls._field_defaults
+    if not annotations.keys() >= set(cls._fields):
+        raise InvalidMachine(f"the fields of {cls.__name__} have no types; derive it from typing.NamedTuple")
+    members: list[_Member] = [
+        (name, annotations[name], partial(deepcopy, defaults[name]) if name in defaults else None, True)
+        for name in cls._fields
+    ]
+    return Tuples(cls, cls if len(defaults) == len(members) else None, False), members
+
+
+def _typed_dict(cls: Any) -> tuple[Named, list[_Member]]:
+    members: list[_Member] = []
+    for name, annotation in annotations_of(cls, cls.__module__).items():
+        # `__required_keys__` does not see qualifiers in annotations that are strings.
+        qualifiers = {getattr(get_origin(layer), "_name", None) for layer in _layers(annotation)}
+        is_required = "Required" in qualifiers or (name in cls.__required_keys__ and "NotRequired" not in qualifiers)
+        members.append((name, annotation, None if is_required else NONE, True))
+    return TypedDicts(cls, None if any(member[2] is None for member in members) else dict, True), members
+
+
+def _model(cls: Any) -> tuple[Named, list[_Member]]:
+    if cls.model_config.get("extra") == "allow" or cls.__private_attributes__:
+        raise InvalidMachine(f"{cls.__name__} has extra or private attributes, which would be lost; make them fields")
+    if cls.model_config.get("use_enum_values"):
+        raise InvalidMachine(f"with use_enum_values, {cls.__name__} holds other types than it declares; turn that off")
+    if not cls.__pydantic_complete__ and not cls.model_rebuild(raise_errors=False):
+        raise InvalidMachine(f"the annotations of {cls.__name__} cannot be resolved; call its model_rebuild() first")
+    members: list[_Member] = []
+    for name, field in cls.model_fields.items():
+        marks = [extra for extra in field.metadata if isinstance(extra, Since)]
+        annotation = Annotated[field.annotation, marks[0]] if marks else field.annotation
+        default = None if field.is_required() else partial(field.get_default, call_default_factory=True)
+        members.append((name, annotation, default, field.default_factory in (None, *_COLLECTIONS)))
+    has_defaults = all(member[2] is not None for member in members)
+    return Models(cls, cls if has_defaults else None, not cls.model_config.get("frozen")), members
+
+
+_RECORDS: list[tuple[Callable[[Any], bool], Callable[[Any], tuple[Named, list[_Member]]]]] = [
+    (dataclasses.is_dataclass, _dataclass),
+    (lambda cls: issubclass(cls, tuple) and hasattr(cls, "_fields"), _named_tuple),
+    (lambda cls: issubclass(cls, dict) and hasattr(cls, "__required_keys__"), _typed_dict),
+    (lambda cls: hasattr(cls, "__pydantic_complete__") and hasattr(cls, "model_fields_set"), _model),
+]
 
 
 def in_place(place: str, make: Callable[[], Kind]) -> Kind:

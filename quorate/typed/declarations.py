@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from typing import Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, Concatenate, Literal, NamedTuple, ParamSpec, Protocol, TypeVar, overload
 
 from .annotations import Since
 from .errors import InvalidMachine
@@ -15,11 +15,16 @@ P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
 R = TypeVar("R")
 
+Consistency = Literal["linearizable", "lease", "stale"]
+
 _MARK = "_quorate_mark"
 
 
 class Command(Protocol[P, R_co]):
-    """What type checkers see of a command, on a machine as on its client. Every call of a client takes `timeout=`."""
+    """What type checkers see of a command, on a machine as on its client.
+
+    No type can add a keyword to other parameters, so a call with `timeout=` is not checked; one after `options` is.
+    """
 
     @overload
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R_co: ...
@@ -31,7 +36,20 @@ class Command(Protocol[P, R_co]):
 class Query(Command[P, R_co], Protocol[P, R_co]):
     """The same for a query. On a client, `wait` waits until the answer is not None."""
 
-    def wait(self, *args: Any, timeout: float | None = None, **kwargs: Any) -> R_co | None: ...
+    @overload
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R_co: ...
+
+    @overload
+    def __call__(self, *args: Any, timeout: float, **kwargs: Any) -> R_co: ...
+
+    @overload
+    def __call__(self, *args: Any, consistency: Consistency, **kwargs: Any) -> R_co: ...
+
+    @overload
+    def wait(self, *args: P.args, **kwargs: P.kwargs) -> R_co | None: ...
+
+    @overload
+    def wait(self, *args: Any, timeout: float | None, **kwargs: Any) -> R_co | None: ...
 
 
 class Mark(NamedTuple):
@@ -54,7 +72,7 @@ def command(method: Any = None, /, *, since: int = 1) -> Any:
 
     Annotate every argument and the result. The method may change the fields of the machine. It must be deterministic:
     no clock except `now_ms`, no randomness, no order of sets. To refuse, raise `Refused` before anything is changed;
-    any other exception stops every member.
+    after any other exception the caller gets `CommandFailed`, and what was changed stays changed.
 
     Args:
         method: the method.

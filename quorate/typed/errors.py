@@ -17,11 +17,20 @@ class WrongState(RaftError, TypeError):
     """A field holds a value that its annotation does not allow, so a snapshot of it could not be restored."""
 
 
+class CommandFailed(RaftError):
+    """The command raised an exception. What it changed before that stays changed, on every member."""
+
+    def __init__(self, command: str) -> None:
+        super().__init__(
+            f"{command} failed with an exception and may have had partial effect; the members' logs have the traceback"
+        )
+
+
 class Refused(RaftError):
     """The machine has refused a command or a query, and nothing was changed.
 
     Raise it in a command, before that changes anything. It reaches the caller, also as a subclass of your own, with its
-    text.
+    text and its attributes.
     """
 
 

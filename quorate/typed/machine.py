@@ -6,53 +6,31 @@ It implements the interface of `raft.machines.protocols`, which speaks of bytes:
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, overload
 
-from . import snapshots
-from .alarms import Alarm, Alarms
-from .annotations import Kinds
-from .errors import Refused
-from .kinds import Kind, Misfit
-from .packing import pack, pack_refusal
-from .requests import REFUSED, UNFIT, UNKNOWN, Rejected, Requests
+from .alarms import MAX_ALARMS, Alarm
+from .containers import PLAIN
+from .packing import pack
+from .records import initial
+from .replica import Hooks, Replica
 from .specification import Specification
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from actors.cluster.local_cluster import LocalCluster
+    from transport_zmq.client.async_client import AsyncClient
     from transport_zmq.client.client import Client
+
+    from .calls import AsyncCalls
+    from .declarations import Consistency
 
 Args = TypeVarTuple("Args")
 
 _NOTHING = pack(None)  # the answer to most commands
-_SIMPLE = frozenset((type(None), bool, int, float, str, bytes))
-_ALARMS = ""  # the name under which snapshots have the alarms
-_ALARMS_KIND = Kinds(is_strict=True).of(
-    list[tuple[int, str, tuple[None | bool | int | float | str | bytes, ...]]]  # when, method, arguments
-)
+_NEVER_MS = 1 << 48  # thousands of years; a timer could not even be set to some later times
 _SETTINGS = frozenset(("name", "version", "oldest", "comparable"))
-
-
-class _Inside:
-    """What a machine knows beside its fields.
-
-    Attributes:
-        version: the version in force.
-        made_by: the version that has made the state; None before the first one is known.
-        now_ms: the log time.
-        alarms: the alarms that are set.
-    """
-
-    __slots__ = ("alarms", "made_by", "now_ms", "version")
-
-    def __init__(self, version: int) -> None:
-        self.version = version
-        self.made_by: int | None = None
-        self.now_ms = 0
-        self.alarms = Alarms()
 
 
 class Machine:
@@ -72,6 +50,9 @@ class Machine:
     Annotated fields are its state. Each begins with the value that the class gives it, or else with the empty value of
     its type. Snapshots have all fields, so no others can be set.
 
+    An exception in a command or an alarm fails only that call. With `class Counters(Machine, stop_on_error=True)` it
+    stops every member instead.
+
     Attributes:
         name: tells machines apart: members and clients of one cluster have machines of one name. By default, it is that
             of the class.
@@ -87,10 +68,13 @@ class Machine:
 
     _is_named: ClassVar[bool] = False
     _typed: ClassVar[Specification]
-    _inside: _Inside
+    _stops_on_error: ClassVar[bool] = False
+    _inside: Replica
 
-    def __init_subclass__(cls, **kwargs: Any) -> None:
+    def __init_subclass__(cls, stop_on_error: bool | None = None, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
+        if stop_on_error is not None:
+            cls._stops_on_error = stop_on_error
         if "name" in vars(cls):
             cls._is_named = True
         elif not cls._is_named:
@@ -100,8 +84,8 @@ class Machine:
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:
         """Create the state, so that a subclass needs no `super().__init__()`."""
         machine = super().__new__(cls)
-        vars(machine)["_inside"] = _Inside(cls.version)
-        vars(machine).update((name, field.initial()) for name, field in cls._typed.fields.items())
+        vars(machine)["_inside"] = Replica(cls.version)
+        vars(machine).update((name, initial(field)) for name, field in cls._typed.fields.items())
         return machine
 
     # For commands
@@ -130,12 +114,20 @@ class Machine:
             after_ms: milliseconds, at least 1.
             method: the method. A later version of the class must still have it.
             args: its arguments: None, bool, int, float, str or bytes.
+
+        Raises:
+            OverflowError: a million alarms are pending.
         """
-        self._inside.alarms.set(self._alarm(method, args), self.now_ms + max(1, int(after_ms)))
+        inside, alarm = self._inside, _alarm_of(self, method, args)
+        due_ms = inside.now_ms + max(1, int(after_ms))
+        # To move an alarm, cancel it first: `set` would keep its old arguments for snapshots, where 1 equals 1.0.
+        if not inside.is_first and not inside.alarms.cancel(alarm) and len(inside.alarms) >= MAX_ALARMS:
+            raise OverflowError(f"{MAX_ALARMS:,} alarms are pending; cancel some, or let one alarm serve many items")
+        inside.alarms.set(alarm, due_ms)
 
     def cancel_alarm(self, method: Callable[[*Args], object], *args: *Args) -> bool:
         """Cancel an alarm; return whether it was set."""
-        return self._inside.alarms.cancel(self._alarm(method, args))
+        return self._inside.alarms.cancel(_alarm_of(self, method, args))
 
     def migrate(self, before: int) -> None:
         """Override this to change the state when a later version comes into force.
@@ -147,14 +139,6 @@ class Machine:
             before: the version that has made the state; `version_in_force` is the new one.
         """
 
-    def _alarm(self, method: Callable[..., object], args: tuple[Any, ...]) -> Alarm:
-        name = getattr(method, "__name__", "")
-        if getattr(method, "__self__", None) is not self or not callable(getattr(type(self), name, None)):
-            raise TypeError(f"{method!r} is no method of this machine, so other members could not call it")
-        if not _SIMPLE.issuperset(map(type, args)):
-            raise TypeError(f"the arguments of an alarm must be None, bool, int, float, str or bytes: {name}")
-        return Alarm(name, args)
-
     # For clients
 
     @classmethod
@@ -165,7 +149,7 @@ class Machine:
                 counters.add("visits", timeout=2.0)
 
         Type checkers see it as the machine itself. Every call has the arguments of the method, and `timeout=`, in
-        seconds.
+        seconds. They check `counters.options(timeout=2.0).add("visits")` in full.
 
         Args:
             endpoints: see `Client`.
@@ -177,7 +161,7 @@ class Machine:
         return connected
 
     @classmethod
-    def async_client(cls, endpoints: str | Sequence[str], **options: Any) -> Any:
+    def async_client(cls, endpoints: str | Sequence[str], **options: Any) -> AsyncCalls:
         """Return the same for asyncio: each method is a coroutine. See `AsyncClient` for the options."""
         from .calls import connect_async
 
@@ -186,6 +170,10 @@ class Machine:
     @overload
     @classmethod
     def on(cls, client: LocalCluster | Client) -> Self: ...
+
+    @overload
+    @classmethod
+    def on(cls, client: AsyncClient) -> AsyncCalls: ...
 
     @overload
     @classmethod
@@ -211,6 +199,9 @@ class Machine:
         def close(self) -> None:
             """Close the client."""
 
+        def options(self, *, timeout: float | None = None, consistency: Consistency | None = None) -> Self:
+            """Return the same client with another timeout, in seconds, or another consistency of queries."""
+
     else:
 
         def __setattr__(self, name: str, value: object) -> None:
@@ -224,17 +215,17 @@ class Machine:
 
     def apply(self, command: bytes) -> bytes:
         """Carry out a command, and return its encoded answer."""
-        return self._answer(self._typed.commands, command)
+        return self._inside.answer(self, self._typed.commands, command)
 
     def read(self, query: bytes) -> bytes:
         """Answer a query."""
-        return self._answer(self._typed.queries, query)
+        return self._inside.answer(self, self._typed.queries, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:
         """Return a function that answers a query as soon as the answer is not None."""
 
         def tell() -> bytes | None:
-            answer = self._answer(self._typed.queries, query)
+            answer = self._inside.answer(self, self._typed.queries, query)
             return None if answer == _NOTHING else answer
 
         return tell
@@ -251,12 +242,12 @@ class Machine:
         inside.now_ms = now_ms
         alarms = inside.alarms
         while alarms.due_ms is not None and alarms.due_ms <= now_ms:
-            alarm = alarms.take()
-            getattr(self, alarm.method)(*alarm.args)
+            inside.ring(self, alarms.take())
 
     def due_ms(self) -> int | None:
         """Return when the next alarm is due."""
-        return self._inside.alarms.due_ms
+        due_ms = self._inside.alarms.due_ms
+        return None if due_ms is None or due_ms > _NEVER_MS else due_ms
 
     def use_version(self, version: int) -> None:
         """Behave like a version from now on."""
@@ -267,39 +258,15 @@ class Machine:
 
     def snapshot(self) -> Iterator[bytes]:
         """Return the state. It is taken at once, and encoded bit by bit."""
-        heading = {"version": self._inside.version, "now_ms": self._inside.now_ms}
-        collects = gc.isenabled()
-        gc.disable()  # it would look through the whole state several times, and there is no garbage
-        try:
-            return snapshots.write(type(self).__name__, heading, self._taken())
-        finally:
-            if collects:
-                gc.enable()
-
-    def _taken(self) -> list[snapshots.Taken]:
-        name = type(self).__name__
-        taken = [snapshots.take(name, _ALARMS, _ALARMS_KIND, self._inside.alarms.saved())]
-        for field_name, field in self._typed.fields.items():
-            value = getattr(self, field_name)
-            if field.since == 1 or value != field.initial():
-                taken.append(snapshots.take(name, field_name, field.kind, value))
-        return taken
+        return self._inside.snapshot(self)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Replace the state by that of a snapshot. Fields that it lacks get their first values."""
-        fields = self._typed.fields
-        kinds: dict[str, Kind] = {name: field.kind for name, field in fields.items()}
-        heading, found = snapshots.read(chunks, {_ALARMS: _ALARMS_KIND, **kinds})
-        inside = self._inside
-        inside.version = inside.made_by = heading["version"]
-        inside.now_ms = heading["now_ms"]
-        inside.alarms = Alarms()
-        for due_ms, method, args in found.pop(_ALARMS, ()):
-            if not hasattr(self, method):
-                raise ValueError(f"an alarm in the snapshot calls {method}, which {type(self).__name__} lacks; keep it")
-            inside.alarms.set(Alarm(method, args), due_ms)
-        for name, field in fields.items():
-            vars(self)[name] = found[name] if name in found else field.initial()
+        self._inside.restore(self, chunks)
+
+    @property
+    def __quorate__(self) -> Hooks:
+        return Hooks(self)
 
     def command_name(self, command: bytes) -> str:
         """Return the name of a command; "unknown" if this class has no such command."""
@@ -314,24 +281,14 @@ class Machine:
         """Return what the caller of a command gets: the result, or the error. The simulator's failures show it."""
         return self._typed.commands.answered(command, answer)
 
-    def _answer(self, known: Requests, request: bytes) -> bytes:
-        try:
-            declared, arguments = known.parse(request, self._inside.version)
-            result = declared.call(self, *arguments)
-        except Rejected as rejected:
-            if rejected.code == UNKNOWN and known is self._typed.commands:
-                self._typed.strangers.met(request, self._inside.version)
-            return rejected.answer
-        except Refused as refusal:
-            text = str(refusal).encode(errors="backslashreplace").decode()
-            return pack_refusal(REFUSED, type(refusal).__name__, text)
-        kind = declared.result
-        try:
-            return pack(result if type(result) in kind.types else kind.encode(result))
-        except Misfit as misfit:
-            return pack_refusal(UNFIT, misfit.told(f"the result of {declared.place}"))
-        except UnicodeEncodeError:
-            return pack_refusal(UNFIT, f"the result of {declared.place} has a str that UTF-8 cannot encode")
+
+def _alarm_of(machine: Machine, method: Callable[..., object], args: tuple[Any, ...]) -> Alarm:
+    name = getattr(method, "__name__", "")
+    if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
+        raise TypeError(f"{method!r} is no method of this machine, so other members could not call it")
+    if not PLAIN.issuperset(map(type, args)):
+        raise TypeError(f"the arguments of an alarm must be None, bool, int, float, str or bytes: {name}")
+    return Alarm(name, args)
 
 
 _RESERVED = frozenset(name for name in dir(Machine) if not name.startswith("_")) - _SETTINGS | {"close"}

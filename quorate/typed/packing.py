@@ -1,15 +1,21 @@
-"""msgpack, with integers of any size, and with refusals as a type of their own."""
+"""msgpack, with integers of any size, refusals, and links to shared objects."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any
 
 import msgpack
 
+from .encoding import Unacceptable
+
+MAX_INTEGER_BYTES = 1500  # in a request; fewer digits than Python refuses to print
+SMALL_BYTES = 512  # a request up to this size exceeds no limit
+
 _INTEGER = 1  # the extension type of an int that needs more than 64 bits
 _REFUSAL = 2
+_LINK = 3
 _MAX_NESTED_REFUSALS = 256
 
 # It calls no Python code, so no other thread can use it at the same time.
@@ -31,6 +37,15 @@ class Refusal:
         self.details = details
 
 
+class Link:
+    """Stands for a shared object in a snapshot; `row` is its number there."""
+
+    __slots__ = ("row",)
+
+    def __init__(self, row: int) -> None:
+        self.row = row
+
+
 def pack(plain: Any) -> bytes:
     """Return None, bool, int, float, str, bytes, and lists and dicts of these, as bytes.
 
@@ -50,15 +65,95 @@ def pack_refusal(code: str, *details: Any) -> bytes:
     return pack(msgpack.ExtType(_REFUSAL, pack([code, *details])))
 
 
-def unpacker() -> Any:
-    """Return an object that is fed with chunks, and yields what was packed one after the other."""
-    return msgpack.Unpacker(ext_hook=_extended, max_buffer_size=0)
+def pack_state(plain: Any) -> bytes:
+    """Return the same as `pack`, and also take links and strings with surrogates."""
+    packed: bytes
+    try:
+        packed = _packer.pack(plain)
+    except (OverflowError, TypeError, UnicodeEncodeError):
+        packed = msgpack.packb(plain, default=_large, unicode_errors="surrogatepass")
+    return packed
+
+
+def unpacker(chunks: Iterable[bytes]) -> Iterator[Any]:
+    """Yield what `pack_state` has packed, one after the other.
+
+    A first pass waits until a value is complete. msgpack would allocate whatever length an array claims.
+    """
+    scanner = msgpack.Unpacker(max_buffer_size=0)
+    pending, start = bytearray(), 0
+    for chunk in chunks:
+        scanner.feed(chunk)
+        pending += chunk
+        while True:
+            try:
+                scanner.skip()
+            except msgpack.OutOfData:
+                break
+            size, start = scanner.tell() - start, scanner.tell()
+            try:
+                yield msgpack.unpackb(pending[:size], ext_hook=_in_state, unicode_errors="surrogatepass")
+            except TypeError as error:
+                raise ValueError("the snapshot is malformed") from error
+            del pending[:size]
+
+
+def unpack_request(body: bytes, max_values: int) -> Any:
+    """Return the arguments that a client has packed.
+
+    Raises:
+        Unacceptable: they exceed a limit.
+        ValueError, TypeError: they are malformed.
+    """
+    if len(body) > max_values:
+        _count_values(body, max_values)
+    if len(body) > SMALL_BYTES:  # see `unpacker`
+        scanner = msgpack.Unpacker(max_buffer_size=len(body))
+        scanner.feed(body)
+        try:
+            scanner.skip()
+        except msgpack.OutOfData:
+            raise ValueError("the request is truncated") from None
+    return unpack_small(body)
+
+
+def _count_values(body: bytes, max_values: int) -> None:
+    """Add up the lengths of all arrays and maps, without building any of them."""
+    scanner = msgpack.Unpacker(max_buffer_size=len(body))
+    scanner.feed(body)
+    seen, count = 0, 1
+    try:
+        while seen < count:
+            seen += 1
+            first = body[scanner.tell()]
+            if 0x90 <= first <= 0x9F or first in (0xDC, 0xDD):
+                count += scanner.read_array_header()
+            elif 0x80 <= first <= 0x8F or first in (0xDE, 0xDF):
+                count += 2 * scanner.read_map_header()
+            else:
+                scanner.skip()
+            if count > max_values:
+                raise Unacceptable(f"has more than {max_values:,} values; split it")
+    except (msgpack.OutOfData, IndexError):
+        raise ValueError("the request is truncated") from None
 
 
 def _large(value: Any) -> msgpack.ExtType:
+    if type(value) is Link:
+        return msgpack.ExtType(_LINK, value.row.to_bytes(4, "big"))
     if type(value) is not int:
         raise TypeError(f"{type(value).__name__} cannot be packed")
     return msgpack.ExtType(_INTEGER, value.to_bytes(value.bit_length() // 8 + 1, "big", signed=True))
+
+
+def _in_state(kind: int, data: bytes) -> Any:
+    return Link(int.from_bytes(data, "big")) if kind == _LINK else _integer(kind, data)
+
+
+def _in_request(kind: int, data: bytes) -> int:
+    if kind == _INTEGER and len(data) > MAX_INTEGER_BYTES:
+        raise Unacceptable(f"has an integer of more than {MAX_INTEGER_BYTES:,} bytes; send it as bytes")
+    return _integer(kind, data)
 
 
 def _extended(kind: int, data: bytes) -> Any:
@@ -97,3 +192,6 @@ def _refusal(data: bytes) -> Refusal:
 
 unpack: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_extended)
 """Return what was packed. Raises a ValueError or a TypeError if it was not packed here."""
+
+unpack_small: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_in_request)
+"""`unpack_request` for a body of at most `SMALL_BYTES`."""

@@ -1,135 +1,345 @@
-"""How dataclasses travel: as a dict of their fields, so that later versions may add, drop and reorder some."""
+"""The kinds of dataclasses, named tuples, pydantic models and typed dicts.
+
+Each travels as a dict of its fields, so that later versions may add, drop and reorder some.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from dataclasses import MISSING, Field
+import gc
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import MISSING
+from functools import cached_property
 from operator import attrgetter
-from typing import Any
+from typing import Any, NamedTuple
 
-from .kinds import Kind, Misfit
+from .encoding import Encoding, Misfit, Unacceptable
+from .kinds import Composite, Kind, each
 
-MOST_SEEN = 256  # combinations of types that are remembered as right
+MAX_SEEN = 256  # combinations of types that are remembered as right
 
+_UNSET = ""  # the key under which a model lists the fields that were not given to it
 _new = object.__new__
 _set = object.__setattr__  # works for frozen classes, too
 
 
-class Record(Kind):
-    """Instances of one dataclass.
+class Field(NamedTuple):
+    """A field of a record or of a machine.
 
-    They are restored field by field, without `__init__`, so that they are what they were.
-
-    Args:
-        cls: the dataclass.
-        fields: its fields, each with its kind and the version in which it came.
-        is_strict: whether unknown fields are refused; otherwise they are dropped.
+    Attributes:
+        name: its name.
+        kind: of its values.
+        default: makes its default; None if it has none.
+        since: the version with which it came. It may be left out while it has its default.
+        is_marked_directly: whether `Since` is outermost in its annotation; encoding 1 ignores it elsewhere.
+        is_optional: whether a request may lack it. A factory such as `uuid4` would give each member another value.
     """
 
-    def __init__(self, cls: type, fields: list[tuple[Field[Any], Kind, int]], is_strict: bool) -> None:
-        has_defaults = all(default_of(field) is not None or not field.init for field, _, _ in fields)
-        super().__init__(cls.__name__, cls if has_defaults else None)
-        self._class = cls
-        self._is_strict = is_strict
-        self._names = tuple(field.name for field, _, _ in fields)
-        self._values = _getter(self._names)
-        self._kinds = tuple(kind for _, kind, _ in fields)
-        self._changing = [(at, kind) for at, kind in enumerate(self._kinds) if not kind.is_still]
-        self._converted = [(name, kind) for name, kind in zip(self._names, self._kinds, strict=True) if not kind.types]
-        self._readers = [(field.name, kind.types, kind, default_of(field)) for field, kind, _ in fields]
-        self._seen: set[tuple[type, ...]] = set()  # types of values that fit
-        # What came later is left out while it has its default, so that older programs write and read the same.
-        self._dated = [(field.name, since, kind.encode(_value(field))) for field, kind, since in fields if since > 1]
-        self._nested = [(field.name, kind) for field, kind, _ in fields if kind.is_dated]
+    name: str
+    kind: Kind
+    default: Callable[[], Any] | None
+    since: int = 1
+    is_marked_directly: bool = True
+    is_optional: bool = True
+
+    def since_in(self, encoding: Encoding) -> int:
+        """Return the version with which it came, as far as an encoding knows."""
+        return self.since if self.is_marked_directly or not encoding.is_first else 1
+
+    def may_be_omitted(self, encoding: Encoding) -> bool:
+        """Whether it is left out while it has its default, so that older versions of the machine write the same."""
+        if encoding.version:
+            return self.since > encoding.version
+        return self.since_in(encoding) > 1
+
+
+class _Layout:
+    """The fields of a record in one order."""
+
+    def __init__(self, fields: Sequence[Field]) -> None:
+        self.fields = fields
+        self.names = names = tuple(field.name for field in fields)
+        self.values: Callable[[Any], tuple[Any, ...]] = (
+            attrgetter(*names) if len(names) > 1 else lambda value: tuple([getattr(value, name) for name in names])
+        )
+        self.changing = [(at, field.kind) for at, field in enumerate(fields) if not field.kind.is_still]
+        self.converted = [(field.name, field.kind) for field in fields if not field.kind.types]
+        self.seen: set[tuple[type, ...]] = set()  # types of values that fit
+
+    def check(self, types: tuple[type, ...], taken: Sequence[Any]) -> None:
+        for field, value in zip(self.fields, taken, strict=True):
+            if field.kind.types and type(value) not in field.kind.types:
+                raise Misfit(field.kind.text, value).within(f".{field.name}")
+        if len(self.seen) < MAX_SEEN:
+            self.seen.add(types)
+
+
+class Named(Composite):
+    """Values with named fields. `define` follows the constructor, because a field may refer to this very kind.
+
+    Attributes:
+        is_mutable: whether it matters which owners share a value.
+        is_recursive: whether values may contain others of this kind.
+    """
+
+    is_dated = True  # until it is defined
+    is_recursive = False
+
+    def __init__(self, cls: type, empty: Callable[[], Any] | None, is_mutable: bool) -> None:
+        super().__init__(cls.__name__, empty)
+        self.classes = (cls,)
+        self.is_mutable = is_mutable
+        self.fields: Sequence[Field] = ()
+
+    def define(self, fields: Sequence[Field]) -> None:
+        """Set the fields."""
+        self.fields = fields
+        self.inner = tuple(field.kind for field in fields)
+        self._by_name = {field.name: field for field in fields}
+        self._dated = [field for field in fields if field.since > 1]
+        self._nested = [field for field in fields if field.kind.is_dated]
         self.is_dated = bool(self._dated or self._nested)
 
-    def take(self, value: Any, /) -> Any:
+    def needs(self, plain: Any, encoding: Encoding) -> int:
+        """Return the latest version that a field needs."""
+        own = [field.since_in(encoding) for field in self._dated if field.name in plain]
+        return max(
+            [1, *own, *[field.kind.needs(plain[field.name], encoding) for field in self._nested if field.name in plain]]
+        )
+
+    def inner_at(self, version: int | None) -> Iterable[Kind]:
+        """Return the kinds of the fields that a version has."""
+        return [field.kind for field in self.fields if version is None or field.since <= version]
+
+    def _inside(self, value: Any, encoding: Encoding) -> Encoding:
+        """Count two levels, because a record takes twice the stack of a list."""
+        return encoding.inside(value).inside(value)
+
+    def _check_unknown(self, plain: dict[str, Any], missing: Sequence[Field], encoding: Encoding) -> None:
+        if encoding.is_request:
+            raise Misfit(self.text, plain)
+        if encoding.removed is not None:
+            for name in sorted(plain.keys() - self._by_name.keys()):
+                encoding.removed.check(f".{name}", plain[name], missing)
+
+
+class Record(Named):
+    """Instances of one dataclass. They are restored field by field, without `__init__`, to be what they were."""
+
+    def define(self, fields: Sequence[Field]) -> None:
+        """Set the fields."""
+        super().define(fields)
+        self._class: Any = self.classes[0]
+        self._declared = _Layout(fields)
+        self._sorted = _Layout(sorted(fields, key=attrgetter("name")))
+        self._readers = [(field.name, field.kind.types, field) for field in fields]
+        self._omitted: dict[tuple[object, ...], list[tuple[str, Any]]] = {}
+
+    def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
         """Take the value of each field."""
         if type(value) is not self._class:
             raise Misfit(self.text, value)
-        values = self._values(value)
-        if not self._changing:
+        layout = self._sorted if encoding.version else self._declared
+        if encoding.is_exact:
+            self._check_attributes((value,))
+        values = layout.values(value)
+        if not layout.changing:
             return values
+        if self.is_recursive:
+            encoding = self._inside(value, encoding)
         taken = list(values)
-        for at, kind in self._changing:
+        for at, kind in layout.changing:
             try:
-                taken[at] = kind.take(taken[at])
+                taken[at] = kind.take(taken[at], encoding)
             except Misfit as misfit:
-                raise misfit.within(f".{self._names[at]}") from None
+                raise misfit.within(f".{layout.names[at]}") from None
         return taken
 
-    def take_all(self, values: Collection[Any]) -> list[Any]:
+    def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
         """Take each value."""
-        if self._changing or not {self._class}.issuperset(map(type, values)):
-            return super().take_all(values)
-        return list(map(self._values, values))
+        layout = self._sorted if encoding.version else self._declared
+        is_shared = encoding.rows is not None and not encoding.rows.shared.keys().isdisjoint(map(id, values))
+        if layout.changing or is_shared or not {self._class}.issuperset(map(type, values)):
+            return each(self.take, values, encoding)
+        if encoding.is_exact:
+            self._check_attributes(values)
+        return list(map(layout.values, values))
 
-    def write(self, taken: Any, /) -> Any:
+    def _check_attributes(self, values: Collection[Any]) -> None:
+        """Reject instances with attributes beside their fields, which a restore would lose."""
+        # `vars` would give each instance a dict for good. Until then it refers to just its values and its class.
+        count = len(self.fields)
+        if count > 1 and {count + 1}.issuperset(map(len, map(gc.get_referents, values))):
+            return
+        for value in values:
+            for name in getattr(value, "__dict__", {}).keys() - self._by_name.keys() - {"__orig_class__"}:
+                if self.is_mutable or not isinstance(getattr(self._class, name, None), cached_property):
+                    raise Unacceptable(f"has a {self.text} with the attribute {name}, which is not a field of it")
+
+    def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         """Write the value of each field."""
+        layout = self._sorted if encoding.version else self._declared
         types = tuple(map(type, taken))
-        if types not in self._seen:
-            self._check(taken, types)
-        written = dict(zip(self._names, taken, strict=True))
-        for name, kind in self._converted:
+        if types not in layout.seen:
+            layout.check(types, taken)
+        written = dict(zip(layout.names, taken, strict=True))
+        for name, kind in layout.converted:
             try:
-                written[name] = kind.write(written[name])
+                written[name] = kind.write(written[name], encoding)
             except Misfit as misfit:
                 raise misfit.within(f".{name}") from None
-        for name, _, default in self._dated:
-            if written[name] == default:
-                del written[name]
+        if self._dated:
+            for name, default in self._defaults(encoding):
+                if written[name] == default:
+                    del written[name]
         return written
 
-    def read(self, plain: Any, /) -> Any:
-        """Restore an instance. A field that is missing gets its default."""
+    def _defaults(self, encoding: Encoding) -> list[tuple[str, Any]]:
+        """Return the written default of each field that is left out while it has it."""
+        style = (
+            encoding.max_depth,
+            encoding.is_first,
+            encoding.is_request,
+            encoding.has_zones,
+            False,
+            encoding.version,
+        )
+        if style not in self._omitted:
+            self._omitted[style] = [
+                (field.name, field.kind.encode(field.default(), Encoding(*style)))
+                for field in self._dated
+                if field.default is not None and field.may_be_omitted(encoding)
+            ]
+        return self._omitted[style]
+
+    def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Restore an instance."""
+        value = _new(self._class)
+        self.fill(value, plain, encoding)
+        return value
+
+    def fill(self, value: Any, plain: Any, encoding: Encoding) -> None:
+        """Set the fields of a blank instance. One that is missing gets its default."""
         if type(plain) is not dict:
             raise Misfit(self.text, plain)
-        value: Any = _new(self._class)
-        found = len(self._readers)
-        for name, types, kind, default in self._readers:
+        if self.is_recursive:
+            encoding = self._inside(plain, encoding)
+        missing: tuple[Field, ...] = ()
+        for name, types, field in self._readers:
             item = plain.get(name, MISSING)
             if type(item) in types:
                 _set(value, name, item)
             elif item is not MISSING:
-                _set(value, name, kind.read(item))
-            elif default is None:
+                try:
+                    _set(value, name, field.kind.read(item, encoding))
+                except Misfit as misfit:
+                    raise misfit.within(f".{name}") from None
+            elif field.default is None or (encoding.is_bounded and not field.is_optional):
                 raise Misfit(f"{self.text} with a value for {name}, which has no default", plain)
             else:
-                found -= 1
-                _set(value, name, default())
-        if self._is_strict and found != len(plain):
+                missing += (field,)
+                _set(value, name, field.default())
+        if len(plain) + len(missing) != len(self._readers):
+            self._check_unknown(plain, missing, encoding)
+
+
+class _Draft:
+    """Collects the fields of an instance that cannot be built one field at a time."""
+
+
+class Tuples(Record):
+    """Instances of one `NamedTuple`."""
+
+    def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Restore an instance."""
+        draft = _Draft()
+        self.fill(draft, plain, encoding)
+        return tuple.__new__(self._class, vars(draft).values())
+
+
+class Models(Record):
+    """Instances of one pydantic model. Validators ran where the instance was made, and do not run again."""
+
+    def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        """Take the value of each field, and which of them were given."""
+        return super().take_inline(value, encoding), frozenset(value.model_fields_set)
+
+    def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
+        """Take each value."""
+        return each(self.take, values, encoding)
+
+    def _check_attributes(self, values: Collection[Any]) -> None:
+        if any(len(vars(value)) != len(self.fields) for value in values) and self.is_mutable:
+            raise Unacceptable(f"has a {self.text} with an attribute that is not a field of it")
+
+    def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Write them."""
+        written = super().write_inline(taken[0], encoding)
+        if unset := sorted(written.keys() - taken[1]):
+            written[_UNSET] = unset
+        return written
+
+    def fill(self, value: Any, plain: Any, encoding: Encoding) -> None:
+        """Set the state of a blank instance, as unpickling would."""
+        if type(plain) is not dict:
             raise Misfit(self.text, plain)
-        return value
-
-    def needs(self, plain: Any) -> int:
-        """Return the latest version that a field needs."""
-        own = [since for name, since, _ in self._dated if name in plain]
-        return max([1, *own, *[kind.needs(plain[name]) for name, kind in self._nested if name in plain]])
-
-    def _check(self, taken: Any, types: tuple[type, ...]) -> None:
-        for name, kind, value in zip(self._names, self._kinds, taken, strict=True):
-            if kind.types and type(value) not in kind.types:
-                raise Misfit(kind.text, value).within(f".{name}")
-        if len(self._seen) < MOST_SEEN:
-            self._seen.add(types)
-
-
-def _getter(names: tuple[str, ...]) -> Callable[[Any], tuple[Any, ...]]:
-    if len(names) > 1:
-        return attrgetter(*names)
-    return lambda value: tuple([getattr(value, name) for name in names])
+        draft, given = _Draft(), dict(plain)
+        unset = given.pop(_UNSET, [])
+        if type(unset) is not list or not {str}.issuperset(map(type, unset)):
+            raise Misfit(self.text, plain)
+        super().fill(draft, given, encoding)
+        value.__setstate__(
+            {
+                "__dict__": dict(vars(draft)),
+                "__pydantic_fields_set__": (given.keys() & self._by_name.keys()).difference(unset),
+                "__pydantic_extra__": None,
+                "__pydantic_private__": None,
+            }
+        )
 
 
-def default_of(field: Field[Any]) -> Callable[[], Any] | None:
-    """Return what makes the default of a field; None if it has none."""
-    if field.default_factory is not MISSING:
-        return field.default_factory
-    if field.default is not MISSING:
-        return lambda: field.default
-    return None
+class TypedDicts(Named):
+    """Dicts of one `TypedDict`. The order of the keys is part of the value; a key with a default may be absent."""
+
+    def define(self, fields: Sequence[Field]) -> None:
+        """Set the keys."""
+        super().define(fields)
+        self.classes = (dict,)
+        self._required = {field.name for field in fields if field.default is None}
+
+    def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        """Take each item."""
+        if type(value) is dict and not value.keys() <= self._by_name.keys():
+            raise Unacceptable(f"has a key that {self.text} lacks")
+        return self._converted(value, "take", encoding)
+
+    def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Write them."""
+        return self._converted(taken, "write", encoding)
+
+    def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Read them."""
+        if type(plain) is dict and not plain.keys() <= self._by_name.keys():
+            self._check_unknown(plain, (), encoding)
+            plain = {name: item for name, item in plain.items() if name in self._by_name}
+        return self._converted(plain, "read", encoding)
+
+    def _converted(self, value: Any, method: str, encoding: Encoding) -> dict[str, Any]:
+        if type(value) is not dict:
+            raise Misfit(self.text, value)
+        if not self._required <= value.keys():
+            raise Misfit(f"{self.text} with a value for {min(self._required - value.keys())}", value)
+        if self.is_recursive:
+            encoding = self._inside(value, encoding)
+        converted = {}
+        for name, item in value.items():
+            try:
+                converted[name] = getattr(self._by_name[name].kind, method)(item, encoding)
+            except Misfit as misfit:
+                raise misfit.within(f".{name}") from None
+        return converted
 
 
-def _value(field: Field[Any]) -> Any:
-    default = default_of(field)
-    assert default is not None, "`Kinds` has checked it"
-    return default()
+def initial(field: Field) -> Any:
+    """Return the value with which a field of a machine begins."""
+    assert field.default is not None, "`Specification` has checked it"
+    return field.default()

@@ -1,111 +1,93 @@
 """Snapshots of typed machines: a heading, then batches. Each batch is a list of a field's name and parts of its value.
 
 Batches have about the same number of bytes, so that a member can do its other work between them. An empty list is the
-end.
+end. In encoding 2 fields are sorted by name, and each follows the rows that it adds, see `references.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import gc
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, NamedTuple
 
+from .encoding import VALUE_1, VALUE_2, Encoding, Misfit
 from .errors import WrongState
-from .kinds import Kind, Misfit
-from .packing import pack, unpacker
+from .kinds import Kind
+from .packing import Link, pack, pack_state, unpacker
+from .records import Field
+from .references import Objects, write_rows
+from .removed import RemovedFields
 
 BATCH_BYTES = 64 << 10  # takes about a millisecond
 FIRST_PARTS = 16
-MOST_PARTS = 4096
+MAX_PARTS = 4096
+
+ALARMS = ""  # the name of the field that holds the alarms
+ROWS = "#"  # in the place of a name: rows of shared objects
+LINKED = "@"  # in the place of a name: a field that is itself shared; its name and the link follow
 
 
-class Taken(NamedTuple):
-    """A field that is about to be written.
-
-    Attributes:
-        name: its name.
-        kind: the kind of its value.
-        value: what `Kind.take` has returned.
-    """
-
+class _Taken(NamedTuple):
     name: str
     kind: Kind
     value: Any
+    rows: list[Any]
 
 
-def take(machine: str, name: str, kind: Kind, value: Any) -> Taken:
-    """Take the value of a field, quickly.
+def write(
+    machine: str, heading: dict[str, Any], values: Iterable[tuple[Field, Any]], encoding: Encoding
+) -> Iterator[bytes]:
+    """Take the values of fields at once, and return an iterator that encodes them bit by bit.
 
     Raises:
-        WrongState: its annotation does not allow it.
+        WrongState: a value does not fit its annotation, or cannot be kept. The iterator may raise it, too.
     """
+    taken = []
+    collects = gc.isenabled()
+    gc.disable()  # it would look through the whole state several times, and there is no garbage
     try:
-        return Taken(name, kind, kind.take(value))
-    except Misfit as misfit:
-        raise _wrong(machine, name, misfit) from None
+        for field, value in values:
+            try:
+                value = field.kind.take(value, encoding)
+                rows = [] if encoding.rows is None else encoding.rows.added(encoding)
+            except Misfit as misfit:
+                raise _wrong(machine, field.name, misfit) from None
+            taken.append(_Taken(field.name, field.kind, value, rows))
+    finally:
+        if collects:
+            gc.enable()
+    return _encoded(machine, heading, taken, replace(encoding, rows=None))
 
 
-def write(machine: str, heading: dict[str, Any], fields: Iterable[Taken]) -> Iterator[bytes]:
-    """Yield a snapshot bit by bit.
-
-    Raises:
-        WrongState: an annotation does not allow the value of its field.
-    """
+def _encoded(machine: str, heading: dict[str, Any], fields: list[_Taken], encoding: Encoding) -> Iterator[bytes]:
     yield pack(heading)
-    for name, kind, value in fields:
+    for name, kind, value, rows in fields:
         try:
-            yield from _batches(name, kind, kind.parts(value))
+            if rows:
+                yield from _batches(ROWS, write_rows, rows, encoding)
+            if type(value) is Link:
+                yield pack_state([LINKED, name, value])
+            else:
+                yield from _batches(name, kind.write_parts, kind.parts(value, encoding), encoding)
         except Misfit as misfit:
             raise _wrong(machine, name, misfit) from None
     yield pack([])
 
 
-def _batches(name: str, kind: Kind, parts: list[Any]) -> Iterator[bytes]:
+def _batches(
+    name: str, write_parts: Callable[[list[Any], Encoding], list[Any]], parts: list[Any], encoding: Encoding
+) -> Iterator[bytes]:
     start, count = 0, FIRST_PARTS
     while True:
-        batch = pack([name, *kind.write_parts(parts[start : start + count])])
+        batch = (pack if encoding.is_first else pack_state)(
+            [name, *write_parts(parts[start : start + count], encoding)]
+        )
         yield batch
         start += count
         if start >= len(parts):
             return
-        count = min(MOST_PARTS, max(1, count * BATCH_BYTES // len(batch) // 2) * 2)
-
-
-def read(chunks: Iterable[bytes], kinds: dict[str, Kind]) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Return the heading and the fields of a snapshot. Fields that are not in `kinds` are dropped.
-
-    Raises:
-        ValueError: it was not written here, or its end is missing.
-    """
-    reader = unpacker()
-    heading: dict[str, Any] | None = None
-    found: dict[str, Any] = {}
-    is_whole = False
-    for chunk in chunks:
-        reader.feed(chunk)
-        for batch in reader:
-            if heading is None:
-                heading = batch
-            elif not batch:
-                is_whole = True
-            elif batch[0] in kinds:
-                name, *parts = batch
-                kind = kinds[name]
-                if name not in found:
-                    found[name] = kind.begin()
-                try:
-                    kind.add(found[name], parts)
-                except Misfit as misfit:
-                    raise ValueError(f"in the snapshot, {misfit.told(name)}") from None
-    if heading is None or not is_whole:
-        raise ValueError("the end of the snapshot is missing")
-    return heading, {name: _ended(name, kinds[name], collected) for name, collected in found.items()}
-
-
-def _ended(name: str, kind: Kind, collected: Any) -> Any:
-    try:
-        return kind.end(collected)
-    except Misfit as misfit:
-        raise ValueError(f"in the snapshot, {misfit.told(name)}") from None
+        count = min(MAX_PARTS, max(1, count * BATCH_BYTES // len(batch) // 2) * 2)
 
 
 def _wrong(machine: str, name: str, misfit: Misfit) -> WrongState:
@@ -113,3 +95,79 @@ def _wrong(machine: str, name: str, misfit: Misfit) -> WrongState:
         f"{machine}: {misfit.told(name)}, or a snapshot could not be restored; correct the annotation, or the command "
         "that has stored it"
     )
+
+
+class Contents(NamedTuple):
+    """What a snapshot holds.
+
+    Attributes:
+        is_first: whether it has encoding 1.
+        version, now_ms: the version in force, and the log time.
+        values: by the name of the field.
+        dropped: the fields whose data was dropped, because the class no longer has them.
+    """
+
+    is_first: bool
+    version: int
+    now_ms: int
+    values: dict[str, Any]
+    dropped: Sequence[str]
+
+
+def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> Contents:
+    """Return the contents of a snapshot, for a class with these fields that follows versions from `oldest` on.
+
+    Raises:
+        ValueError: it is malformed, does not fit the fields, or holds data that would be lost.
+    """
+    batches = _unpacked(chunks)
+    match next(batches):
+        case {"version": int(version), "now_ms": int(now_ms), **more} if more.get("encoding", 2) == 2:
+            is_first = "encoding" not in more
+        case _:
+            raise ValueError("the snapshot is not that of a typed machine, or a later release has written it")
+    since: Any = more.get("since", {})
+    removed = RemovedFields(oldest, 0 if is_first else version, since)
+    objects = Objects()
+    encoding = replace(VALUE_1 if is_first else VALUE_2, objects=objects, removed=removed)
+    collected: dict[str, Any] = {}
+    values: dict[str, Any] = {}
+    unknown: dict[str, Any] = {}
+    name = ""
+    try:
+        for batch in batches:
+            name, *parts = batch[1:] if batch[0] == LINKED else batch
+            if name == ROWS:
+                objects.rows += parts
+            elif name not in fields:
+                unknown[name] = unknown.get(name) or (None if parts == [None] else parts[:1])
+            elif batch[0] == LINKED:
+                values[name] = fields[name].kind.read(parts[0], encoding)
+            else:
+                if name not in collected:
+                    collected[name] = fields[name].kind.begin()
+                fields[name].kind.add(collected[name], parts, encoding)
+            objects.complete(encoding)
+        for name, parts in collected.items():
+            values[name] = fields[name].kind.end(parts, encoding)
+            objects.complete(encoding)
+        name = "the state"
+        for each, plain in unknown.items():
+            removed.check(each, plain, [field for field in fields.values() if field.name not in values])
+    except Misfit as misfit:
+        raise ValueError(f"in the snapshot, {misfit.told(name)}") from None
+    except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
+        raise ValueError(f"in the snapshot, {name} is malformed, or its type has changed") from error
+    return Contents(is_first, version, now_ms, values, sorted(removed.dropped))
+
+
+def _unpacked(chunks: Iterable[bytes]) -> Iterator[Any]:
+    """Yield the heading and the batches."""
+    is_whole = False
+    for packed in unpacker(chunks):
+        if packed == []:
+            is_whole = True
+        else:
+            yield packed
+    if not is_whole:
+        raise ValueError("the end of the snapshot is missing")

@@ -2,33 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, ClassVar, Final, NamedTuple, get_origin
+import binascii
+from functools import partial
+from typing import Any, ClassVar, Final, get_origin
 
-from .annotations import Kinds, annotations_of, in_place, since_of, written
+from .annotations import Kinds, annotations_of
 from .constants import check_constants
 from .declarations import mark_of
+from .encoding import VALUE_2, Misfit
 from .errors import InvalidMachine
-from .kinds import Kind, Misfit
+from .kinds import reachable
+from .records import Field, Named, Record
 from .requests import Declared, Requests
+from .snapshots import ALARMS
 from .strangers import Strangers
+from .type_names import written
 
+_ALARMS = list[tuple[int, str, tuple[None | bool | int | float | str | bytes, ...]]]  # when, method, arguments
 _WITHOUT_FIELDS = frozenset(("quorate.typed.machine", "builtins", "abc", "typing"))
-
-
-class Field(NamedTuple):
-    """A field of the state.
-
-    Attributes:
-        kind: of its values.
-        initial: makes the value with which a machine begins.
-        since: the version with which the field came. If that is a later one, snapshots lack the field while it has its
-            first value, as those of older programs do.
-    """
-
-    kind: Kind
-    initial: Callable[[], Any]
-    since: int
 
 
 class Specification:
@@ -45,37 +36,46 @@ class Specification:
 
     Attributes:
         fields: by name.
+        alarms: the alarms, as one more field of snapshots.
+        records: the kinds of the classes with fields that the state may hold.
+        has_links: whether one of these is mutable and recursive.
         calls: commands and queries, by name.
         commands, queries: understand the requests for them.
         strangers: commands that were sent, and that the class does not know.
     """
 
     def __init__(self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str]) -> None:
-        self.fields: dict[str, Field] = {}
         self.calls: dict[str, Declared] = {}
         self.strangers = Strangers(cls.__name__)
-        kinds = Kinds(is_strict=False)
+        kinds = Kinds()
+        self.alarms = Field(ALARMS, kinds.of(_ALARMS), list)
+        fields = []
         annotations = _annotations(cls)
         check_constants(cls, annotations)
         for name, annotation in annotations.items():
             if name in settings or ClassVar in (annotation, get_origin(annotation)):
                 continue
             _check_name(cls, name, reserved)
-            self.fields[name] = _field(cls, name, annotation, kinds)
-        arguments = Kinds(is_strict=True)
+            fields.append(kinds.field(cls.__name__, name, annotation, None))
         for name in dir(cls):
             mark = mark_of(cls, name)
             if mark is not None:
                 _check_name(cls, name, reserved)
                 if name.startswith("_"):
                     raise InvalidMachine(f"{cls.__name__}.{name}: clients cannot call what begins with _")
-                self.calls[name] = Declared(cls, getattr(cls, name), mark, arguments, kinds)
+                self.calls[name] = Declared(cls, getattr(cls, name), mark, kinds)
+        kinds.finish()
+        self.fields = {field.name: _with_default(cls, field, annotations[field.name]) for field in fields}
+        records = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Record)]
+        self.records = {kind.classes[0]: kind for kind in records}
+        self.has_links = any(kind.is_linked for kind in records)
         declared = self.calls.values()
-        self.commands = Requests(each for each in declared if each.mark.is_command)
-        self.queries = Requests(each for each in declared if not each.mark.is_command)
+        for each in declared:
+            each.check_defaults()
+        self.commands = Requests((each for each in declared if each.mark.is_command), are_commands=True)
+        self.queries = Requests((each for each in declared if not each.mark.is_command), are_commands=False)
         latest = max(
-            [1, kinds.latest, arguments.latest]
-            + [field.since for field in self.fields.values()]
+            [kinds.latest]
             + [since for each in declared for since in (each.mark.since, *[one.since for one in each.parameters])]
         )
         if latest > version:
@@ -83,6 +83,21 @@ class Specification:
                 f"{cls.__name__} has something that came with version {latest}, but its version is {version}; write "
                 f"version = {latest}"
             )
+
+    def since(self, version: int) -> dict[str, int]:
+        """Return the version with which each field of this version came, unless it is the first."""
+        return {name: since for name, since in self._names(version) if since > 1}
+
+    def layout(self, version: int) -> int:
+        """Return a checksum of the names of the fields that this version has."""
+        return binascii.crc32(" ".join(sorted({name for name, _ in self._names(version)})).encode())
+
+    def _names(self, version: int) -> list[tuple[str, int]]:
+        """Return the name and the first version of each field, sorted. Those of records begin with a dot."""
+        own = [field for field in self.fields.values() if field.since <= version]
+        inside = [kind for kind in reachable((field.kind for field in own), version) if isinstance(kind, Named)]
+        names = [(f".{field.name}", field.since) for kind in inside for field in kind.fields if field.since <= version]
+        return sorted(names + [(field.name, field.since) for field in own])
 
 
 def _annotations(cls: type) -> dict[str, Any]:
@@ -103,21 +118,18 @@ def _check_name(cls: type, name: str, reserved: frozenset[str]) -> None:
         raise InvalidMachine(f"{cls.__name__}.{name}: every machine has something of this name; choose another one")
 
 
-def _field(cls: type, name: str, annotation: Any, kinds: Kinds) -> Field:
-    place = f"{cls.__name__}.{name}"
-    kind = in_place(place, lambda: kinds.of(annotation))
-    since = since_of(annotation)
-    if hasattr(cls, name):
-        default = getattr(cls, name)
+def _with_default(cls: type, field: Field, annotation: Any) -> Field:
+    """Return a field that begins with the value that the class gives it, or else with the empty one of its type."""
+    if hasattr(cls, field.name):
+        default = getattr(cls, field.name)
         try:
-            kind.encode(default)
+            field.kind.encode(default, VALUE_2)
         except Misfit as misfit:
-            raise InvalidMachine(f"{cls.__name__}: {misfit.told(name)}") from None
-        initial = (lambda: default) if kind.is_still else (lambda: kind.read(kind.encode(default)))
-    elif kind.empty is not None:
-        initial = kind.empty
-    else:
+            raise InvalidMachine(f"{cls.__name__}: {misfit.told(field.name)}") from None
+        return field._replace(default=partial(field.kind.copy, default))
+    if field.kind.empty is None:
         raise InvalidMachine(
-            f"{place}: there is no empty {written(annotation)}; give the field a value to begin with, or allow None"
+            f"{cls.__name__}.{field.name}: there is no empty {written(annotation)}; give the field a value to begin "
+            "with, or allow None"
         )
-    return Field(kind, initial, since)
+    return field._replace(default=field.kind.empty)

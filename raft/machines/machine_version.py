@@ -37,7 +37,8 @@ class MachineVersion:
         in_force: the version that it follows.
         is_agreed: whether the log has named one since all members support that.
         is_founded: whether the first command of the cluster has named one.
-        raised_index: the entry that brought the version in force, 0 if it never changed.
+        raised_index: the entry that brought the version in force, or a later one that was skipped; 0 for none. Members
+            take a snapshot there and remove the entries before it.
     """
 
     def __init__(self, machine: "StateMachine") -> None:
@@ -52,14 +53,17 @@ class MachineVersion:
         self.is_agreed = self.is_founded = False
         self.raised_index = 0
         self._agreed_name = ""
-        self._tell()
+        self.tell()
 
     def command(self, version: int) -> bytes:
         """Return the command that puts a version of this machine in force."""
         return set_machine(_encode(version, self.in_force, self.name))
 
-    def begin(self, data: bytes) -> None:
+    def begin(self, data: bytes) -> bool:
         """Follow the version that the first command of a new cluster names; later ones like it change nothing.
+
+        Returns:
+            Whether it took effect.
 
         Raises:
             ValueError: the payload is malformed; the same on every member.
@@ -67,15 +71,18 @@ class MachineVersion:
         """
         version, _, name = _decode(data)
         if self.is_agreed or self.is_founded or not name or name != self.name:
-            return
+            return False
         self._check(name, version)
         self.is_founded = True
         self._agreed_name = name
         self.in_force = version
-        self._tell()
+        return True
 
-    def agree(self, index: int, data: bytes) -> None:
+    def agree(self, index: int, data: bytes) -> bool:
         """Follow the version in an entry of the log. One that would go back, or to another machine, changes nothing.
+
+        Returns:
+            Whether it took effect.
 
         Raises:
             ValueError: the payload is malformed; the same on every member.
@@ -83,7 +90,7 @@ class MachineVersion:
         """
         version, before, name = _decode(data)
         if self.is_agreed and (version <= self.in_force or name != self._agreed_name != ""):
-            return
+            return False
         if not self.is_agreed and before != self.in_force:
             raise errors.MachineDiffers(name, before, self.name, self.oldest, self.newest)
         self._check(name, version)
@@ -92,7 +99,7 @@ class MachineVersion:
         self.is_agreed = True
         self._agreed_name = name
         self.in_force = version
-        self._tell()
+        return True
 
     def _check(self, name: str, version: int) -> None:
         """Stop the member if its machine cannot follow.
@@ -117,7 +124,7 @@ class MachineVersion:
         return [_BEGIN + len(data).to_bytes(8, "big") + data]
 
     def restore(self, reader: "Reader") -> None:
-        """Take over the version of a snapshot. `restored` must follow when the machine has restored the rest.
+        """Take over the version of a snapshot. `tell` must follow when the machine has restored the rest.
 
         Raises:
             MalformedSnapshot: it ends too early.
@@ -141,11 +148,8 @@ class MachineVersion:
             self._agreed_name = ""
             self.in_force = 1
 
-    def restored(self) -> None:
-        """Tell the machine which version is in force, now that it has restored its state."""
-        self._tell()
-
-    def _tell(self) -> None:
+    def tell(self) -> None:
+        """Tell the machine which version is in force; must follow `begin`, `agree` and the machine's `restore`."""
         if self._use is not None:
             self._use(self.in_force)
 

@@ -155,3 +155,17 @@ class NumberingMachine(SnapshotMachine, Protocol):
 
         `quorate restore` and `quorate recover` call it once, between `restore` and `snapshot`. Members never do.
         """
+
+
+class Hooks(Protocol):
+    """What a member needs from a typed machine beyond the interface above; its attribute `__quorate__`. Internal."""
+
+    @property
+    def failures(self) -> int:
+        """The number of commands and alarms whose exception the machine has contained."""
+
+    def use_level(self, level: int) -> bool:
+        """Follow the feature level of the next entry; return whether an existing state has changed its encoding."""
+
+    def comparable(self) -> tuple[int, Iterable[bytes]]:
+        """Return a checksum of the names of the fields, and the state in a form that is equal on equal replicas."""

@@ -7,6 +7,9 @@ again (thesis section 6.3). The decision rests on replicated state, so it is the
 Runs on MicroPython too.
 """
 
+from raft.features import BASE_LEVEL, FEATURE_LEVEL
+from raft.state_comparison import PROMPT_LEVEL
+
 from . import result_codec
 from .chunks import chunks_of
 from .machine_version import MachineVersion
@@ -38,7 +41,7 @@ if TYPE_CHECKING:
 
     from raft.entries import Entry
 
-    from .protocols import ReadableMachine, SnapshotMachine, StateMachine, TimedMachine
+    from .protocols import Hooks, ReadableMachine, SnapshotMachine, StateMachine, TimedMachine
     from .session_commands import Command
 
 
@@ -62,6 +65,8 @@ class SessionMachine:
     Attributes:
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
+        skipped: the term of each entry that an operator has skipped, by index.
+        has_failed_in_time: whether `pass_time` has raised; no command is to blame then.
     """
 
     def __init__(self, machine: "StateMachine", limits: SessionLimits, wanted: "SessionLimits | None" = None) -> None:
@@ -70,7 +75,14 @@ class SessionMachine:
         self.state = StateDigest(None)
         self._table = SessionTable(limits)
         self._wanted = (limits if wanted is None else wanted).encode()
-        self._level_at: Callable[[int], int] = lambda index: MACHINE_LEVEL
+        self._level_at: Callable[[int], int] = lambda index: FEATURE_LEVEL
+        self.skipped: dict[int, int] = {}
+        self.has_failed_in_time = False
+        self._hooks: Hooks | None = getattr(machine, "__quorate__", None)
+        self._level = FEATURE_LEVEL  # as far as the machine knows; only one with hooks cares
+        if self._hooks is not None:
+            self._hooks.use_level(BASE_LEVEL)
+            self._level = BASE_LEVEL
         self._usual = Reply(APPLIED, b"")  # the last reply: most commands have the same result
         self._encode: Callable[[object], bytes] = getattr(machine, "encode_result", result_codec.encode)
         if callable(getattr(machine, "read", None)):
@@ -92,8 +104,16 @@ class SessionMachine:
         due_ms = table.due_ms
         if due_ms is not None and entry.stamp_ms > due_ms:
             table.expire(entry.stamp_ms)
+        if self._level < FEATURE_LEVEL:
+            self._follow_level(entry.index)
         if self._pass_time is not None:
-            self._pass_time(entry.stamp_ms)
+            try:
+                self._pass_time(entry.stamp_ms)
+            except Exception:
+                self.has_failed_in_time = True
+                raise
+        if entry.index in self.skipped and self.skipped[entry.index] == entry.term:
+            return self._skip(entry)
         numbers = numbers_in(entry.data)
         if numbers is None:
             return self._apply_outside(entry)
@@ -128,9 +148,31 @@ class SessionMachine:
             return None
         return set_limits(self._wanted)
 
+    @property
+    def failures(self) -> int:
+        """The number of commands and alarms whose exception the machine has contained."""
+        return 0 if self._hooks is None else self._hooks.failures
+
+    def _follow_level(self, index: int) -> None:
+        level = self._level_at(index)
+        if level != self._level and self._hooks is not None:
+            self._level = level
+            if self._hooks.use_level(level):
+                self.state.wants_snapshot = True
+
+    def _skip(self, entry: "Entry") -> Reply:
+        """Pass over a command, and end its session: a retry of it may follow in the log."""
+        numbers = numbers_in(entry.data)
+        if numbers is not None:
+            self._table.close(numbers[0])
+        self.version.raised_index = entry.index  # new members must get a snapshot instead of this entry
+        self.state.suspect()
+        return Reply(INVALID, "an operator has skipped this command")
+
     def _apply_outside(self, entry: "Entry") -> Reply:
         """Apply an entry that is not a command in a session."""
         table = self._table
+        has_version = False
         try:
             command = decode(entry.data)
             if command.kind in (LIMITS, OPEN) and self._level_at(entry.index) < CLOSING_LEVEL:
@@ -139,9 +181,11 @@ class SessionMachine:
             if command.kind == LIMITS:
                 table.agree(SessionLimits.decode(command.payload))
             if command.kind in (MACHINE, COMPARE, EXPECT):
-                self._apply_to_machine(command, entry.index)
+                has_version = self._apply_to_machine(command, entry)
         except ValueError as error:
             return Reply(INVALID, str(error))
+        if has_version:
+            self.version.tell()  # this runs the user's migration, whose errors must stop the member
         if command.kind == REGISTER:
             return table.register(entry.index, entry.stamp_ms)
         if command.kind == OPEN:
@@ -153,23 +197,29 @@ class SessionMachine:
         assert command.kind == PLAIN, command.kind
         return Reply(APPLIED, self._machine.apply(command.payload))
 
-    def _apply_to_machine(self, command: "Command", index: int) -> None:
-        """Apply a command about the state machine as a whole.
+    def _apply_to_machine(self, command: "Command", entry: "Entry") -> bool:
+        """Apply a command about the state machine as a whole; return whether it has set the version.
 
         Raises:
             ValueError: it is not valid, on any member.
             MachineDiffers, StateDiffers: this member must stop.
         """
-        if self._level_at(index) < MACHINE_LEVEL and command.kind == MACHINE:
-            self.version.begin(command.payload)
-        elif self._level_at(index) < MACHINE_LEVEL:
+        level = self._level_at(entry.index)
+        if command.kind == MACHINE:
+            if level < MACHINE_LEVEL:
+                return self.version.begin(command.payload)
+            return self.version.agree(entry.index, command.payload)
+        if level < MACHINE_LEVEL:
             raise ValueError(f"this needs feature level {MACHINE_LEVEL}")
-        elif command.kind == MACHINE:
-            self.version.agree(index, command.payload)
-        elif command.kind == COMPARE:
-            self.state.begin(index)
-        else:
+        if command.kind == EXPECT:
             self.state.expect(int.from_bytes(command.payload[:8], "big"), int.from_bytes(command.payload[8:], "big"))
+        elif self.state.is_outdated(entry.index, entry.stamp_ms):
+            self.state.suspect()
+        elif self._hooks is not None and level >= PROMPT_LEVEL:
+            self.state.begin(entry.index, self._hooks.comparable)
+        else:
+            self.state.begin(entry.index)
+        return False
 
     def _due(self) -> "tuple[int, bytes] | None":
         due_ms = self._due_ms()
@@ -197,6 +247,8 @@ class SnapshotSessionMachine(SessionMachine):
         self._snapshots = machine
         if getattr(machine, "comparable", False) is True:
             self.state = StateDigest(self.snapshot)
+        if self._hooks is not None:
+            self.state.failures = lambda: self.failures
 
     def snapshot(self) -> "Iterable[bytes]":
         """Return what `restore` needs to reproduce the current state."""
@@ -214,7 +266,10 @@ class SnapshotSessionMachine(SessionMachine):
         self.version.restore(reader)
         self._table.restore(reader)
         self._snapshots.restore(reader.rest())
-        self.version.restored()
+        self.version.tell()
+        self.state.suspect()
+        if self._hooks is not None:
+            self._level = 0  # the snapshot has set the machine's
 
 
 def _one_after_the_other(*parts: "Iterable[bytes]") -> "Iterator[bytes]":

@@ -18,8 +18,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
 EVERY_ENTRIES = 100_000
+EVERY_MS = 60_000
 EVERY_BYTES = 1 << 23  # of the state; each further part of this size makes comparisons rarer
 PIECE_BYTES = 1 << 15  # read in each turn of the node, which is little beside its other work
+
+# A digest is the size of the state and its CRC-32. With this bit, 15 bits of the layout replace the top of the size.
+_HAS_LAYOUT = 1 << 63
 
 
 class StateDigest:
@@ -32,14 +36,27 @@ class StateDigest:
         index: the entry of the last comparison, 0 for none.
         value: the digest, 64 bits; None until it is computed.
         every_entries: after how many entries a leader has a small state compared again.
+        every_ms: the same in milliseconds, while there are writes; 0 to compare by `every_entries` alone.
         is_cheap: returns whether a snapshot is quick to take: members would take a long one all at the same time.
+        is_outdated: returns whether the comparison at an entry, with its log time, is too old to be worth the work.
+        failures: returns how many exceptions the machine has contained.
+        suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
+        wants_snapshot: whether the entries applied so far should not be replayed by the next start.
+        diverged: the members whose digest differs, as far as this member has seen while it led.
     """
 
     def __init__(self, snapshot: "Callable[[], Iterable[bytes]] | None") -> None:
         self.index = 0
         self.value: int | None = None
         self.every_entries = EVERY_ENTRIES
+        self.every_ms = EVERY_MS
         self.is_cheap: Callable[[], bool] = _always
+        self.is_outdated: Callable[[int, int], bool] = lambda index, stamp_ms: False
+        self.failures: Callable[[], int] | None = None
+        self.suspect_index: int | None = None
+        self.wants_snapshot = False
+        self.diverged: tuple[str, ...] = ()
+        self._layout: int | None = None
         self._snapshot = snapshot
         self._chunks: Iterator[bytes] | None = None
         self._checksum = 0
@@ -57,9 +74,22 @@ class StateDigest:
         return self._chunks is not None
 
     @property
+    def size_factor(self) -> int:
+        """How many times rarer comparisons are than with a small state, so that they cost each command the same."""
+        return max(1, self._size_bytes // EVERY_BYTES)
+
+    @property
     def pause_entries(self) -> int:
-        """After how many entries to compare again: more with a large state, so that each costs the same."""
-        return self.every_entries * max(1, self._size_bytes // EVERY_BYTES)
+        """After how many entries to compare again."""
+        return self.every_entries * self.size_factor
+
+    def suspect(self, index: int = 0) -> None:
+        """Ask for a comparison after this entry."""
+        self.suspect_index = max(index, self.suspect_index or 0)
+
+    def differs(self, one: int, other: int) -> bool:
+        """Whether two digests prove that states differ. Versions of a machine with different fields prove nothing."""
+        return one != other and (one < _HAS_LAYOUT or one >> 48 == other >> 48)
 
     def command(self) -> bytes:
         """Return the command that has all members compute a digest of their state."""
@@ -69,15 +99,22 @@ class StateDigest:
         """Return the command that stops the members whose digest at an entry is another one."""
         return expect_state(index, value)
 
-    def begin(self, index: int) -> None:
-        """Begin to compute the digest of the state as of this entry, which was just applied."""
+    def begin(self, index: int, comparable: "Callable[[], tuple[int, Iterable[bytes]]] | None" = None) -> None:
+        """Begin to compute the digest of the state as of this entry, which was just applied.
+
+        Args:
+            index: the entry.
+            comparable: returns the layout and the content to use instead of a snapshot, see `Hooks.comparable`.
+        """
         self.index = index
-        self.value = self._expected = None
+        self.value = self._expected = self._layout = self._chunks = None
         self._checksum = self._size_bytes = 0
-        self._chunks = None
+        if self.suspect_index is not None and index > self.suspect_index:
+            self.suspect_index = None
         if self._snapshot is not None:
             try:
-                self._chunks = iter(self._snapshot())
+                self._layout, content = (None, self._snapshot()) if comparable is None else comparable()
+                self._chunks = iter(content)
             except Exception:  # a machine that gives no snapshot is reported when one is to be stored
                 self._chunks = None
 
@@ -100,6 +137,8 @@ class StateDigest:
         except Exception:  # as above
             return False
         self.value = self._size_bytes % (1 << 32) << 32 | self._checksum
+        if self._layout is not None:
+            self.value = _HAS_LAYOUT | self._layout % (1 << 15) << 48 | self.value % (1 << 48)
         self._compare()
         return True
 
@@ -114,7 +153,7 @@ class StateDigest:
             self._compare()
 
     def _compare(self) -> None:
-        if None not in (self.value, self._expected) and self.value != self._expected:
+        if self.value is not None and self._expected is not None and self.differs(self.value, self._expected):
             raise errors.StateDiffers(self.index)
 
 

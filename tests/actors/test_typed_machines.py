@@ -5,10 +5,11 @@ import pytest
 
 from actors import LocalCluster, Metrics
 from actors.metrics.commands import MOST_NAMES, OTHER
-from quorate import InvalidConfig
-from tests.actors.clusters import T
+from quorate import CommandFailed, InvalidConfig, Machine, command
+from tests.actors.clusters import T, wait_until
 from tests.actors.test_metrics import parsed, value
 from tests.typed.machines import Reservation, SoldOut, Stock
+from tests.typed.test_failures import Faulty
 
 
 def test_calls_look_like_those_of_the_machine():
@@ -57,6 +58,72 @@ def test_the_state_comes_back_from_the_directory(tmp_path):
             assert Stock.on(cluster).free(timeout=T) == left
 
 
+def test_options_and_call_give_way_to_the_machines_own():
+    class Own(Machine):
+        @command
+        def options(self, timeout_s: int) -> int:
+            return timeout_s
+
+    with LocalCluster(1, machine=Own) as cluster:
+        assert Own.on(cluster).options(3, timeout=T) == 3
+        assert Own.on(cluster).call(Own.options, 4, timeout=T) == 4
+
+
+def test_a_stale_query_needs_no_majority():
+    with LocalCluster(3, machine=Stock) as cluster:
+        stock = Stock.on(cluster).options(timeout=T)
+        assert stock.free() == 10
+        cluster.kill("n1")
+        cluster.kill("n2")
+        assert stock.options(consistency="stale").free() == 10
+
+
+@pytest.mark.contract("T2")
+def test_failed_commands_are_logged_once_counted_and_soon_covered_by_one_snapshot(logged):
+    metrics = Metrics()
+    with LocalCluster(1, machine=Faulty, metrics=metrics) as cluster:
+        for _ in range(20):
+            with pytest.raises(CommandFailed):
+                Faulty.on(cluster).fail("KeyError", timeout=T)
+        wait_until(lambda: value(metrics.text(), "snapshot_taken_total", node="n1"))
+
+        assert value(metrics.text(), "machine_failures_total", node="n1") == 20
+        assert value(metrics.text(), "snapshot_taken_total", node="n1") <= 2
+    (line,) = [str(line) for line in logged if "partial effect" in str(line)]
+    assert "KeyError: 'private' (fail typed/test_failures.py:" in line
+    assert "needs a new version" in line
+
+
+@pytest.mark.contract("T2")
+def test_an_error_in_migrate_stops_the_member(tmp_path):
+    class Second(Stock):
+        name, version = "Stock", 2
+
+        def migrate(self, before):
+            raise ValueError("halfway")
+
+    with LocalCluster(1, machine=Stock, directory=tmp_path) as cluster:
+        Stock.on(cluster).reserve("ann", timeout=T)
+    with LocalCluster(machine=Second, directory=tmp_path) as cluster:
+        wait_until(lambda: "halfway" in cluster.status()[0].state)
+
+
+@pytest.mark.contract("M16")
+def test_two_members_that_diverge_keep_running_and_the_leader_reports_both():
+    metrics = Metrics()
+    with LocalCluster(2, machine=Stock, metrics=metrics) as cluster:
+        Stock.on(cluster).reserve("ann", timeout=T)
+        leader = cluster.wait_for_leader(T)
+        cluster.machine(leader).left = 1000
+        follower = "n1" if leader == "n2" else "n2"
+        cluster.stop(follower)
+        cluster.restart(follower)
+
+        wait_until(lambda: ("n1", "n2") in [status.diverged for status in cluster.status()])
+        assert value(metrics.text(), "machine_diverged_members", node=cluster.leader()) == 2
+        assert all(status.running for status in cluster.status())
+
+
 # Metrics
 
 
@@ -92,7 +159,7 @@ def test_long_and_unprintable_names_become_short_printable_labels():
     with LocalCluster(1, machine=Odd, metrics=metrics) as cluster:
         cluster.propose(b"x" * 10_000, T)
         cluster.propose(b"a\xff\n", T)
-        names = {dict(labels).get("command") for name, labels in parsed(metrics.text()) if name.startswith("machine_")}
+        names = {dict(labels).get("command") for name, labels in parsed(metrics.text()) if "_command_" in name}
 
     assert names == {"x" * 100, r"a\udcff\n"}
 
@@ -103,6 +170,6 @@ def test_names_are_labels_up_to_a_limit():
         for number in range(MOST_NAMES + 5):
             assert cluster.propose(b"%d" % number, T) == b"%d" % number
         assert cluster.propose(b"\xff", T) == b"\xff"
-        names = {dict(labels).get("command") for name, labels in parsed(metrics.text()) if name.startswith("machine_")}
+        names = {dict(labels).get("command") for name, labels in parsed(metrics.text()) if "_command_" in name}
     assert len(names) == MOST_NAMES + 1
     assert value(metrics.text(), "machine_command_duration_seconds_count", node="n1", command=OTHER) == 6

@@ -6,7 +6,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-PACKAGES = ["raft", "actors", "transport_sim", "transport_zmq"]
+import loguru
+
+PACKAGES = ["quorate", "raft", "actors", "transport_sim", "transport_zmq"]
 
 
 def main():
@@ -23,6 +25,7 @@ def main():
     with atheris.instrument_imports(include=PACKAGES, enable_loader_override=False):
         target = importlib.import_module(f"tests.fuzz.{name}")
     logging.disable()
+    loguru.logger.remove()
     with tempfile.TemporaryDirectory() as folder:
         for number, sample in enumerate(target.samples()):
             (Path(folder) / f"sample-{number}").write_bytes(sample)

@@ -39,6 +39,9 @@ class Node:
 
     feature_level = 1
 
+    def check_command(self, command):
+        pass
+
 
 def samples():
     asked = [

@@ -53,8 +53,8 @@ UPGRADES = (
     in_core(
         "state compared with that of a minority",
         "state_comparison",
-        "        usual = max(told, key=told.count)\n        if 2 * told.count(usual) > len(full) and",
-        "        usual = min(told, key=told.count)\n        if",
+        "        usual = max(told, key=told.count)\n        has_majority = 2 * told.count(usual) > len(full)\n",
+        "        usual = min(told, key=told.count)\n        has_majority = True\n",
         "tests/transport_sim/test_scenarios_machines.py",
     ),
 )

@@ -5,6 +5,7 @@ import pytest
 from raft.errors import MachineDiffers
 from raft.machine_versions import MachineNote
 from raft.machines.kv import KeyValue
+from raft.machines.state_digest import StateDigest
 from raft.state_comparison import DigestReport
 from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
@@ -175,3 +176,39 @@ def test_equal_states_are_compared_again_and_again_and_put_nothing_else_into_the
 
         assert len(reports.taken) >= 2
         assert cluster.node("n1").log.last_index == entries
+
+
+def compared_index(cluster, id):
+    return cluster.host(id).actor.behaviour._machine.state.index
+
+
+@pytest.mark.contract("M16")
+def test_states_are_compared_on_a_timer_only_after_writes():
+    with Scenario(3, machine=KeyValue, compare_ms=3000) as cluster:
+        cluster.elect("n1")
+        cluster.run(4000)
+        index = cluster.node("n1").log.last_index
+        cluster.run(7000)
+        assert compared_index(cluster, "n2") == cluster.node("n1").log.last_index == index
+
+        cluster.expect_success(cluster.propose())
+        cluster.run(3500)
+        assert compared_index(cluster, "n2") == index + 2
+
+
+@pytest.mark.contract("M16")
+def test_a_start_asks_for_one_comparison_and_repeats_no_old_ones(monkeypatch):
+    with Scenario(3, machine=KeyValue, compare_ms=3000) as cluster:
+        cluster.elect("n1")
+        for _ in range(5):
+            cluster.expect_success(cluster.propose())
+            cluster.run(3500)
+        index = cluster.node("n1").log.last_index
+        begun, begin = [], StateDigest.begin
+        monkeypatch.setattr(StateDigest, "begin", lambda self, index: begun.append(index) or begin(self, index))
+
+        cluster.crash("n2")
+        cluster.restart("n2")
+        cluster.run(2500)
+
+        assert begun == [index, *[index + 1] * 3]

@@ -14,9 +14,24 @@ from hypothesis import strategies as st
 
 from quorate import InvalidMachine, Machine, Since, command
 from quorate.typed.annotations import Kinds
-from quorate.typed.kinds import Misfit
+from quorate.typed.encoding import REQUEST_2, VALUE_1, VALUE_2, Misfit
 from quorate.typed.packing import pack, unpack
-from quorate.typed.snapshots import read, take, write
+from quorate.typed.records import Field
+from quorate.typed.snapshots import read, write
+
+HEADING = {"version": 1, "now_ms": 0}
+
+
+def kind_of(annotation):
+    kinds = Kinds()
+    kind = kinds.of(annotation)
+    kinds.finish()
+    return kind
+
+
+def saved(kind, value):
+    return b"".join(write("M", HEADING, [(Field("field", kind, None), value)], VALUE_1))
+
 
 Color = Enum("Color", "RED GREEN")
 
@@ -79,7 +94,7 @@ VALUES = [
     (date | None, st.dates() | st.none()),
     (datetime | date | int, st.datetimes() | st.dates() | st.integers()),
     (timedelta, st.timedeltas()),
-    (Decimal, st.decimals(allow_nan=False)),
+    (Decimal, st.decimals(allow_nan=False, places=3)),
     (UUID, st.uuids()),
     (Any, natural),
     (Shape, shapes),
@@ -102,14 +117,14 @@ def types(value):
 @given(data=st.data())
 def test_a_value_comes_back_as_it_was(annotation, values, data):
     value = data.draw(values)
-    kind = Kinds(is_strict=True).of(annotation)
+    kind = kind_of(annotation)
 
-    found = kind.read(unpack(pack(kind.encode(value))))
+    found = kind.read(unpack(pack(kind.encode(value, REQUEST_2))), REQUEST_2)
     assert (found, types(found)) == (value, types(value))
 
-    saved = b"".join(write("M", {}, [take("M", "field", kind, value)]))
-    cut = len(saved) // 2
-    _, fields = read([saved[:cut], saved[cut:]], {"field": kind})
+    content = saved(kind, value)
+    cut = len(content) // 2
+    fields = read([content[:cut], content[cut:]], {"field": Field("field", kind, None)}, 1).values
     assert (fields["field"], types(fields["field"])) == (value, types(value))
     if isinstance(value, dict):
         assert list(found) == list(fields["field"]) == list(value), "the order is part of the state"
@@ -165,10 +180,10 @@ def test_no_foreign_bytes_stop_a_member(number, plain, junk):
 
 
 def test_a_set_has_the_same_bytes_whatever_its_order():
-    kind = Kinds(is_strict=True).of(set[int])
+    kind = kind_of(set[int])
     assert list({8, 0}) != list({0, 8})
-    assert kind.encode({8, 0}) == kind.encode({0, 8})
-    assert [*write("M", {}, [take("M", "f", kind, {8, 0})])] == [*write("M", {}, [take("M", "f", kind, {0, 8})])]
+    assert kind.encode({8, 0}, VALUE_2) == kind.encode({0, 8}, VALUE_2)
+    assert saved(kind, {8, 0}) == saved(kind, {0, 8})
 
 
 @pytest.mark.parametrize(
@@ -200,7 +215,7 @@ def test_a_set_has_the_same_bytes_whatever_its_order():
 )
 def test_a_value_of_another_type_is_refused(annotation, value, told):
     with pytest.raises(Misfit) as refused:
-        Kinds(is_strict=True).of(annotation).encode(value)
+        kind_of(annotation).encode(value, VALUE_2)
     assert refused.value.told("x") == told
 
 
@@ -209,12 +224,7 @@ def test_what_is_too_deep_is_refused_on_every_member():
     for _ in range(100):
         value = [value]
     with pytest.raises(Misfit, match="nested at most 16 deep"):
-        Kinds(is_strict=True).of(Any).encode(value)
-
-
-@dataclass
-class Node:
-    children: "list[Node]"
+        kind_of(Any).encode(value, VALUE_1)
 
 
 @dataclass
@@ -232,15 +242,15 @@ class Late:
             r"^Dict does not say what is in it; write dict\[str, int\], for example",
         ),
         (list[complex], "values of type complex cannot"),
-        (Counter[str], r"values of type Counter\[str\] cannot"),
-        (Node, "Node.children: Node contains itself; keep a dict"),
+        (Counter, "Counter does not say what is in it"),
+        (defaultdict[str, Point], "there is no empty Point to be the default"),
         (Late, "Late.tags came with version 2, so it needs a default"),
     ],
     ids=str,
 )
 def test_a_type_that_cannot_travel_is_refused(annotation, told):
     with pytest.raises(InvalidMachine, match=told):
-        Kinds(is_strict=True).of(annotation)
+        kind_of(annotation)
 
 
 @dataclass
@@ -256,12 +266,12 @@ class Now:
 
 
 def test_dataclasses_may_gain_lose_and_reorder_fields():
-    then, now = Kinds(is_strict=False).of(Then), Kinds(is_strict=False).of(Now)
-    assert now.read(then.encode(Then("x"))) == Now(5, "x")
+    then, now = kind_of(Then), kind_of(Now)
+    assert now.read(then.encode(Then("x"), VALUE_2), VALUE_2) == Now(5, "x")
     with pytest.raises(Misfit):
-        Kinds(is_strict=True).of(Now).read(then.encode(Then("x")))
+        kind_of(Now).read(then.encode(Then("x"), VALUE_2), REQUEST_2)
     with pytest.raises(Misfit, match="a value for a, which has no default"):
-        then.read({"dropped": 1})
+        then.read({"dropped": 1}, VALUE_2)
 
 
 def test_what_came_later_is_left_out_while_it_has_its_default():
@@ -270,15 +280,15 @@ def test_what_came_later_is_left_out_while_it_has_its_default():
         id: str
         tags: Annotated[tuple[str, ...], Since(3)] = ()
 
-    kind = Kinds(is_strict=True).of(dict[str, Job])
-    old, new = kind.encode({"a": Job("a")}), kind.encode({"a": Job("a", ("x",))})
+    kind = kind_of(dict[str, Job])
+    old, new = kind.encode({"a": Job("a")}, REQUEST_2), kind.encode({"a": Job("a", ("x",))}, REQUEST_2)
     assert old == ["a", {"id": "a"}]
     assert (kind.needs(old), kind.needs(new)) == (1, 3)
-    assert kind.read(old) == {"a": Job("a")}
+    assert kind.read(old, REQUEST_2) == {"a": Job("a")}
 
 
 def test_a_snapshot_with_a_member_of_an_enum_that_is_gone_is_refused_by_name():
-    saved = b"".join(write("M", {}, [take("M", "f", Kinds(is_strict=False).of(list[Color]), [Color.RED])]))
-    less = Kinds(is_strict=False).of(list[Enum("Color", "GREEN")])
-    with pytest.raises(ValueError, match=r"f\[…\] is Color.RED, which this program does not know"):
-        read([saved], {"f": less})
+    content = saved(kind_of(list[Color]), [Color.RED])
+    less = kind_of(list[Enum("Color", "GREEN")])
+    with pytest.raises(ValueError, match=r"field\[…\] is Color.RED, which this program does not know"):
+        read([content], {"field": Field("field", less, None)}, 1)

@@ -197,8 +197,12 @@ def test_nested_refusals_in_a_request_are_rejected_without_recursion(depth, inne
     for _ in range(depth):
         body = b"\x91" + msgpack.packb(msgpack.ExtType(2, body))
 
+    machine = First()
+    with pytest.raises(UnknownCommand):
+        First._typed.calls["add"].answer(machine.apply(b"1 add(id)" + body))
+    machine.__quorate__.use_level(4)
     with pytest.raises(UnknownCommand) as rejected:
-        First._typed.calls["add"].answer(First().apply(b"1 add(id)" + body))
+        First._typed.calls["add"].answer(machine.apply(b"1 add(id)" + body))
 
     assert rejected.value.argument == blamed  # part of the stored reply, so every release must agree on it
 
@@ -479,7 +483,8 @@ def test_a_default_that_is_left_out_is_a_new_one_for_each_command():
 
 def test_an_alarm_whose_method_is_gone_is_named_at_the_start():
     class Other(Machine):
-        pass
+        jobs: dict[str, Job]
+        limit: int
 
     machine = First()
     do(machine, "add", "a")

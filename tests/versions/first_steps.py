@@ -1,7 +1,7 @@
 """The first steps of a user: daemons with keys, metrics and traces, an embedded cluster, an example, a simulation.
 
 `tests/versions/run` runs it with the oldest and the newest versions of everything that Quorate needs. It prints the
-digest of the simulation, which must not depend on them.
+digests of the simulation and of generated typed machines, which must not depend on them.
 """
 
 import socket
@@ -17,6 +17,7 @@ import gevent
 from quorate import Client, KeyPair, LocalCluster
 from tests.collector import Collector
 from tests.patience import Patience
+from tests.typed import generated
 from transport_zmq.daemon.local_daemons import three
 
 SEED = "7"
@@ -98,6 +99,7 @@ def main():
     example = subprocess.run([sys.executable, "examples/users.py"], check=True, capture_output=True, text=True)
     assert not example.stderr, example.stderr
     print(quorate("sim", "run", "--seed", SEED).stderr.splitlines()[-1])
+    print(generated.digest(range(100)))
 
 
 if __name__ == "__main__":

@@ -67,6 +67,8 @@ class SessionModel:
         """Process the next command of the log; `feature_level` is the level at this entry."""
         latest_ms = entry.stamp_ms - self._limits.timeout_ms
         self._clients = {id: client for id, client in self._clients.items() if client.used_ms >= latest_ms}
+        if self._machine.typed is not None:
+            self._machine.typed.use_level(feature_level)
         pass_time = getattr(self._machine, "pass_time", None)
         if pass_time is not None:
             pass_time(entry.stamp_ms)

@@ -39,7 +39,8 @@ def outcomes(make: Callable[[], Any], steps: Sequence[Step], looks: Collection[i
             if method == APPLY:
                 yield number, _encoded(encode, result)
             if number in looks:
-                yield number, b"".join(chunks_of(machine.snapshot()))
+                hooks = getattr(machine, "__quorate__", None)
+                yield number, b"".join(chunks_of(machine.snapshot() if hooks is None else hooks.comparable()[1]))
     except Exception as error:
         yield number, f"{type(error).__name__}: {error}".encode()
 

@@ -179,7 +179,9 @@ class Process:
     def _finding(self, error: Exception) -> InvariantError:
         self._is_over = True
         kind = "" if isinstance(error, (AssertionError, NotYielded, NotARequest)) else f"{type(error).__name__}: "
-        return InvariantError("client", f"{self.name}: {kind}{error}{self._begun_anew}")
+        failure = self._application.last_failure()
+        cause = f" (the last exception in the machine was {failure})" if failure else ""
+        return InvariantError("client", f"{self.name}: {kind}{error}{cause}{self._begun_anew}")
 
 
 def start_processes(functions: Sequence[ClientProcess], cluster: Cluster) -> list[Process]:

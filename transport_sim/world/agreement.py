@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from .checker_state import InvariantError
@@ -45,6 +45,8 @@ class Agreement:
         self._replicas: dict[str, _Replica] = {}
         self._results: dict[int, tuple[bytes | None, _Replica]] = {}  # by position: the result, and the replica
         self._states: dict[int, tuple[bytes, _Replica]] = {}  # by position: the snapshot's digest, and the replica
+        self._failures: dict[int, str] = {}  # by position: an exception that a replica has contained there
+        self._fields: dict[int, Mapping[str, int]] = {}  # by position: the checksums of the fields in that snapshot
 
     @property
     def states(self) -> dict[int, bytes]:
@@ -55,7 +57,7 @@ class Agreement:
         """Note that a replica starts without a state, and which of the versions it runs, from 0."""
         self._replicas[owner] = _Replica(owner, program)
 
-    def applied(self, owner: str, position: int, command: bytes, answer: Answer) -> None:
+    def applied(self, owner: str, position: int, command: bytes, answer: Answer, failure: str = "") -> None:
         """Check the result of a command that a replica has applied.
 
         Args:
@@ -63,12 +65,15 @@ class Agreement:
             position: the number of steps of the machine: commands, and times that it was told.
             command: the command.
             answer: its result.
+            failure: the exception that the machine has contained, as a sentence; empty if there was none.
 
         Raises:
             InvariantError: another replica got a different result.
         """
         replica = self._replicas[owner]
         result, other = self._results.setdefault(position, (answer.encoded, replica))
+        if failure:
+            self._failures[position] = f"{failure}; "
         if result == answer.encoded or not self.is_active:
             return
         machines = self._examples[other.program], self._examples[replica.program]
@@ -77,10 +82,12 @@ class Agreement:
             "machine",
             f"{self._problem(other, replica)}: command {answer.position}, {text_of(machines[1], command)}, has "
             f"different results on {other.name} and {owner} after the same commands: {results}; "
-            f"{self._cause(other, replica, position, 'since=')}",
+            f"{self._failures.get(position, '')}{self._cause(other, replica, position, 'since=')}",
         )
 
-    def reached(self, owner: str, position: int, commands: int, digest: bytes, restored: bool = False) -> None:
+    def reached(
+        self, owner: str, position: int, commands: int, digest: bytes, restored: bool, fields: Mapping[str, int]
+    ) -> None:
         """Check a snapshot that a replica has taken.
 
         Args:
@@ -89,6 +96,7 @@ class Agreement:
             commands: number of commands whose effects it contains.
             digest: digest of the snapshot.
             restored: whether the replica was just restored from a snapshot.
+            fields: a checksum of each field of a typed machine.
 
         Raises:
             InvariantError: another replica reached a different state.
@@ -97,6 +105,7 @@ class Agreement:
         if restored:
             replica = self._replicas[owner] = replace(replica, is_restored=True)
         state, other = self._states.setdefault(position, (digest, replica))
+        known = self._fields.setdefault(position, fields)
         if state == digest or not self.is_active:
             return
         are_alike = other.program == replica.program
@@ -110,9 +119,12 @@ class Agreement:
                 f"{self._problem(other, replica)}: after the same {commands} commands the snapshots of {other.name} "
                 f"and {owner} differ"
             )
+        differing_fields = [name for name in sorted({*known, *fields}) if known.get(name) != fields.get(name)]
+        if differing_fields:
+            problem += f", first in the field {differing_fields[0]}"
         if not (restored and are_alike):
             problem += f"; {self._cause(other, replica, position, 'Since')}"
-        if are_alike:
+        if are_alike and not fields:
             problem += "; equal states must have equal snapshots, byte for byte: sort unordered data"
         raise InvariantError("machine", problem)
 

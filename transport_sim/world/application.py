@@ -44,6 +44,8 @@ class Application:
         examples: an unused machine of each version, to look up which methods it has.
         example: the last of them; None if there is none.
         journal: records what the undisturbed replica is asked; None to record nothing.
+        follows_levels: whether a typed machine follows the feature level of the cluster; else it is at the newest.
+        last_failure: returns the last exception that a typed machine has contained, as text.
     """
 
     def __init__(
@@ -56,6 +58,8 @@ class Application:
         self.of_users = of_users
         self.stopwatch = Stopwatch()
         self.journal: Journal | None = None
+        self.follows_levels = False
+        self.last_failure: Callable[[], str] = str
         self._makes = () if make is None else tuple(make) if isinstance(make, (list, tuple)) else (make,)
         self._invariant = invariant
         self._at_end = at_end
@@ -139,6 +143,11 @@ class Application:
         if agrees:
             self._agreement.started(owner, program)
         machine = self._machine(inner, owner, self._agreement if agrees else None, self.stopwatch, journal)
+        if hasattr(inner, "__quorate__") and isinstance(machine, SnapshotMachine):
+            machine.use_hooks(lambda: self.follows_levels)
+            if agrees and owner == _MODEL:
+                machine.checks_restores = True
+                self.last_failure = lambda: inner.__quorate__.last_failure
         if callable(getattr(inner, "use_version", None)):
             newest, oldest = getattr(inner, "version", 1), getattr(inner, "oldest", 1)
             machine.has_versions(getattr(inner, "name", ""), oldest, newest, versions)

@@ -78,6 +78,7 @@ class World:
         long_snapshots: probability that it takes long to give one, while the node does nothing else.
         trace: the recorder of the trace, or None.
         has_clients: whether hosts take requests and answer them.
+        compare_ms: the period of comparisons, see `StateDigest.every_ms`.
     """
 
     scheduler: Scheduler
@@ -109,6 +110,7 @@ class World:
     application: Application
     trace: Recorder | None = None
     has_clients: bool = True
+    compare_ms: int = 0
 
 
 class Host:
@@ -217,6 +219,7 @@ class Host:
         machine = WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted)
         if isinstance(machine, SessionMachine):
             machine.state.every_entries = COMPARE_ENTRIES
+            machine.state.every_ms = world.compare_ms
         self._timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
         self._restorer = SimRestorer(world.scheduler, self._restoring_lasts_us, self.machine, self.tell)
         ports = (self._clock, timer, self, self.disk, machine, self, self._restorer)

@@ -20,6 +20,7 @@ from transport_sim.hash_seeds.replay import digest
 from .checker_state import InvariantError
 from .command_text import text_of
 from .stopwatch import APPLY, COMPARISON, SNAPSHOT, TIME, Stopwatch
+from .typed import TypedHooks
 
 if TYPE_CHECKING:
     from .agreement import Agreement
@@ -114,6 +115,8 @@ class Machine:
         is_changed: whether the inner machine has changed since this was last set to False.
         is_restoring: whether a restore is in progress, so that nothing may use the machine.
         in_force: the version in force; 0 for a machine without versions.
+        typed: the hooks of a typed machine, else None.
+        checks_restores: whether a typed machine is often compared with a restored copy of itself.
     """
 
     def __init__(
@@ -129,6 +132,8 @@ class Machine:
         self.is_changed = False
         self.is_restoring = False
         self.in_force = 0
+        self.typed: TypedHooks | None = None
+        self.checks_restores = False
         self._versions: MachineVersions | None = None
         self._owner = owner
         self._agreement = agreement
@@ -169,10 +174,13 @@ class Machine:
         due_ms = self.due_ms()
         if due_ms is not None and due_ms <= now_ms:
             self.is_changed = True
+        failures = 0 if self.typed is None else self.typed.failures
         try:
             self._measure(TIME, self.inner.pass_time, now_ms)
         except Exception as error:
             raise self._raised(error, f"raises {_told(error)} when time passes, on every member") from error
+        if self.typed is not None and self.typed.failures > failures:  # no client would ever learn of it
+            raise self._broken(f"raises {self.typed.inner.last_failure} when time passes, on every member")
         if self._journal is not None:
             self._journal.add("pass_time", now_ms, self._position)
 
@@ -186,6 +194,7 @@ class Machine:
         if payload is None:
             return len(self.commands)
         self.is_changed = True
+        failures = 0 if self.typed is None else self.typed.failures
         try:
             value = self._measure(APPLY, self.inner.apply, payload)
         except Exception as error:
@@ -198,8 +207,22 @@ class Machine:
             encoded = answer.problem.encode() if answer.encoded is None else answer.encoded
             self._journal.add("apply", payload, self._position, encoded)
         if self._agreement is not None:
-            self._agreement.applied(self._owner, self._position, payload, answer)
+            failure = ""
+            if self.typed is not None and self.typed.failures > failures:
+                failure = self._broken(f"raises {self.typed.inner.last_failure}").message
+            self._agreement.applied(self._owner, self._position, payload, answer, failure)
+        if self.checks_restores:
+            self._check_restore(payload)
         return answer
+
+    def _check_restore(self, command: bytes) -> None:
+        assert self.typed is not None
+        try:
+            lost = self._measure(SNAPSHOT, self.typed.lost_by_restore)
+        except Exception as error:
+            raise self._raised(error, f"cannot take a snapshot, it raises {_told(error)}") from error
+        if lost:
+            raise self._broken(f"differs from its restored copy after {text_of(self.inner, command)}: {lost}")
 
     def _answer(self, value: object) -> Answer:
         position = len(self.commands)
@@ -289,6 +312,14 @@ class SnapshotMachine(Machine):
         self._read_late: Iterator[bytes] | None = None  # a snapshot that is read only after the next command
         self._was = b""  # its expected digest
 
+    def use_hooks(self, follows_levels: Callable[[], bool]) -> None:
+        """Pass on the hooks of the typed machine inside; see `TypedHooks`."""
+        self.typed = self.__quorate__ = TypedHooks(self.inner.__quorate__, self._comparable, follows_levels)
+
+    def _comparable(self) -> list[bytes]:
+        assert self.typed is not None
+        return [*self.commands, self._contents(self.typed.inner.comparable()[1])]
+
     def apply(self, command: bytes) -> int | Answer:
         """Apply a command; an earlier snapshot must not change with it."""
         answer = super().apply(command)
@@ -313,7 +344,8 @@ class SnapshotMachine(Machine):
         if self.inner is None:
             return head
         contents = self._inner_snapshot()
-        self._was = self._agree(contents)
+        self._agree(contents)
+        self._was = self._measure(COMPARISON, digest, contents)
         self._read_late = iter(self._snapshot_of_inner())
         return [*head, *self._moments_as_bytes(), contents]
 
@@ -347,11 +379,15 @@ class SnapshotMachine(Machine):
         if self.inner is not None:
             self._agree(self._inner_snapshot())
 
-    def _agree(self, contents: bytes, restored: bool = False) -> bytes:
+    def _agree(self, contents: bytes, restored: bool = False) -> None:
+        if self._agreement is None:
+            return
+        fields = {}
+        if self.typed is not None:
+            contents = self._contents(self._measure(SNAPSHOT, self.typed.inner.comparable)[1])
+            fields = self._measure(COMPARISON, self.typed.inner.checksums, contents)
         state: bytes = self._measure(COMPARISON, digest, contents)
-        if self._agreement is not None:
-            self._agreement.reached(self._owner, self._position, len(self.commands), state, restored)
-        return state
+        self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
 
     def _inner_snapshot(self) -> bytes:
         return self._contents(self._snapshot_of_inner())

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from raft.config import Config
 from raft.features import BASE_LEVEL
 
-LATEST = 4
+LATEST = 5
 """The highest feature level in a simulation; it may be above that of the real program."""
 
 

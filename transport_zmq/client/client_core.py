@@ -17,6 +17,7 @@ from actors.client.session_client import SessionClient, Startable
 from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped, NotKeyValue, ResultNotKept, UnknownNode
 from actors.lists import parts
+from actors.machine import declared_name
 from actors.runtime.loop import Loop, TimedOut
 from actors.tracing.client import ClientTracing
 from raft.changes import Change
@@ -341,7 +342,8 @@ class ClientCore:
 
     async def _check_machine(self, deadline: Deadline) -> Any:
         about = await self.links.about(deadline)
-        if self._machine is not None and about.machine != type(self._machine).__name__:
+        is_namesake = about.machine_name and about.machine_name == declared_name(self._machine)
+        if self._machine is not None and not is_namesake and about.machine != type(self._machine).__name__:
             raise WrongMachine(str(about.machine), type(self._machine).__name__)
         self._is_checked = True
         return about

@@ -86,6 +86,7 @@ class About:
         feature_level: the feature level of the cluster, as far as it knows. Old nodes do not report it; theirs is the
             first.
         traces: whether it wants to know to which trace a command belongs.
+        machine_name: the name that all versions of its state machine share; empty if there is none.
     """
 
     member: str
@@ -98,6 +99,7 @@ class About:
     keys: dict[str, list[str]]
     feature_level: int = BASE_LEVEL
     traces: bool = False
+    machine_name: str = ""
 
 
 class ReadPiece:

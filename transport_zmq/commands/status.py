@@ -202,6 +202,8 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
         problems.append("the disk is full")
     if node.get("snapshot_failure"):
         problems.append(f"the log grows, because its state machine gives no snapshot: {node['snapshot_failure']}")
+    if node.get("diverged"):
+        problems.append(f"replicas have diverged: the state of {', '.join(node['diverged'])} differs; see the runbook")
     if node.get("transfer"):
         problems.append(f"hands over to {node['transfer']}")
     sessions = node.get("sessions")

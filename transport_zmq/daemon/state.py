@@ -121,6 +121,7 @@ class State:
             "made_as_witness": self._is_witness,
             "disk_full": self._actor is not None and self._actor.status().disk_full,
             "snapshot_failure": self._snapshot_failure(),
+            "diverged": [] if self._actor is None else list(self._actor.diverged),
             "disk_bytes": _bytes_in(self._settings.data_dir),
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),

@@ -86,7 +86,7 @@ from .admission import AdmissionControl
 from .backups import Backups
 from .client_session import Caller, Encode, Pending
 from .node_info import greeting, report, ways
-from .translation import CONSISTENCIES, Translator, farewell, message_of, of_encoded, queries_in
+from .translation import CONSISTENCIES, UNCHECKED_BYTES, Translator, farewell, message_of, of_encoded, queries_in
 from .unread import RETRY_S, Unread
 from .watches import Watches
 
@@ -336,12 +336,12 @@ class ClientPort:
     def _goes_with_others(self, request: Request) -> int:
         """Return the kind of a request if the node gets consecutive ones of this kind together, else 0.
 
-        These are linearizable reads, and commands in a session that are not traced.
+        These are linearizable reads, and small commands in a session that are not traced.
         """
         kind, number, _, argument = request
         if kind == PROPOSE:
             is_usual = argument[:1] == _IN_SESSION and self._context is None and number not in self._drawn  # type: ignore[index]
-            return PROPOSE if is_usual else 0
+            return PROPOSE if is_usual and len(argument) <= UNCHECKED_BYTES else 0  # type: ignore[arg-type]
         return kind if kind in (READ, READ_LEASE) else 0
 
     def _may_begin(self, caller: Caller, requests: list[Request]) -> bool:

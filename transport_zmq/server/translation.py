@@ -14,6 +14,7 @@ from raft.machines import result_codec
 from raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
+    HEADER_BYTES,
     close,
     compare,
     expect_state,
@@ -49,6 +50,9 @@ CONSISTENCIES = {READ: LINEARIZABLE, READ_LEASE: LEASE, READ_STALE: STALE}
 BOARD_LEVEL = 3
 """The feature level from which on boards can be added: no program of a lower one reaches them."""
 
+UNCHECKED_BYTES = 4096
+"""A command up to this size is harmless to decode, so only larger ones are checked before they enter the log."""
+
 _PLAIN = plain(b"")  # the prefix of a command without a session
 _LIMITS = set_limits(b"")
 _OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1]
@@ -78,6 +82,8 @@ def message_of(
             raise ProposalRefused("only members set the limits of sessions; see quorate serve --help")
         if argument[:1] in _OF_MEMBERS:
             raise ProposalRefused("only members propose this about the state machine")
+        if len(argument) > UNCHECKED_BYTES:
+            node.check_command(argument[1 if argument[:1] == _PLAIN else HEADER_BYTES :])
         if argument == _REGISTER and node.feature_level >= CLOSING_LEVEL:
             argument = open_as(FIRST_CHOSEN + randbelow(FIRST_CHOSEN))
         return Propose(argument, reply)

@@ -9,7 +9,9 @@ import subprocess
 import pytest
 
 from actors import OutcomeUnknown, RaftError
+from raft.errors import EntryTooLarge
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, quorate, trio, until
+from tests.typed.machines import Stock
 from transport_zmq.client.client import Client
 from transport_zmq.security.allow_list_file import allow, revoke
 from transport_zmq.security.keys import KeyPair
@@ -267,3 +269,20 @@ def test_config_show_tells_values_and_where_they_come_from(tmp_path):
     assert "not the key" in errors
     assert "rq:rM" not in table + errors
     assert "│ name" in table
+
+
+@pytest.mark.contract("A3")
+def test_a_typed_client_of_a_renamed_class_is_served_and_a_huge_number_stays_out_of_the_log(tmp_path, closing):
+    class Renamed(Stock):
+        name = "Stock"
+
+    daemon = ready(closing(founder(tmp_path, "--machine", "tests.typed.machines:Stock")).start())
+    stock = closing(Renamed.client(daemon.client_address)).options(timeout=T)
+    assert stock.reserve("ann").count == 1
+    entries = daemon.status["last_index"]
+
+    with pytest.raises(EntryTooLarge, match="an integer of more than 1,500 bytes"):
+        stock.reserve("bob", 1 << 100_000)
+
+    assert daemon.status["last_index"] == entries
+    assert stock.reserve("bob").count == 1

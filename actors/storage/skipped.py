@@ -1,0 +1,116 @@
+"""The file `skipped` in a data directory: commands that an operator has told this member not to apply.
+
+A command may be skipped only if no member has applied it. A member that stops at a command logs a *receipt*, which
+names the member and the entry. `skip` demands one from every member that has a state machine.
+"""
+
+from __future__ import annotations
+
+import binascii
+import struct
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import closing
+from pathlib import Path
+
+from raft.entries import COMMAND, Entry
+from raft.log import Log
+from raft.membership import Configuration
+from raft.storage.codec import is_sealed, seal
+from raft.storage.disk import perform, replacement
+from raft.storage.errors import DamagedStorage, StorageError
+from raft.storage.recovery import Recovered, recover
+
+from .real_disk import ReadableDirectory, RealDisk, read_with_retries
+
+FILE = "skipped"
+MAGIC = b"QUORATEK"
+VERSION = 1
+_ENTRY = struct.Struct("<QQ")  # index, term
+_MAX_BYTES = 1 << 20
+
+
+class CannotSkip(StorageError):
+    """Skipping the entry could make replicas diverge; nothing was changed."""
+
+
+def receipt(member: str, entry: Entry) -> str:
+    """Return the proof that a member has stopped at an entry. It guards against mistakes, not against forgery."""
+    checksum = binascii.crc32(f"{member} {entry.index} {entry.term} {entry.stamp_ms}".encode())
+    return f"{member}:{entry.index}:{checksum:08x}"
+
+
+def read(directory: Path) -> dict[int, int]:
+    """Return the term of each skipped entry, by index.
+
+    Raises:
+        DamagedStorage: the file is damaged.
+    """
+    if not (directory / FILE).is_file():
+        return {}
+    with closing(ReadableDirectory(directory)) as disk:
+        data = disk.read(FILE, 0, _MAX_BYTES)
+    body = data.removeprefix(MAGIC)
+    if body == data or len(body) % _ENTRY.size != 4 or not is_sealed(body, VERSION):
+        raise DamagedStorage(FILE, 0, "the checksum does not match")
+    return dict(_ENTRY.iter_unpack(body[4:]))
+
+
+def skip(directory: Path, receipts: Sequence[str], without: Collection[str] = ()) -> int:
+    """Make a stopped member skip the command that the receipts name, and return its index.
+
+    Args:
+        directory: the member's data directory.
+        receipts: one from each member with a state machine, at least one.
+        without: members that have no receipt, because they are lost or never received the entry.
+
+    Raises:
+        CannotSkip: a receipt is missing or wrong, or this member has applied the entry.
+        DirectoryInUse: the member is running.
+        StorageError, OSError: the directory cannot be read or written.
+    """
+    read_with_retries(directory, recover)[0].close()  # `RealDisk` would create a directory after a typo
+    with closing(RealDisk(directory)) as disk:
+        found = recover(disk)
+        entry = _entry_of(found, receipts)
+        _check_receipts(found, entry, receipts, without)
+        perform(disk, replacement(FILE, _encode({**read(directory), entry.index: entry.term})))
+    return entry.index
+
+
+def _entry_of(found: Recovered, receipts: Sequence[str]) -> Entry:
+    member, restored = found.identity.node, found.restored
+    if found.identity.is_witness:
+        raise CannotSkip(f"{member} is a witness and applies no commands; start it as it is")
+    number = receipts[0].rpartition(":")[0].rpartition(":")[2]
+    if not (number.isascii() and number.isdigit() and len(number) < 20):
+        raise CannotSkip(f"{receipts[0]!r} is not a receipt; copy it from the log of the stopped member")
+    index = int(number)
+    if restored.snapshot is not None and restored.snapshot.index >= index:
+        raise CannotSkip(f"{member} has a snapshot after entry {index}, so it is too late to skip that entry")
+    entry = next((each for each in restored.entries if each.index == index and each.kind == COMMAND), None)
+    if entry is None:
+        raise CannotSkip(
+            f"the log of {member} has no command at entry {index}; start it, and wait until it stops there"
+        )
+    return entry
+
+
+def _check_receipts(found: Recovered, entry: Entry, receipts: Sequence[str], without: Collection[str]) -> None:
+    first = Configuration.decode(found.identity.first) if found.identity.first else Configuration.unknown()
+    configurations = Log.restored(found.restored, first).configurations
+    known = configurations.at(entry.index), configurations.newest
+    members = sorted({member for each in known for member in each.members if member not in each.witnesses})
+    expected = {receipt(member, entry): member for member in members}
+    for given in receipts:
+        if given not in expected:
+            raise CannotSkip(f"{given!r} is not a member's receipt for entry {entry.index} of this log")
+    missing = [member for own, member in expected.items() if own not in receipts and member not in without]
+    if missing:
+        raise CannotSkip(
+            f"no receipt from {', '.join(missing)}, which may have applied entry {entry.index}; add the receipt from "
+            f"its log, or --without {missing[0]} if it is lost or never received the entry"
+        )
+
+
+def _encode(skipped: Mapping[int, int]) -> bytes:
+    return MAGIC + seal(b"".join(_ENTRY.pack(*each) for each in sorted(skipped.items())), VERSION)

@@ -1,0 +1,337 @@
+"""The kinds of collections, of unions, and of `Any`."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable
+from copy import copy
+from dataclasses import replace
+from functools import partial
+from itertools import cycle
+from typing import Any
+
+from .encoding import VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
+from .kinds import Composite, Kind
+from .packing import pack_state
+from .type_names import canonical
+
+PLAIN = frozenset((type(None), bool, int, float, str, bytes))
+
+_COMPARABLE = ({str}, {int}, {bytes})
+_FEW_KEYS = 100
+_MAX_COMPARISONS_PER_KEY = 16
+
+
+class Natural(Composite):
+    """Values of type Any: what JSON has, and bytes."""
+
+    classes = (list, dict)
+
+    def __init__(self) -> None:
+        super().__init__("None, bool, int, float, str, bytes, or lists and dicts of these with str as keys")
+
+    def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        """Copy the value, and check it."""
+        return self._copy(value, self.take, encoding)
+
+    def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Return it."""
+        return taken
+
+    def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Check the value."""
+        return self._copy(plain, self.read, encoding)
+
+    def _copy(self, value: Any, convert: Callable[[Any, Encoding], Any], encoding: Encoding) -> Any:
+        cls = type(value)
+        if cls in PLAIN:
+            return value
+        inside = encoding.inside(value)
+        if cls is list:
+            return [item if type(item) in PLAIN else convert(item, inside) for item in value]
+        if cls is dict and {str}.issuperset(map(type, value)):
+            return {key: item if type(item) in PLAIN else convert(item, inside) for key, item in value.items()}
+        raise Misfit(self.text, value)
+
+
+class Items(Composite):
+    """Any number of values of one type: a list, tuple, set, frozenset or deque.
+
+    The order of a set differs between members, so its items are sorted by their bytes.
+    """
+
+    def __init__(self, text: str, cls: type, item: Kind) -> None:
+        super().__init__(text, cls)
+        self.classes = (cls,)
+        self.inner = (item,)
+        self.is_dated = item.is_dated
+        self._class: Any = cls
+        self._is_sorted = cls in (set, frozenset)
+        self._item = item
+
+    def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        """Take each item."""
+        if type(value) is not self._class:
+            raise Misfit(self.text, value)
+        if self._class is deque and value.maxlen is not None:
+            raise Misfit(f"{self.text} without maxlen, which would be lost", value)
+        return self._item.take_all(value, encoding)
+
+    def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Write each item."""
+        return self._item.write_all(self.parts(taken, encoding) if self._is_sorted else taken, encoding)
+
+    def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Read each item."""
+        if type(plain) is not list:
+            raise Misfit(self.text, plain)
+        items = self._item.read_all(plain, encoding)
+        if self._is_sorted and encoding.is_bounded:
+            _check_hashes(items)
+        return self.end(items, encoding)
+
+    def needs(self, plain: Any, encoding: Encoding) -> int:
+        """Return the latest version that an item needs."""
+        return max([self._item.needs(item, encoding) for item in plain], default=1)
+
+    def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
+        """Return the items."""
+        items: list[Any] = taken
+        if not self._is_sorted:
+            return items
+        if set(map(type, items)) in _COMPARABLE:
+            return sorted(items)  # this takes a third of the time, and members wait for it
+        write = self._item.write
+        return sorted(items, key=lambda item: pack_state(write(item, encoding)))
+
+    def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
+        """Write some items."""
+        return self._item.write_all(parts, encoding)
+
+    def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
+        """Read some items."""
+        collected.extend(self._item.read_all(parts, encoding))
+
+    def end(self, collected: Any, encoding: Encoding) -> Any:
+        """Return the collection."""
+        return collected if self._class is list else self._class(collected)
+
+
+class Row(Kind):
+    """A tuple of a fixed length, with a type for each place."""
+
+    def __init__(self, text: str, items: list[Kind]) -> None:
+        super().__init__(text)
+        self.is_dated = any(item.is_dated for item in items)
+        self.inner = tuple(items)
+
+    def take(self, value: Any, encoding: Encoding, /) -> Any:
+        """Take each item."""
+        if type(value) is not tuple or len(value) != len(self.inner):
+            raise Misfit(self.text, value)
+        return [kind.take(item, encoding) for kind, item in zip(self.inner, value, strict=True)]
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Write each item."""
+        return [kind.write(item, encoding) for kind, item in zip(self.inner, taken, strict=True)]
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Read each item."""
+        if type(plain) is not list:
+            raise Misfit(self.text, plain)
+        return tuple([kind.read(item, encoding) for kind, item in zip(self.inner, plain, strict=True)])
+
+    def needs(self, plain: Any, encoding: Encoding) -> int:
+        """Return the latest version that an item needs."""
+        return max([kind.needs(item, encoding) for kind, item in zip(self.inner, plain, strict=True)], default=1)
+
+
+class Mapping(Composite):
+    """A dict, or one of its standard subclasses. It travels as a list of alternating keys and values, in its order.
+
+    The default of a `defaultdict` is the empty value of its items' type; a function could not be stored.
+    """
+
+    def __init__(self, text: str, cls: type, key: Kind, item: Kind) -> None:
+        super().__init__(text, partial(defaultdict, item.empty) if cls is defaultdict else cls)
+        self.classes = (cls,)
+        self.inner = (key, item)
+        self.is_dated = key.is_dated or item.is_dated
+        self._class: Any = cls
+        self._key = key
+        self._item = item
+
+    def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        """Take each key and each value."""
+        if type(value) is not self._class:
+            raise Misfit(self.text, value)
+        if type(value) is defaultdict and not self._is_own(value.default_factory):
+            raise Unacceptable("must have the empty value of its items' type as its default")
+        return _alternating(self._key.take_all(value, encoding), self._item.take_all(value.values(), encoding))
+
+    def _is_own(self, factory: Callable[[], Any] | None) -> bool:
+        empty = self._item.empty
+        if factory is None or empty is None or factory is empty:
+            return factory is empty
+        return pack_state(self._item.encode(factory(), VALUE_2)) == pack_state(self._item.encode(empty(), VALUE_2))
+
+    def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Write them."""
+        return _alternating(self._key.write_all(taken[::2], encoding), self._item.write_all(taken[1::2], encoding))
+
+    def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Read them."""
+        if type(plain) is not list:
+            raise Misfit(self.text, plain)
+        value = self.begin()
+        self.add(value, plain, encoding)
+        return self.end(value, encoding)
+
+    def needs(self, plain: Any, encoding: Encoding) -> int:
+        """Return the latest version that a key or a value needs."""
+        return max([kind.needs(item, encoding) for kind, item in zip(cycle(self.inner), plain)], default=1)
+
+    def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
+        """Return alternating keys and values."""
+        parts: list[Any] = taken
+        return parts
+
+    def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
+        """Write some keys and values."""
+        written: list[Any] = self.write_inline(parts, encoding)
+        return written
+
+    def begin(self) -> Any:
+        """Return an empty dict."""
+        return {}
+
+    def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
+        """Read some keys and values."""
+        keys, values = self._key.read_all(parts[::2], encoding), self._item.read_all(parts[1::2], encoding)
+        if encoding.is_bounded:
+            _check_hashes(keys)
+        collected.update(zip(keys, values, strict=True))
+
+    def end(self, collected: Any, encoding: Encoding) -> Any:
+        """Return the mapping."""
+        if self._class is defaultdict:
+            return defaultdict(self._item.empty, collected)
+        return collected if self._class is dict else self._class(collected)
+
+
+def _alternating(keys: list[Any], values: list[Any]) -> list[Any]:
+    both = [None] * (2 * len(keys))
+    both[::2] = keys
+    both[1::2] = values
+    return both
+
+
+def _check_hashes(keys: list[Any]) -> None:
+    """Reject keys that would take quadratic time to insert. The hashes of numbers are predictable."""
+    if len(keys) > _FEW_KEYS and not {str, bytes}.issuperset(map(type, keys)):
+        comparisons = sum(count * count for count in Counter(map(hash, keys)).values())
+        if comparisons > _FEW_KEYS**2 + _MAX_COMPARISONS_PER_KEY * len(keys):
+            raise Unacceptable("has too many keys with the same hash; send them as strings")
+
+
+class OrNone(Kind):
+    """Values of another type, or None."""
+
+    def __init__(self, text: str, kind: Kind) -> None:
+        super().__init__(text, lambda: None)
+        self.is_still = kind.is_still
+        self.is_dated = kind.is_dated
+        self.inner = (kind,)
+        self._kind = kind
+
+    def take(self, value: Any, encoding: Encoding, /) -> Any:
+        """Take the value."""
+        try:
+            return None if value is None else self._kind.take(value, encoding)
+        except Misfit as misfit:
+            raise self._named(misfit) from None
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Write it."""
+        try:
+            return None if taken is None else self._kind.write(taken, encoding)
+        except Misfit as misfit:
+            raise self._named(misfit) from None
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Read it."""
+        return None if plain is None else self._kind.read(plain, encoding)
+
+    def needs(self, plain: Any, encoding: Encoding) -> int:
+        """Return the version that it needs."""
+        return 1 if plain is None else self._kind.needs(plain, encoding)
+
+    def _named(self, misfit: Misfit) -> Misfit:
+        if not misfit.where:
+            misfit.expected = self.text
+        return misfit
+
+
+class OneOf(Kind):
+    """Values of several types. Each travels with the name of its type, so the order of the types may change.
+
+    Members write canonical names, and read any spelling. Clients write their own, the only one that e54d83b reads.
+    """
+
+    is_recursive = False
+
+    def __init__(self, text: str, kinds: list[Kind], empty: Callable[[], Any] | None = None) -> None:
+        super().__init__(text, empty)
+        self.is_dated = any(kind.is_dated for kind in kinds)
+        self.inner = tuple(kinds)
+        self._as_written = {kind.text: kind for kind in kinds}
+        self._canonical = dict(sorted({canonical(kind.text): kind for kind in kinds}.items()))
+
+    def take(self, value: Any, encoding: Encoding, /) -> Any:
+        """Write the value by the first type that it fits."""
+        if not self.is_recursive:
+            return self._first_fit(value, encoding)
+        if encoding.choices is None:
+            return self.take(value, replace(encoding, choices={}))
+        # Each alternative above may come here again, which would take exponential time.
+        key = (self, id(value), encoding.depth)
+        if key not in encoding.choices:
+            try:
+                encoding.choices[key] = self._first_fit(value, encoding)
+            except Misfit as misfit:
+                encoding.choices[key] = misfit
+        choice = encoding.choices[key]
+        if isinstance(choice, Misfit):
+            raise copy(choice)
+        return choice
+
+    def _first_fit(self, value: Any, encoding: Encoding) -> list[Any]:
+        problem = Misfit(self.text, value)
+        for name, kind in (self._canonical if encoding.version else self._as_written).items():
+            try:
+                return [name, kind.encode(value, encoding)]
+            except Unacceptable as unacceptable:
+                problem = unacceptable
+            except Misfit:
+                continue
+        raise problem
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Return it."""
+        return taken
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Read it."""
+        name, written = plain
+        return self._kind(name).read(written, encoding)
+
+    def needs(self, plain: Any, encoding: Encoding) -> int:
+        """Return the version that it needs."""
+        name, written = plain
+        return self._kind(name).needs(written, encoding)
+
+    def _kind(self, name: Any) -> Kind:
+        kind = self._as_written.get(name) or self._canonical.get(canonical(name) if type(name) is str else "")
+        if kind is None:
+            raise UnknownValue(name)
+        return kind

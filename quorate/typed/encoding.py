@@ -1,0 +1,139 @@
+"""The rules by which values are written and read. They differ between requests, results, snapshots and releases.
+
+Encoding 1 is that of e54d83b. Its bytes and its rejections are in logs and snapshots, so they must never change.
+Encoding 2 is in force from feature level 5 on. It keeps time zones and shared objects, and bounds what clients send.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from raft.errors import PortableError
+
+from .type_names import canonical
+
+if TYPE_CHECKING:
+    from .references import Objects, Rows
+    from .removed import RemovedFields
+
+LEVEL = 5
+
+# Explicit limits, so that no member runs out of stack where another does not. A command can wrap an argument in as
+# many levels again and still store it.
+MAX_DEPTH_1 = 16
+MAX_ARGUMENT_DEPTH = 50
+MAX_STATE_DEPTH = 100
+
+
+class Misfit(PortableError):
+    """A value is not of the type that its annotation says.
+
+    Attributes:
+        expected: the type, as in source code.
+        given: the type of the value.
+        where: the path to the value, such as ".tags[…]"; it names no keys, which may be secret.
+    """
+
+    def __init__(self, expected: str, value: object) -> None:
+        super().__init__(expected)
+        self.expected = expected
+        self.given = "None" if value is None else type(value).__name__
+        self.where = ""
+
+    def within(self, step: str) -> Misfit:
+        """Prepend a step to the path, and return this error."""
+        self.where = step + self.where
+        return self
+
+    def told(self, what: str, is_canonical: bool = False) -> str:
+        """Return the error in words; `what` names the outermost value."""
+        expected = canonical(self.expected) if is_canonical else self.expected
+        return f"{what}{self.where} must be {expected}, not {self.given}"
+
+
+class Unacceptable(Misfit):
+    """A value has the right type, but exceeds a limit or cannot be kept; `problem` completes its name to a sentence."""
+
+    def __init__(self, problem: str) -> None:
+        super().__init__(problem, None)
+        self._problem = problem
+
+    def told(self, what: str, is_canonical: bool = False) -> str:
+        """Return the error in words."""
+        return f"{what}{self.where} {self._problem}"
+
+
+class UnknownValue(Misfit):
+    """A value came with a later version of a type, such as a new member of an enum.
+
+    Attributes:
+        value: the value, as in source code.
+    """
+
+    def __init__(self, value: str) -> None:
+        super().__init__("", None)
+        self.value = value
+
+    def told(self, what: str, is_canonical: bool = False) -> str:
+        """Return the error in words."""
+        return f"{what}{self.where} is {self.value}, which this program does not know"
+
+
+@dataclass(frozen=True)
+class Encoding:
+    """How to write or read a value.
+
+    Attributes:
+        max_depth: the limit of `depth`.
+        is_first: whether the bytes must be those of encoding 1.
+        is_request: whether the value comes from a client, so that unknown fields are rejected.
+        has_zones: whether a datetime keeps its zone and fold, and not only its offset.
+        is_exact: whether a value that would lose anything is rejected.
+        version: if not 0, the bytes depend on the value and on this version of the machine alone: not on the order of
+            fields, the spelling of annotations, or the version of Python.
+        rows, objects: the shared objects of the snapshot that is being written, or read.
+        removed: decides about fields in a snapshot that the class lacks.
+        choices: what the recursive unions inside one value have decided so far.
+        depth: the nesting so far, within values whose type does not limit it.
+    """
+
+    max_depth: int
+    is_first: bool = False
+    is_request: bool = False
+    has_zones: bool = False
+    is_exact: bool = False
+    version: int = 0
+    rows: Rows | None = None
+    objects: Objects | None = None
+    removed: RemovedFields | None = None
+    choices: dict[object, object] | None = None
+    depth: int = 0
+
+    @cached_property
+    def is_bounded(self) -> bool:
+        """Whether values that are expensive to use are rejected."""
+        return self.is_request and not self.is_first
+
+    def inside(self, value: object) -> Encoding:
+        """Return the encoding for the contents of a value.
+
+        Raises:
+            Misfit: they are nested too deep.
+        """
+        if self.depth < self.max_depth:
+            return self._deeper
+        if self.is_first:
+            raise Misfit(f"nested at most {self.max_depth} deep", value)
+        raise Unacceptable(f"must be nested at most {self.max_depth} deep, and must not contain itself")
+
+    @cached_property
+    def _deeper(self) -> Encoding:
+        return replace(self, depth=self.depth + 1)
+
+
+REQUEST_1 = Encoding(MAX_DEPTH_1, is_first=True, is_request=True)
+REQUEST_2 = Encoding(MAX_ARGUMENT_DEPTH, is_request=True, has_zones=True)
+VALUE_1 = Encoding(MAX_DEPTH_1, is_first=True)
+VALUE_2 = Encoding(MAX_STATE_DEPTH, has_zones=True)

@@ -1,0 +1,55 @@
+"""Exceptions in commands and alarms: which of them fail only that call, and how they are reported."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from actors.log import logger
+from actors.logging.stack import raised_at
+from actors.text import text_of
+
+if TYPE_CHECKING:
+    from .machine import Machine
+
+MAX_LOGGED = 100
+
+_ENVIRONMENTAL = (MemoryError, OSError, ImportError, RecursionError, SystemError)
+
+
+def is_environmental(error: Exception) -> bool:
+    """Whether an exception may have hit this member alone, so that continuing could make replicas diverge."""
+    if isinstance(error, ExceptionGroup):
+        return error.subgroup(_ENVIRONMENTAL) is not None
+    return isinstance(error, _ENVIRONMENTAL)
+
+
+class Failures:
+    """The exceptions that one replica has contained. Each traceback is logged once.
+
+    Attributes:
+        count: how many there were.
+        last: the last one as text.
+        is_silent: whether nothing is logged.
+    """
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.last = ""
+        self.is_silent = False
+        self._logged: set[tuple[str, str]] = set()
+
+    def add(self, machine: Machine, call: str, error: Exception) -> None:
+        """Record that a call has failed."""
+        self.count += 1
+        cause = type(error).__name__, raised_at(error.__traceback__ and error.__traceback__.tb_next)
+        self.last = f"{cause[0]}: {text_of(error)} ({cause[1]})"
+        if self.is_silent or cause in self._logged or len(self._logged) == MAX_LOGGED:
+            return
+        self._logged.add(cause)
+        logger.error(
+            "the {} of {} failed and may have had partial effect: {}; this traceback is logged once; a fix that "
+            "changes the outcome needs a new version of the machine, or replicas that replay the entry will diverge",
+            call,
+            machine.name,
+            self.last,
+        )

@@ -1,0 +1,173 @@
+"""Shared references in snapshots.
+
+An object with several owners is stored once, in a numbered row, and each owner holds a `Link` to that row. So is every
+instance of a mutable recursive class, which lets cycles and long chains be stored without recursion.
+
+Owners may know the same object under different annotations, or at different depths. Each combination has a row of its
+own, and a row begins with the number of the object's first row. So any owner can be read, and checked, without the
+others: a later version of the machine may have dropped them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterable, Mapping
+from itertools import chain
+from operator import attrgetter, methodcaller
+from typing import Any
+
+from .encoding import Encoding, Misfit
+from .kinds import Composite
+from .packing import Link
+from .records import Named, Record
+
+_DICTS = frozenset((dict, defaultdict, Counter, OrderedDict))
+_MUTABLE = _DICTS | {list, set, deque}
+_CONTAINERS = _MUTABLE | {tuple, frozenset}
+
+
+def find_shared(roots: Iterable[Any], records: Mapping[type, Record]) -> set[int]:
+    """Return the ids of the mutable objects that can be reached in several ways.
+
+    It handles a whole collection at a time, because the member waits for it.
+    """
+    seen: set[int] = set()
+    shared: set[int] = set()
+    pending = [[root] for root in roots]
+    while pending:
+        values = pending.pop()
+        classes = set(map(type, values))
+        for cls in classes:
+            record = records.get(cls)
+            if record is None and cls not in _CONTAINERS:
+                continue
+            alike: list[Any] = values if len(classes) == 1 else [value for value in values if type(value) is cls]
+            if cls in _MUTABLE or (record is not None and record.is_mutable):
+                alike = _unseen(alike, seen, shared)
+            if record is not None:
+                pending += [list(map(attrgetter(each.name), alike)) for each in record.fields if not each.kind.is_still]
+                continue
+            pending.append(list(chain.from_iterable(alike)))
+            if cls in _DICTS:
+                pending.append(list(chain.from_iterable(map(methodcaller("values"), alike))))
+    return shared
+
+
+def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
+    """Return the values that are met for the first time, and add the others to `shared`."""
+    if seen.isdisjoint(map(id, values)):
+        before = len(seen)
+        seen.update(map(id, values))
+        if len(seen) - before == len(values):
+            return values
+        seen.difference_update(map(id, values))
+    unseen = []
+    for value in values:
+        if id(value) in seen:
+            shared.add(id(value))
+        else:
+            seen.add(id(value))
+            unseen.append(value)
+    return unseen
+
+
+class Rows:
+    """Collects the rows of a snapshot while the state is taken.
+
+    Args:
+        shared: the result of `find_shared`.
+
+    Attributes:
+        shared: by id, the link to the first row of each object that needs one; None until it has one.
+    """
+
+    def __init__(self, shared: Iterable[int]) -> None:
+        self.shared: dict[int, Link | None] = dict.fromkeys(shared)
+        self._further: dict[tuple[int, Composite, int], Link] = {}
+        self._rows: list[tuple[Link, Composite, int, Any]] = []  # first row, kind, depth, what was taken
+        self._pending: list[tuple[int, Any]] = []  # rows of recursive classes, with the instance to take
+        self._returned = 0
+
+    def link(self, value: Any, kind: Composite, encoding: Encoding) -> Link:
+        """Return the link to the row of an object; add the row if there is none."""
+        if type(value) not in kind.classes:
+            raise Misfit(kind.text, value)
+        depth = 0 if kind.is_linked else encoding.depth
+        first = self.shared.get(id(value))
+        if first is not None:
+            known = (
+                first if self._rows[first.row][1:3] == (kind, depth) else self._further.get((id(value), kind, depth))
+            )
+            if known is not None:
+                return known
+        taken = None if kind.is_linked else kind.take_inline(value, encoding)
+        if not isinstance(kind, Record):
+            kind.write_inline(taken, encoding)  # a union must learn now whether this alternative fits
+        link = Link(len(self._rows))
+        first = self.shared.get(id(value))
+        if first is None:
+            first = self.shared[id(value)] = link
+        else:
+            self._further[id(value), kind, depth] = link
+        self._rows.append((first, kind, depth, taken))
+        if kind.is_linked:
+            self._pending.append((link.row, value))
+        return link
+
+    def added(self, encoding: Encoding) -> list[tuple[Link, Composite, int, Any]]:
+        """Complete the rows that were added since the last call, and return them."""
+        while self._pending:
+            row, value = self._pending.pop()
+            first, kind, depth, _ = self._rows[row]
+            try:
+                self._rows[row] = first, kind, depth, kind.take_inline(value, encoding)
+            except Misfit as misfit:
+                raise misfit.within(f"…{kind.text}") from None
+        start, self._returned = self._returned, len(self._rows)
+        return self._rows[start:]
+
+
+def write_rows(rows: Iterable[tuple[Link, Composite, int, Any]], encoding: Encoding) -> list[Any]:
+    """Return rows as msgpack takes them."""
+    written = []
+    for first, kind, _, taken in rows:
+        try:
+            written.append([first.row, kind.write_inline(taken, encoding)])
+        except Misfit as misfit:
+            raise misfit.within(f"…{kind.text}" if isinstance(kind, Named) else "…") from None
+    return written
+
+
+class Objects:
+    """Turns the rows of a snapshot into objects, each when its first owner is read.
+
+    Attributes:
+        rows: the rows so far.
+    """
+
+    def __init__(self) -> None:
+        self.rows: list[list[Any]] = []
+        self._objects: dict[int, Any] = {}  # by the number of the first row
+        self._pending: list[tuple[Record, Any, Any]] = []  # blank instances, with their contents
+
+    def follow(self, link: Link, kind: Composite, encoding: Encoding) -> Any:
+        """Return the object in a row."""
+        row = self.rows[link.row]
+        value = self._objects.get(row[0])
+        if value is None:
+            plain = row.pop(1)
+            if isinstance(kind, Record) and kind.is_linked:
+                value = object.__new__(kind.classes[0])
+                self._pending.append((kind, value, plain))
+            else:
+                value = kind.read_inline(plain, encoding)
+            self._objects[row[0]] = value
+        if type(value) not in kind.classes:
+            raise Misfit(kind.text, value)
+        return value
+
+    def complete(self, encoding: Encoding) -> None:
+        """Fill the instances of recursive classes that `follow` has left blank."""
+        while self._pending:
+            kind, value, plain = self._pending.pop()
+            kind.fill(value, plain, encoding)

@@ -1,0 +1,186 @@
+"""The kinds of immutable values that contain no others."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from .encoding import Encoding, Misfit, Unacceptable, UnknownValue
+from .kinds import Kind
+
+MAX_DECIMAL_DIGITS = 4000  # also of the exponent's magnitude: int(Decimal("1e999999999")) takes minutes
+
+_MICROSECOND = timedelta(microseconds=1)
+# Without the keys that depend on the host.
+_ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){0,3}", re.ASCII)
+
+
+class Plain(Kind):
+    """Values that msgpack takes as they are."""
+
+    is_still = True
+
+    def __init__(self, text: str, types: Iterable[type], empty: Callable[[], Any] | None = None) -> None:
+        super().__init__(text, empty)
+        self.types = frozenset(types)
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Check the type."""
+        if type(taken) not in self.types:
+            raise Misfit(self.text, taken)
+        return taken
+
+    read = write
+
+
+class Converted(Kind):
+    """Values of a class, each of which becomes one plain value."""
+
+    is_still = True
+
+    def __init__(
+        self,
+        cls: type,
+        write: Callable[[Any], Any],
+        read: Callable[[Any], Any],
+        empty: Callable[[], Any] | None = None,
+    ) -> None:
+        super().__init__(cls.__name__, empty)
+        self._class = cls
+        self._write = write
+        self._read = read
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Convert the value."""
+        if type(taken) is not self._class:
+            raise Misfit(self.text, taken)
+        return self._write(taken)
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Convert it back."""
+        value = self._read(plain)
+        if encoding.is_bounded and self._write(value) != plain:  # what else is accepted depends on the Python
+            raise Misfit(self.text, plain)
+        return value
+
+
+class Member(Converted):
+    """Members of an enum, each of which becomes its name, or its value if that is made of flags."""
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Return the member."""
+        try:
+            return self._read(plain)
+        except (KeyError, ValueError):
+            raise UnknownValue(f"{self.text}.{plain}" if type(plain) is str else f"{self.text}({plain!r})") from None
+        except TypeError:
+            raise Misfit(self.text, plain) from None
+
+
+class Decimals(Converted):
+    """A Decimal travels as a string."""
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Convert it back."""
+        if encoding.is_first:
+            return Decimal(plain)
+        if type(plain) is not str or not plain.isascii():
+            raise Misfit(self.text, plain)
+        value = Decimal(plain)
+        if encoding.is_request and max(len(plain), abs(value.adjusted())) > MAX_DECIMAL_DIGITS:
+            raise Unacceptable(f"has more than {MAX_DECIMAL_DIGITS:,} digits; round it")
+        return value
+
+
+class Datetimes(Converted):
+    """A datetime travels in ISO 8601. If that would lose something, it is a list: local time, fold and zone.
+
+    The zone is None, the key of a `ZoneInfo`, or a list of an offset in microseconds and a name.
+    """
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Convert the value."""
+        text = super().write(taken, encoding)
+        if not encoding.has_zones:
+            return text
+        zone = self._zone(taken, encoding)
+        is_plain_offset = type(zone) is list and zone[1] is None and not zone[0] % 1_000_000  # else Python may round it
+        if not taken.fold and (zone is None or is_plain_offset):
+            return text
+        return [taken.replace(tzinfo=None).isoformat(), taken.fold, zone]
+
+    def _zone(self, value: datetime, encoding: Encoding) -> str | list[Any] | None:
+        zone, offset = value.tzinfo, value.utcoffset()
+        if zone is None or offset is None:
+            return None
+        if type(zone) is ZoneInfo and _ZONE_KEY.fullmatch(zone.key or ""):
+            return zone.key
+        is_fixed = zone.utcoffset(None) is not None
+        if encoding.is_exact and not is_fixed:
+            raise Unacceptable(
+                f"has a time zone of type {type(zone).__name__} without a portable key; use ZoneInfo(key)"
+            )
+        name = value.tzname() if is_fixed else None
+        return [offset // _MICROSECOND, None if name == timezone(offset).tzname(None) else name]
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Convert it back."""
+        if type(plain) is not list or not encoding.has_zones:
+            return super().read(plain, encoding)
+        text, fold, zone = plain
+        if type(zone) is str:
+            zone = _named_zone(zone)
+        elif zone is not None:
+            offset, name = zone
+            zone = timezone(offset * _MICROSECOND) if name is None else timezone(offset * _MICROSECOND, name)
+        return super().read(text, encoding).replace(tzinfo=zone, fold=fold)
+
+
+def _named_zone(key: str) -> ZoneInfo:
+    try:
+        if _ZONE_KEY.fullmatch(key):
+            return ZoneInfo(key)
+    except (ZoneInfoNotFoundError, ValueError, IsADirectoryError, NotADirectoryError, ImportError):
+        pass
+    raise Unacceptable("has a time zone that is unknown here; install the same tzdata on clients and members")
+
+
+class Choice(Kind):
+    """One of a few plain values: `Literal`."""
+
+    is_still = True
+
+    def __init__(self, text: str, values: Iterable[Any]) -> None:
+        super().__init__(text)
+        self._values = {(type(value), value) for value in values}
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        """Check the value."""
+        if taken.__hash__ is None or (type(taken), taken) not in self._values:
+            raise Misfit(self.text, taken)
+        return taken
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        """Check the value."""
+        try:
+            return self.write(plain, encoding)
+        except Misfit:
+            if type(plain) in {kind for kind, _ in self._values}:
+                raise UnknownValue(repr(plain)) from None
+            raise
+
+
+CONVERTED: dict[type, Kind] = {
+    datetime: Datetimes(datetime, datetime.isoformat, datetime.fromisoformat),
+    date: Converted(date, date.isoformat, date.fromisoformat),
+    timedelta: Converted(
+        timedelta, lambda span: span // _MICROSECOND, lambda count: timedelta(microseconds=count), timedelta
+    ),
+    UUID: Converted(UUID, lambda id: id.bytes, lambda data: UUID(bytes=data)),
+    Decimal: Decimals(Decimal, str, Decimal, Decimal),
+}

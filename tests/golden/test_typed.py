@@ -1,0 +1,72 @@
+"""The requests, answers and snapshots of typed machines. e54d83b wrote those of encoding 1.
+
+To write the files of a new encoding: python -m tests.golden.test_typed NUMBER
+"""
+
+import sys
+from dataclasses import dataclass, field
+from datetime import datetime
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Any
+from zoneinfo import ZoneInfo
+
+import msgpack
+import pytest
+
+from quorate import Machine, Refused, Since, command
+
+FOLDER = Path(__file__).parent / "typed"
+LEVELS = {1: 4, 2: 5}
+
+
+@dataclass
+class Order:
+    price: Decimal
+    due: datetime
+    extra: Any = None
+    tags: set[str] = field(default_factory=set)
+    region: Annotated[str, Since(2)] = "eu"
+
+
+class Shop(Machine):
+    version = 2
+    waiting: list[Order]
+    by_id: dict[int, Order | str]
+    note: Annotated[str, Since(2)] | None = None
+
+    @command
+    def add(self, id: int, order: Order) -> Order | list[int]:
+        if id in self.by_id:
+            raise Refused(f"there is an order {id}")
+        self.by_id[id] = order
+        self.waiting.append(order)
+        self.alarm(100, self.add, id, None)
+        return order if id else "unfit"
+
+
+def requests():
+    order = Order(Decimal("1.50"), datetime(2026, 7, 1, tzinfo=ZoneInfo("Europe/Berlin")), {"a": [1 << 70]}, {"b", "a"})
+    sent = [Shop._typed.calls["add"].encode((id, order), {}) for id in (1, 1, 0)]
+    return [*sent, sent[0][:-1], b"3 add(id)\x91\x01", b"1 add(id,order)\x92\x05\x80"]
+
+
+def played(machine, sent):
+    return [[machine.apply(request) for request in sent], b"".join(machine.snapshot())]
+
+
+@pytest.mark.parametrize("encoding", LEVELS)
+def test_stored_requests_have_the_stored_answers_and_snapshot(encoding):
+    sent, *expected = msgpack.unpackb((FOLDER / f"encoding_{encoding}").read_bytes())
+    machine, restored = Shop(), Shop()
+    machine.__quorate__.use_level(LEVELS[encoding])
+
+    assert played(machine, sent) == expected
+    restored.restore([expected[1]])
+    assert played(restored, []) == [[], expected[1]]
+    assert (restored.waiting[0] is restored.by_id[1]) == (encoding > 1)
+
+
+if __name__ == "__main__":
+    FOLDER.mkdir(exist_ok=True)
+    (FOLDER / f"encoding_{sys.argv[1]}").write_bytes(msgpack.packb([requests(), *played(Shop(), requests())]))

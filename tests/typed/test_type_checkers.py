@@ -1,0 +1,72 @@
+"""What mypy and pyright make of typed clients, without a plugin."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+PROGRAM = """
+from typing import assert_type
+
+from quorate import Machine, command, query
+
+
+class Jobs(Machine):
+    @command
+    def submit(self, id: str, priority: int = 0) -> int:
+        return priority
+
+    @query
+    def worker(self, id: str) -> str | None:
+        return None
+
+
+def blocking() -> None:
+    with Jobs.client("db:7201") as jobs:
+        assert_type(jobs.submit("a"), int)
+        assert_type(jobs.submit("a", timeout=3), int)
+        assert_type(jobs.options(timeout=3).submit("a", priority=1), int)
+        assert_type(jobs.options(consistency="stale").worker("a"), str | None)
+        assert_type(jobs.worker("a", consistency="lease"), str | None)
+        assert_type(jobs.worker.wait("a", timeout=3), str | None)
+        jobs.options(timeout=3).submit(1)  # wrong
+        jobs.options(timeout=3).submit()  # wrong
+        jobs.options(timeout=3).sumbit("a")  # wrong
+        jobs.options(consistency="eventual")  # wrong
+        jobs.worker.wait(1)  # wrong
+
+
+async def awaited() -> None:
+    async with Jobs.async_client("db:7201") as jobs:
+        await jobs.submit("a", timeout=3)
+        assert_type(await jobs.call(Jobs.submit, "a", priority=1), int)
+        assert_type(await jobs.options(timeout=3).call(Jobs.worker, "a"), str | None)
+        await jobs.call(Jobs.submit, 1)  # wrong
+        await jobs.call(Jobs.submit, "a", priority="high")  # wrong
+        await jobs.call(Jobs.worker)  # wrong
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("checker", ["mypy", "pyright"])
+def test_right_calls_pass_and_wrong_ones_fail(checker, tmp_path, monkeypatch):
+    (tmp_path / "program.py").write_text(PROGRAM, encoding="utf-8")
+    for name in ("MYPYPATH", "PYTHONPATH"):
+        monkeypatch.setenv(name, str(CHECKOUT))
+    monkeypatch.setenv("PYRIGHT_PYTHON_IGNORE_WARNINGS", "1")  # or it looks for a newer release
+    options = {"mypy": ["--strict", "--follow-imports=silent"], "pyright": ["--pythonpath", sys.executable]}[checker]
+
+    done = subprocess.run(
+        [sys.executable, "-m", checker, *options, "program.py"],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        timeout=600,
+    )
+
+    rejected = {int(line) for line in re.findall(r"program.py:(\d+)[:\d -]*error", done.stdout)}
+    wrong = {number for number, line in enumerate(PROGRAM.splitlines(), 1) if line.endswith("# wrong")}
+    assert rejected == wrong, done.stdout + done.stderr

@@ -1,0 +1,56 @@
+"""A cluster with a typed machine goes from e54d83b to today's release, and then to another Python, member by member."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from quorate import LocalCluster, restore
+from raft.features import FEATURE_LEVEL
+from tests.actors.clusters import T
+from tests.transport_zmq.daemon.daemons import leader_of, trio, until
+from tests.upgrade.programs import TODAYS
+from tests.upgrade.typed_program import Catalog
+
+PROGRAM = Path(__file__).with_name("typed_program.py")
+NEWER = TODAYS._replace(python=os.environ.get("QUORATE_NEWER_PYTHON", TODAYS.python))
+
+
+@pytest.mark.contract("T1", "M10")
+@pytest.mark.parametrize("snapshot_entries", [20, 100_000], ids=["with snapshots", "without"])
+def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, previous, tmp_path, closing):
+    shutil.copy(PROGRAM, tmp_path)
+    options = ("--machine", "typed_program:Catalog", "--snapshot-entries", snapshot_entries)
+    members = [closing(member) for member in trio(tmp_path, options)]
+    endpoints = ",".join(member.client_address for member in members)
+    sizes = []
+
+    def start(member, program):
+        member.start(**{**program.place, "folder": tmp_path})
+
+    def write(*programs):
+        until(lambda: all(member.is_ready for member in members), "are all members ready")
+        for program in programs:
+            sizes.append(int(program.run_file(PROGRAM, endpoints, len(sizes)).splitlines()[-1]))
+
+    def roll(program, *clients):
+        for member in members:
+            assert member.stop() == 0
+            start(member, program)
+            write(*clients)
+
+    for member in members:
+        start(member, previous)
+    write(previous, TODAYS)
+    previous.run("backup", tmp_path / "backup", "--endpoints", endpoints)
+    roll(TODAYS, previous, TODAYS)
+    until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
+    write(previous)
+    roll(NEWER, NEWER)
+
+    assert sizes == [15 * number for number in range(1, 13)]
+    assert until(lambda: leader_of(members)).status["diverged"] == []
+    restore(tmp_path / "backup", tmp_path / "restored", ["n1"])
+    with LocalCluster(machine=Catalog, directory=tmp_path / "restored") as cluster:
+        assert Catalog.on(cluster).size(timeout=T) == 30

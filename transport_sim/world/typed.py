@@ -1,0 +1,52 @@
+"""What the simulator does for a typed machine beyond what it does for any machine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from raft.features import FEATURE_LEVEL
+
+ALWAYS_RESTORED = 100
+"""The state is restored after each of the first changes, and then after every further tenth of all so far."""
+
+
+class TypedHooks:
+    """Implements `raft.machines.protocols.Hooks` for the machine of a simulated node.
+
+    Args:
+        inner: the hooks of the typed machine inside it.
+        comparable: returns the state of the outer machine for comparison.
+        follows_levels: returns whether the typed machine follows the cluster's feature level, or stays at the newest.
+    """
+
+    def __init__(
+        self, inner: Any, comparable: Callable[[], Iterable[bytes]], follows_levels: Callable[[], bool]
+    ) -> None:
+        self.inner = inner
+        self._comparable = comparable
+        self._follows_levels = follows_levels
+        self._changes = 0
+        self._next_restore = 1
+        inner.silence()
+
+    @property
+    def failures(self) -> int:
+        """The number of contained exceptions."""
+        return int(self.inner.failures)
+
+    def use_level(self, level: int) -> bool:
+        """Follow the feature level of the next entry."""
+        return bool(self.inner.use_level(level if self._follows_levels() else FEATURE_LEVEL))
+
+    def comparable(self) -> tuple[int, Iterable[bytes]]:
+        """Return the state for comparison. All versions count as one layout, so that they must agree."""
+        return 0, self._comparable()
+
+    def lost_by_restore(self) -> str:
+        """Note a change of the state; now and then restore a copy, and return the first difference, if any."""
+        self._changes += 1
+        if self._changes < self._next_restore:
+            return ""
+        self._next_restore = self._changes + (1 if self._changes < ALWAYS_RESTORED else self._changes // 10)
+        return str(self.inner.lost_by_restore())
