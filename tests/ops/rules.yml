@@ -105,6 +105,19 @@ tests:
           - { labels: 'ALERTS{alertname="QuorateDiskFilling", alertstate="firing", job="quorate", instance="b", node="n2", severity="warning"}', value: 1 }
       - { expr: ALERTS, eval_time: 70m, exp_samples: [] }
 
+  - name: diverged replicas, at once and across a change of leader
+    interval: 15s
+    input_series:
+      - { series: 'quorate_machine_diverged_members{job="quorate", instance="a", node="n1"}', values: "0x8 2x8 stale" }
+      - { series: 'quorate_machine_diverged_members{job="quorate", instance="b", node="n2"}', values: "_x18 0x4 2x4 0x60" }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 1m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateReplicasDiverged", alertstate="firing", job="quorate", severity="critical"}', value: 1 }
+      - { expr: ALERTS, eval_time: 15m, exp_samples: [] }
+
   - name: refused frames, if they go on for ten minutes
     interval: 15s
     input_series:

@@ -1,6 +1,7 @@
 """A real Prometheus watches a real cluster: the dashboard shows it, and each alert fires at its fault and ends."""
 
 import json
+import subprocess
 from contextlib import ExitStack
 
 import pytest
@@ -9,12 +10,26 @@ from tests.faults.conftest import in_namespaces
 from tests.ops.dashboard import FILE
 from tests.ops.prometheus import Prometheus, hastened, program, promtool
 from tests.ops.troubled import TroubledCluster
-from tests.transport_zmq.daemon.daemons import until
+from tests.transport_zmq.daemon.daemons import quorate, trio, until
+from transport_zmq import Client
 
 __all__ = ["in_namespaces"]
 
 JOB = "quorate"
 CHOICE = {"$job": JOB, "$node": ".*", "$__rate_interval": "5m"}
+DIVERGED = "QuorateReplicasDiverged"
+NOT_DETERMINISTIC = """
+import os
+from quorate import Machine, command
+
+class Process(Machine):
+    id: int
+
+    @command
+    def note(self) -> None:
+        self.id = os.getpid()
+        raise KeyError
+"""
 ONLY_IN_TROUBLE = {"Errors", "Refused frames and connections"}
 
 
@@ -90,4 +105,24 @@ def test_each_alert_fires_at_its_fault_and_ends(watched):
         with cluster.frozen("n1"):
             fire(no_leader)
     end(flaps, no_leader, *at_risk)
-    assert {name for name, _ in seen} == {rule["name"] for rule in prometheus.rules()}
+    assert {DIVERGED, *(name for name, _ in seen)} == {rule["name"] for rule in prometheus.rules()}
+
+
+def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):
+    program("prometheus")
+    (tmp_path / "machines.py").write_text(NOT_DETERMINISTIC, encoding="utf-8")
+    members = trio(tmp_path, ("--machine", "machines:Process"))
+    endpoints = ",".join(member.client_address for member in members)
+    with ExitStack() as stack:
+        for member in members:
+            stack.callback(member.start(folder=tmp_path).close)
+        until(lambda: all(member.status.get("feature_level", 0) >= 5 for member in members), "the level")
+        prometheus = Prometheus(tmp_path / "prometheus", JOB, [member.http for member in members])
+        stack.callback(prometheus.close)
+        with Client(endpoints, machine=None) as client:
+            client.propose(b"01 note()\x90", 30)  # it fails, so the members compare
+
+        until(lambda: (DIVERGED, None) in prometheus.firing(), "does it fire")
+        until(lambda: ["n1", "n2", "n3"] in [member.status["diverged"] for member in members], "the status")
+        with quorate("status", "--endpoints", endpoints, stdout=subprocess.PIPE) as status:
+            assert "replicas have diverged" in status.stdout.read()

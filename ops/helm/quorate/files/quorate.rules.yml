@@ -79,6 +79,16 @@ groups:
           description: "{{ $value | humanizePercentage }} of it are free. A member with a full disk accepts no commands."
           runbook_url: docs/runbook.md#disk-filling
 
+      - alert: QuorateReplicasDiverged
+        # Only the leader reports it, and a new one needs a minute to find out.
+        expr: max by (job) (max_over_time(quorate_machine_diverged_members[5m])) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The replicas of {{ $labels.job }} have diverged"
+          description: "The state of {{ $value }} member(s) differs from that of others, so reads may disagree."
+          runbook_url: docs/runbook.md#diverged-replicas
+
       - alert: QuorateFramesRefused
         expr: increase(quorate_network_frames_refused_total[5m]) > 0
         for: 10m # whoever tries once is no reason to get up
