@@ -121,7 +121,7 @@ def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> C
         ValueError: it is malformed, does not fit the fields, or holds data that would be lost.
     """
     batches = _unpacked(chunks)
-    match next(batches):
+    match next(batches, None):
         case {"version": int(version), "now_ms": int(now_ms), **more} if more.get("encoding", 2) == 2:
             is_first = "encoding" not in more
         case _:

@@ -283,7 +283,7 @@ def test_what_came_later_is_left_out_while_it_has_its_default():
     kind = kind_of(dict[str, Job])
     old, new = kind.encode({"a": Job("a")}, REQUEST_2), kind.encode({"a": Job("a", ("x",))}, REQUEST_2)
     assert old == ["a", {"id": "a"}]
-    assert (kind.needs(old), kind.needs(new)) == (1, 3)
+    assert (kind.needs(old, REQUEST_2), kind.needs(new, REQUEST_2)) == (1, 3)
     assert kind.read(old, REQUEST_2) == {"a": Job("a")}
 
 

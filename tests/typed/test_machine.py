@@ -326,6 +326,11 @@ def test_a_snapshot_without_its_end_is_refused():
             First().restore(cut)
 
 
+def test_a_snapshot_without_a_heading_is_refused():
+    with pytest.raises(ValueError, match="not that of a typed machine"):
+        First().restore([b"\x90"])
+
+
 def test_a_value_that_could_not_be_restored_is_named():
     machine = First()
     machine.jobs["a"] = Job("a", 5)
