@@ -113,7 +113,7 @@ class Replica:
         if is_exact:
             heading |= {"encoding": 2, "since": specification.since(self.version)}
             shared = find_shared(values.values(), specification.records)
-            for extra in vars(machine).keys() - values.keys() - {"_inside"}:
+            if extra := min(vars(machine).keys() - values.keys() - {"_inside"}, default=""):
                 raise WrongState(
                     f"{name}: {extra} is not a field, so a restore would lose it; annotate it in the class"
                 )

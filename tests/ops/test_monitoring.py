@@ -6,30 +6,19 @@ from contextlib import ExitStack
 
 import pytest
 
+from quorate import CommandFailed
 from tests.faults.conftest import in_namespaces
 from tests.ops.dashboard import FILE
 from tests.ops.prometheus import Prometheus, hastened, program, promtool
 from tests.ops.troubled import TroubledCluster
 from tests.transport_zmq.daemon.daemons import quorate, trio, until
-from transport_zmq import Client
+from tests.typed.machines import Process
 
 __all__ = ["in_namespaces"]
 
 JOB = "quorate"
 CHOICE = {"$job": JOB, "$node": ".*", "$__rate_interval": "5m"}
 DIVERGED = "QuorateReplicasDiverged"
-NOT_DETERMINISTIC = """
-import os
-from quorate import Machine, command
-
-class Process(Machine):
-    id: int
-
-    @command
-    def note(self) -> None:
-        self.id = os.getpid()
-        raise KeyError
-"""
 ONLY_IN_TROUBLE = {"Errors", "Refused frames and connections"}
 
 
@@ -110,17 +99,16 @@ def test_each_alert_fires_at_its_fault_and_ends(watched):
 
 def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):
     program("prometheus")
-    (tmp_path / "machines.py").write_text(NOT_DETERMINISTIC, encoding="utf-8")
-    members = trio(tmp_path, ("--machine", "machines:Process"))
+    members = trio(tmp_path, ("--machine", "tests.typed.machines:Process"))
     endpoints = ",".join(member.client_address for member in members)
     with ExitStack() as stack:
         for member in members:
-            stack.callback(member.start(folder=tmp_path).close)
+            stack.callback(member.start().close)
         until(lambda: all(member.status.get("feature_level", 0) >= 5 for member in members), "the level")
         prometheus = Prometheus(tmp_path / "prometheus", JOB, [member.http for member in members])
         stack.callback(prometheus.close)
-        with Client(endpoints, machine=None) as client:
-            client.propose(b"01 note()\x90", 30)  # it fails, so the members compare
+        with Process.client(endpoints) as process, pytest.raises(CommandFailed):
+            process.note(timeout=30)
 
         until(lambda: (DIVERGED, None) in prometheus.firing(), "does it fire")
         until(lambda: ["n1", "n2", "n3"] in [member.status["diverged"] for member in members], "the status")

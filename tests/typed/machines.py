@@ -1,5 +1,6 @@
-"""A typed machine for tests on clusters: a stock of goods that are reserved for a while."""
+"""Typed machines for tests on clusters."""
 
+import os
 from dataclasses import dataclass
 
 from quorate import Machine, Refused, command, query
@@ -16,6 +17,8 @@ class SoldOut(Refused):
 
 
 class Stock(Machine):
+    """Goods that are reserved for a while."""
+
     left: int = 10
     reserved: dict[str, Reservation]
 
@@ -38,3 +41,14 @@ class Stock(Machine):
     @query
     def reservation(self, customer: str) -> Reservation | None:
         return self.reserved.get(customer)
+
+
+class Process(Machine):
+    """Not deterministic: each member has another state."""
+
+    id: int
+
+    @command
+    def note(self) -> None:
+        self.id = os.getpid()
+        raise RuntimeError("so that the members compare at once")
