@@ -4,9 +4,16 @@ import pytest
 
 from tests.transport_zmq.daemon.daemons import leader_of, trio, until
 from tests.transport_zmq.daemon.operated import DISK_LOST, IDS, QUICK, Cluster, quorate
-from tests.upgrade.programs import TODAYS
+from tests.upgrade.programs import PREVIOUS_LEVEL, TODAYS
 
 MIXES = pytest.mark.parametrize("old", [("n1",), ("n1", "n3")], ids=" and ".join)
+
+
+class HeldDown(Cluster):
+    """The level would rise while the last old member is being replaced, and its release could not join again."""
+
+    def member(self, id, ports, peers="", *options):
+        return super().member(id, ports, peers, *options, "--feature-level", PREVIOUS_LEVEL)
 
 
 def hand_over(cluster, id):
@@ -19,7 +26,7 @@ def hand_over(cluster, id):
 @pytest.mark.contract("M6", "M10", "M11", "L3")
 @MIXES
 def test_mixed_cluster_replaces_moves_removes_and_upgrades(old, previous, tmp_path, closing):
-    cluster = Cluster(tmp_path, closing, dict.fromkeys(old, previous))
+    cluster = HeldDown(tmp_path, closing, dict.fromkeys(old, previous))
     cluster.start("n1", "n2")
     cluster.write()
     cluster.start("n3")  # late

@@ -51,6 +51,6 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, previous, t
 
     assert sizes == [15 * number for number in range(1, 13)]
     assert until(lambda: leader_of(members)).status["diverged"] == []
-    restore(tmp_path / "backup", tmp_path / "restored", ["n1"])
+    restore(tmp_path / "backup", tmp_path / "restored", {"n1": ""})
     with LocalCluster(machine=Catalog, directory=tmp_path / "restored") as cluster:
         assert Catalog.on(cluster).size(timeout=T) == 30
