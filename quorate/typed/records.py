@@ -139,8 +139,6 @@ class Record(Named):
         if type(value) is not self._class:
             raise Misfit(self.text, value)
         layout = self._sorted if encoding.version else self._declared
-        if encoding.is_exact:
-            self._check_attributes((value,))
         values = layout.values(value)
         if not layout.changing:
             return values
@@ -160,11 +158,9 @@ class Record(Named):
         is_shared = encoding.rows is not None and not encoding.rows.shared.keys().isdisjoint(map(id, values))
         if layout.changing or is_shared or not {self._class}.issuperset(map(type, values)):
             return each(self.take, values, encoding)
-        if encoding.is_exact:
-            self._check_attributes(values)
         return list(map(layout.values, values))
 
-    def _check_attributes(self, values: Collection[Any]) -> None:
+    def check_attributes(self, values: Collection[Any]) -> None:
         """Reject instances with attributes beside their fields, which a restore would lose."""
         # `vars` would give each instance a dict for good. Until then it refers to just its values and its class.
         count = len(self.fields)
@@ -267,7 +263,8 @@ class Models(Record):
         """Take each value."""
         return each(self.take, values, encoding)
 
-    def _check_attributes(self, values: Collection[Any]) -> None:
+    def check_attributes(self, values: Collection[Any]) -> None:
+        """Reject instances with attributes beside their fields."""
         if any(len(vars(value)) != len(self.fields) for value in values) and self.is_mutable:
             raise Unacceptable(f"has a {self.text} with an attribute that is not a field of it")
 

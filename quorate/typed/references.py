@@ -10,8 +10,9 @@ others: a later version of the machine may have dropped them.
 
 from __future__ import annotations
 
+import sys
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
 from operator import attrgetter, methodcaller
 from typing import Any
@@ -21,36 +22,68 @@ from .kinds import Composite
 from .packing import Link
 from .records import Named, Record
 
+_SLICE = 4096
 _DICTS = frozenset((dict, defaultdict, Counter, OrderedDict))
 _MUTABLE = _DICTS | {list, set, deque}
 _CONTAINERS = _MUTABLE | {tuple, frozenset}
 
 
-def find_shared(roots: Iterable[Any], records: Mapping[type, Record]) -> set[int]:
-    """Return the ids of the mutable objects that can be reached in several ways.
+def _most_references(values: list[Any]) -> int:
+    return max(map(sys.getrefcount, values))
 
-    It handles a whole collection at a time, because the member waits for it.
+
+_ONE_OWNER = _most_references([[]]) + 1  # what is counted for an item of a collection that nothing else refers to
+
+
+class Survey:
+    """Walks a state before it is taken. It handles a whole collection at a time, because the member waits for it.
+
+    Args:
+        state: the value of each field.
+        records: the kinds of the classes with fields that the state may hold.
+        walks_keys: whether the key of a dict may be more than a scalar.
+
+    Attributes:
+        shared: the ids of the mutable objects that can be reached in several ways.
     """
-    seen: set[int] = set()
-    shared: set[int] = set()
-    pending = [[root] for root in roots]
-    while pending:
-        values = pending.pop()
-        classes = set(map(type, values))
-        for cls in classes:
-            record = records.get(cls)
-            if record is None and cls not in _CONTAINERS:
-                continue
-            alike: list[Any] = values if len(classes) == 1 else [value for value in values if type(value) is cls]
-            if cls in _MUTABLE or (record is not None and record.is_mutable):
-                alike = _unseen(alike, seen, shared)
-            if record is not None:
-                pending += [list(map(attrgetter(each.name), alike)) for each in record.fields if not each.kind.is_still]
-                continue
-            pending.append(list(chain.from_iterable(alike)))
-            if cls in _DICTS:
-                pending.append(list(chain.from_iterable(map(methodcaller("values"), alike))))
-    return shared
+
+    def __init__(self, state: Mapping[str, Any], records: Mapping[type, Record], walks_keys: bool) -> None:
+        self.shared: set[int] = set()
+        self._records = records
+        self._walks_keys = walks_keys
+        self._instances: list[tuple[str, Record, list[Any]]] = []
+        seen: set[int] = set()
+        for name, value in state.items():
+            self._walk(name, value, seen)
+
+    def _walk(self, field: str, root: Any, seen: set[int]) -> None:
+        pending = [([root], False)]  # values, and whether they are the items of collections that are visited only once
+        while pending:
+            values, are_items = pending.pop()
+            classes = set(map(type, values))
+            for cls in classes:
+                record = self._records.get(cls)
+                if record is None and cls not in _CONTAINERS:
+                    continue
+                alike: list[Any] = values if len(classes) == 1 else [value for value in values if type(value) is cls]
+                is_mutable = cls in _MUTABLE or (record is not None and record.is_mutable)
+                if is_mutable and not (are_items and _most_references(alike) <= _ONE_OWNER):
+                    alike = _unseen(alike, seen, self.shared)
+                if record is not None:
+                    self._instances.append((field, record, alike))
+                    changing = [each.name for each in record.fields if not each.kind.is_still]
+                    pending += [(list(map(attrgetter(name), alike)), False) for name in changing]
+                    continue
+                if self._walks_keys or cls not in _DICTS:
+                    pending.append((list(chain.from_iterable(alike)), is_mutable))
+                if cls in _DICTS:
+                    pending.append((list(chain.from_iterable(map(methodcaller("values"), alike))), True))
+
+    def checks(self) -> Iterator[tuple[str, Record, list[Any]]]:
+        """Yield all instances in slices, each with its field and its kind, for checks that need not block."""
+        for field, record, instances in self._instances:
+            for start in range(0, len(instances), _SLICE):
+                yield field, record, instances[start : start + _SLICE]
 
 
 def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
@@ -75,7 +108,7 @@ class Rows:
     """Collects the rows of a snapshot while the state is taken.
 
     Args:
-        shared: the result of `find_shared`.
+        shared: see `Survey`.
 
     Attributes:
         shared: by id, the link to the first row of each object that needs one; None until it has one.

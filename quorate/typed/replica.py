@@ -22,7 +22,7 @@ from .errors import Refused, WrongState
 from .failures import Failures, is_environmental
 from .packing import pack, pack_state, unpack_request, unpacker
 from .records import initial
-from .references import Rows, find_shared
+from .references import Rows, Survey
 from .requests import Rejected, Requests
 
 if TYPE_CHECKING:
@@ -109,19 +109,19 @@ class Replica:
         if self.is_first:
             kept = [each for each in fields if not each.may_be_omitted(VALUE_1) or values[each.name] != initial(each)]
             return snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], VALUE_1)
-        shared: set[int] = set()
+        survey = Survey(values if is_exact else {}, specification.records, specification.has_composite_keys)
         if is_exact:
             heading |= {"encoding": 2, "since": specification.since(self.version)}
-            shared = find_shared(values.values(), specification.records)
             if extra := min(vars(machine).keys() - values.keys() - {"_inside"}, default=""):
                 raise WrongState(
                     f"{name}: {extra} is not a field, so a restore would lose it; annotate it in the class"
                 )
-        rows = Rows(shared) if shared or specification.has_links else None
+        rows = Rows(survey.shared) if survey.shared or specification.has_links else None
         encoding = replace(VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version, rows=rows)
         kept = [each for each in fields if not each.may_be_omitted(encoding) or values[each.name] != initial(each)]
         kept.sort(key=lambda field: field.name)
-        return snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], encoding)
+        chunks = snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], encoding)
+        return snapshots.checked(name, chunks, survey)
 
     def restore(self, machine: Machine, chunks: Iterable[bytes]) -> None:
         """Replace the state by that of a snapshot. If that raises, the state is unchanged."""

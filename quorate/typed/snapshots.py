@@ -9,6 +9,7 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Any, NamedTuple
 
 from .encoding import VALUE_1, VALUE_2, Encoding, Misfit
@@ -16,7 +17,7 @@ from .errors import WrongState
 from .kinds import Kind
 from .packing import Link, pack, pack_state, unpacker
 from .records import Field
-from .references import Objects, write_rows
+from .references import Objects, Survey, write_rows
 from .removed import RemovedFields
 
 BATCH_BYTES = 64 << 10  # takes about a millisecond
@@ -26,6 +27,7 @@ MAX_PARTS = 4096
 ALARMS = ""  # the name of the field that holds the alarms
 ROWS = "#"  # in the place of a name: rows of shared objects
 LINKED = "@"  # in the place of a name: a field that is itself shared; its name and the link follow
+_END = pack([])
 
 
 class _Taken(NamedTuple):
@@ -72,7 +74,23 @@ def _encoded(machine: str, heading: dict[str, Any], fields: list[_Taken], encodi
                 yield from _batches(name, kind.write_parts, kind.parts(value, encoding), encoding)
         except Misfit as misfit:
             raise _wrong(machine, name, misfit) from None
-    yield pack([])
+    yield _END
+
+
+def checked(machine: str, chunks: Iterator[bytes], survey: Survey) -> Iterator[bytes]:
+    """Yield a snapshot, and meanwhile check that no instance has attributes which it lacks.
+
+    Raises:
+        WrongState: one has.
+    """
+    checks = survey.checks()
+    for chunk in chunks:
+        for field, record, instances in checks if chunk == _END else islice(checks, 1):
+            try:
+                record.check_attributes(instances)
+            except Misfit as misfit:
+                raise _wrong(machine, field, misfit) from None
+        yield chunk
 
 
 def _batches(

@@ -8,6 +8,7 @@ from typing import Any, ClassVar, Final, get_origin
 
 from .annotations import Kinds, annotations_of
 from .constants import check_constants
+from .containers import Mapping
 from .declarations import mark_of
 from .encoding import VALUE_2, Misfit
 from .errors import InvalidMachine
@@ -38,7 +39,8 @@ class Specification:
         fields: by name.
         alarms: the alarms, as one more field of snapshots.
         records: the kinds of the classes with fields that the state may hold.
-        has_links: whether one of these is mutable and recursive.
+        has_composite_keys: whether the key of a dict in the state may be more than a scalar.
+        has_links: whether one of the records is mutable and recursive.
         calls: commands and queries, by name.
         commands, queries: understand the requests for them.
         strangers: commands that were sent, and that the class does not know.
@@ -68,6 +70,8 @@ class Specification:
         self.fields = {field.name: _with_default(cls, field, annotations[field.name]) for field in fields}
         records = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Record)]
         self.records = {kind.classes[0]: kind for kind in records}
+        mappings = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Mapping)]
+        self.has_composite_keys = any(not kind.inner[0].is_still for kind in mappings)
         self.has_links = any(kind.is_linked for kind in records)
         declared = self.calls.values()
         for each in declared:

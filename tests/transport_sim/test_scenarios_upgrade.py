@@ -13,6 +13,7 @@ from raft.snapshot import Snapshot
 from transport_sim.scenario import Scenario
 from transport_sim.simulation import Simulation
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.programs import LATEST
 
 pytestmark = pytest.mark.contract("M10")
 
@@ -142,7 +143,7 @@ def test_random_runs_upgrade_their_members():
         too_old += result.faults["old-program"]
         rises |= {roll.feature_level for roll in run.checker.rolls.all}
 
-    assert rises == {1, 2, 3, 4}
+    assert rises == {1, 2, 3, LATEST}
     assert too_old
 
 

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from quorate import CommandFailed, Machine, Refused, Simulation, command, query
-from quorate.typed import replica
+from quorate.typed import references, replica
 
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "12"))
 START = datetime(2026, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
@@ -111,7 +111,7 @@ def test_members_change_the_encoding_at_the_same_entry(seed):
 @pytest.mark.contract("T1")
 @pytest.mark.parametrize("seed", range(5))
 def test_a_run_without_faults_names_the_field_that_a_restore_would_change(seed, monkeypatch):
-    monkeypatch.setattr(replica, "find_shared", lambda roots, records: set())
+    monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
 
     message = planning(seed, faults="none", second_process=False).run().violation.message
 

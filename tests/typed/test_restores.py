@@ -12,7 +12,7 @@ import pydantic
 import pytest
 
 from quorate import InvalidMachine, Machine, Refused, Since, UnknownCommand, WrongState, command
-from quorate.typed import replica
+from quorate.typed import references, replica
 from quorate.typed.difference import first_difference
 from quorate.typed.packing import pack
 from quorate.typed.type_names import canonical
@@ -48,7 +48,7 @@ def test_generated_machines_survive_a_restore_at_a_random_point(seed):
 
 
 def test_generated_machines_notice_lost_sharing(monkeypatch):
-    monkeypatch.setattr(replica, "find_shared", lambda roots, records: set())
+    monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
     assert len(list(disagreements(range(10)))) >= 5
 
 
@@ -65,6 +65,23 @@ def test_an_object_stays_shared_between_different_annotations():
 @dataclass(eq=False)
 class Node:
     next: "Node | None" = None
+
+
+def test_an_object_stays_shared_as_a_key_and_inside_one_tuple_that_has_two_owners():
+    @dataclass(eq=False)
+    class Seat:
+        row: int
+
+    machine = holder(a=list[tuple[list[int]]], b=list[tuple[list[int]]], sold=dict[Seat, int], seats=list[Seat])()
+    machine.a.append(([1],))
+    machine.b += machine.a
+    machine.sold[Seat(1)] = 1
+    machine.seats += machine.sold
+
+    restored = copy(machine)
+
+    assert restored.a[0][0] is restored.b[0][0]
+    assert restored.seats[0] in restored.sold
 
 
 def test_a_long_cycle_needs_no_recursion():
