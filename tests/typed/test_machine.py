@@ -2,7 +2,7 @@
 
 import logging
 import re
-import time
+import sys
 from collections import deque
 from dataclasses import dataclass
 from datetime import timedelta
@@ -307,12 +307,14 @@ def test_a_snapshot_does_not_change_with_later_commands():
 def test_a_large_state_is_taken_in_a_moment_and_comes_in_pieces():
     machine = First()
     machine.jobs = {f"job-{number}": Job(f"job-{number}", "somebody") for number in range(50_000)}
-    began_s = time.process_time()
-    chunks = machine.snapshot()
-    took_s = time.process_time() - began_s
+    calls = []
+    sys.setprofile(lambda frame, event, argument: calls.append(event))
+    try:
+        chunks = machine.snapshot()
+    finally:
+        sys.setprofile(None)
     pieces = list(chunks)
-    all_s = time.process_time() - began_s
-    assert took_s < all_s / 3
+    assert len(calls) < 2000, "the member waits for this part, so it must run no Python code for each item"
     assert max(map(len, pieces)) < 200_000
     other = First()
     other.restore(pieces)
