@@ -1,6 +1,6 @@
-"""The name that `raft.storage` had. Quorate itself does not use it: a program's own `storage` is not in its way."""
+"""The old name of `raft.storage`. Quorate never imports it, so a program may have a `storage` of its own."""
 
-import actors.moved
+from quorate.compat import forward_module
 
-__path__: list[str] = []  # its modules are found by `actors.moved`
-__getattr__ = actors.moved.names_of(__name__)
+__path__: list[str] = []  # `quorate.compat` finds its modules
+__getattr__ = forward_module(__name__)

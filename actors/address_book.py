@@ -15,7 +15,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from actors.moved import names_of
 from raft.changes import LEARNER, VOTER, Change
 from raft.features import BASE_LEVEL
 from raft.membership import MAX_MEMBERS, Configuration
@@ -289,6 +288,3 @@ class AddressBook:
         # Releases of the base level report the address of the bootstrap wherever they run, and answer no probes.
         may_repeat = configuration.feature_level == BASE_LEVEL and report.address == self._founding.get(member)
         return NOWHERE if may_repeat and not self._is_proven(member, report.address) else report.address
-
-
-__getattr__ = names_of(__name__)  # names that were here

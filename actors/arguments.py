@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable
 
-from actors.moved import names_of
 from raft.errors import InvalidConfig
 from raft.machines.kv_commands import OutOfBounds
 
@@ -70,6 +69,3 @@ def disjoint_groups(groups: Iterable[object], member: Callable[[object], str]) -
         taken.update(part)
         parts.append(part)
     return parts
-
-
-__getattr__ = names_of(__name__)  # names that were here

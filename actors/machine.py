@@ -12,7 +12,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeGuard
 
-from actors.moved import names_of
 from raft.errors import InvalidConfig
 from raft.machines.protocols import SnapshotMachine, StateMachine
 from raft.machines.session_table import SessionLimits
@@ -112,6 +111,3 @@ def _has(machine: StateMachine, method: str) -> bool:
 
 def _is_async(machine: StateMachine, method: str) -> bool:
     return inspect.iscoroutinefunction(getattr(machine, method, None))
-
-
-__getattr__ = names_of(__name__)  # names that were here

@@ -1,4 +1,4 @@
-"""The ports of a node actor, with types: `raft.ports` as this runtime uses them.
+"""The ports of a node actor, with types: `raft.driver.ports` as this runtime uses them.
 
 Storage and transport belong to a member and outlive its actor. They are opened with the actor's mailbox when it starts,
 and closed when it goes down. The timer is always the one in `runtime/timers.py`.
@@ -11,7 +11,6 @@ from typing import Any, Protocol
 
 from pykka import ActorRef
 
-from actors.moved import names_of
 from raft.messages import Message, SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot
@@ -80,13 +79,10 @@ class Observer(Protocol):
 
     @property
     def level(self) -> int | None:
-        """Which events it needs: `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE` of `raft.observer`, or None for no events.
+        """The level of events that it needs: `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE`, or None for no events.
 
         Each node reads this once, when it starts.
         """
 
     def observe(self, event: object) -> None:
-        """Receive an event (see `raft.observer`); must neither block nor raise."""
-
-
-__getattr__ = names_of(__name__)  # names that were here
+        """Receive an event (see `raft.events.observer`); must neither block nor raise."""

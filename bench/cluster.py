@@ -15,9 +15,9 @@ import click
 from rich.console import Console
 from rich.table import Table
 
-from actors.commands.number_range import NumberRange
-from transport_zmq.commands.bench import depths
-from transport_zmq.daemon.local_daemons import signals_as_exceptions
+from quorate.cli.commands.bench import depths
+from quorate.cli.number_range import NumberRange
+from quorate.daemon.local_daemons import signals_as_exceptions
 
 from .peers import floor, quorate
 from .peers.comparison import Speeds, in_turns

@@ -23,11 +23,11 @@ from gevent.pool import Pool
 from rich.console import Console
 from rich.table import Table
 
-from actors.commands.number_range import NumberRange
+from quorate.cli.number_range import NumberRange
+from quorate.client.client import Client
+from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
 from raft.config import Config
 from raft.errors import RaftError
-from transport_zmq.client.client import Client
-from transport_zmq.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
 
 PATIENCE_S = 60.0  # after this time a step counts as failed
 SETTLED = 100  # acknowledged writes before a leader is ended, and again before the pause is measured

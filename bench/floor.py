@@ -28,8 +28,8 @@ from typing import Any
 import msgpack
 import zmq
 
-from transport_zmq.bench.histogram import Histogram
-from transport_zmq.bench.load import WARM_UP_PART
+from quorate.cli.bench.histogram import Histogram
+from quorate.cli.bench.load import WARM_UP_PART
 
 FOLLOWERS = 2
 FILE_BYTES = 1 << 26

@@ -16,7 +16,7 @@ import click
 from rich.console import Console
 from rich.table import Table
 
-from raft.observer import DEBUG, ESSENTIAL, INFO, TRACE
+from raft.events.observer import DEBUG, ESSENTIAL, INFO, TRACE
 
 from .copies import Copy, copies
 from .replication import Replication

@@ -22,10 +22,10 @@ from gevent.event import Event
 from rich.console import Console
 from rich.table import Table
 
-from actors.commands.path_type import PathType
 from actors.storage.batches import MOST_BATCHES
 from actors.storage.directory import DirectoryStorage
-from raft.actor import Persisted, RoomLeft
+from quorate.cli.path_type import PathType
+from raft.driver.actor import Persisted, RoomLeft
 from raft.entries import COMMAND, Entry
 from raft.ready import Write
 from raft.storage.segment import BATCH_BYTES, RECORD_BYTES

@@ -26,8 +26,8 @@ from rich.table import Table
 from actors import LocalCluster, Metrics
 from actors.metrics.node import NodeMetrics
 from actors.metrics.registry import Histogram
+from raft.events.observer import CampaignWon
 from raft.node import Node
-from raft.observer import CampaignWon
 
 from .load import feed
 

@@ -22,16 +22,16 @@ import click
 from opentelemetry.exporter.otlp.proto.common.trace_encoder import encode_spans
 from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor
 
-from actors.commands.number_range import NumberRange
 from actors.tracing.context import TraceContext
 from actors.tracing.member import MemberTracing
 from actors.tracing.ports import trace_machine
 from actors.tracing.spans import Spans
+from quorate.cli.number_range import NumberRange
+from quorate.client.client import Client
+from quorate.daemon.local_daemons import DaemonProcess, three
+from raft.driver.requests import Propose
 from raft.entries import COMMAND, Entry
 from raft.messages import Append
-from raft.requests import Propose
-from transport_zmq.client.client import Client
-from transport_zmq.daemon.local_daemons import DaemonProcess, three
 
 from .probe import processor_s
 from .telemetry import TIMES, Report, Step

@@ -3,7 +3,7 @@
 import gevent
 
 from actors import LocalCluster
-from actors.recipes import Counter
+from quorate import Counter
 
 
 def add(cluster, times):

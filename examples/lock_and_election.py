@@ -8,7 +8,7 @@ import sys
 import gevent
 
 from actors import LocalCluster
-from actors.recipes import Election, Lock
+from quorate import Election, Lock
 from transport_zmq import Client
 
 

@@ -8,11 +8,11 @@ command may have taken effect or not, and `OutcomeUnknown` says so.
 import asyncio
 
 from raft import const, errors
-from raft.actor import RaftActor, Tick
+from raft.driver.actor import RaftActor, Tick
+from raft.driver.requests import LINEARIZABLE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import EntryTooLarge, NotLeader, OutcomeUnknown
+from raft.members.witness import WitnessMachine
 from raft.node import Node
-from raft.requests import LINEARIZABLE, ChangeMembership, Propose, Read, TransferLeadership
-from raft.witness import WitnessMachine
 
 from .actor import Actor, Future
 from .map import delete, put
@@ -38,7 +38,8 @@ class Board(Actor):
         id: this member.
         configuration: the first members of the cluster; None if it exists and this member joins it.
         config: a `raft.config.Config`.
-        make_storage: returns the port `raft.ports.Storage`, given the function that puts messages into the mailbox.
+        make_storage: returns the port `raft.driver.ports.Storage`, given the function that puts messages into the
+            mailbox.
         transport, machine: further ports; no machine for a witness.
         now_ms: returns the milliseconds of a clock that never goes back.
         random: returns that many random bytes.
@@ -126,7 +127,7 @@ class Board(Actor):
         return await self.request(TransferLeadership, member)
 
     async def request(self, kind, *what):
-        """Send the node a request of `raft.requests`, and return what it comes to; raises what that says."""
+        """Send the node a request of `raft.driver.requests`, and return what it comes to; raises what that says."""
         answer = Future()
         self.actor_ref.tell(kind(*what, lambda error, value: answer.set(value, error)))
         return await answer
@@ -266,7 +267,7 @@ class Board(Actor):
         else:
             answer(NotLeader(None), None)
 
-    # The timer (see `raft.ports.Timer`) and the observer
+    # The timer (see `raft.driver.ports.Timer`) and the observer
 
     def set(self, deadline_ms: int) -> None:
         """Wake the node at a time; replaces the last one."""

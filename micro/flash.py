@@ -1,13 +1,13 @@
 """The stable storage of a member on a board: a write-ahead log and snapshots in a folder of its file system.
 
-`Flash` is the port `raft.ports.Storage`. A write is durable when it returns. It also keeps the log within its capacity:
-it tells the node how much room is left, and holds back a reserve for what is never refused.
+`Flash` is the port `raft.driver.ports.Storage`. A write is durable when it returns. It also keeps the log within its
+capacity: it tells the node how much room is left, and holds back a reserve for what is never refused.
 """
 
 import os
 
 from raft import const
-from raft.actor import ChunkRead, DownloadChecked, RoomLeft, SnapshotSaved
+from raft.driver.actor import ChunkRead, DownloadChecked, RoomLeft, SnapshotSaved
 from raft.entries import OVERHEAD_BYTES
 from raft.errors import InvalidConfig
 from raft.ready import Restored

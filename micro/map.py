@@ -1,4 +1,4 @@
-"""The replicated key-value map of a mesh: texts by name, in bounded memory. See `raft.ports.StateMachine`."""
+"""The replicated key-value map of a mesh: texts by name, in bounded memory. See `raft.driver.ports.StateMachine`."""
 
 from raft import const
 

@@ -46,7 +46,7 @@ class SnapshotFile:
 
     Attributes:
         snapshot: see above.
-        fingerprint: of the content so far, see `raft.ports.Storage.receive_chunk`.
+        fingerprint: of the content so far, see `raft.driver.ports.Storage.receive_chunk`.
     """
 
     def __init__(self, files: "Files", snapshot: Snapshot) -> None:

@@ -1,4 +1,4 @@
-"""The port `raft.ports.Transport` over datagrams: a `Link` to each peer, whatever carries them.
+"""The port `raft.driver.ports.Transport` over datagrams: a `Link` to each peer, whatever carries them.
 
 A carrier, such as a socket or a radio, has two methods, and neither waits. `send(address, datagram)` returns False if
 there is no room at the moment. `receive()` returns (address, datagram), or None if nothing has arrived. Its `source` is

@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 
-from .standard_error import set_up  # `from . import` would search every package for the name
+from .cli.standard_error import set_up
 
 INTERRUPTED = 130  # the exit code of shells for Ctrl-C
 
@@ -21,7 +21,7 @@ def main() -> None:
         if os.getpid() == 1:  # the first process of a container, to which SIGTERM would be lost
             signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM,))
     try:
-        from .command_line import main as run
+        from .cli.main import main as run
     except KeyboardInterrupt:
         sys.stderr.write("quorate: interrupted\n")
         sys.exit(INTERRUPTED)

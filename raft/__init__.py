@@ -46,9 +46,6 @@ Invariants, which the simulator checks after every event:
 
 DISTRIBUTION = "quorate-raft"  # distinguishes this package from others named `raft`
 
-if hasattr(str, "isprintable"):  # not on MicroPython: no program there knows earlier names
-    __path__.append(__path__[0] + "/earlier")
-
 
 def const(value):
     """Return the value. MicroPython's compiler puts it in the place of a name that begins with `_`, and drops that."""

@@ -6,9 +6,9 @@ restarted it too, elections could be delayed for ever.
 """
 
 from .candidate import PreVote
+from .members.witness import chunk_to_store, entries_to_store
 from .messages import AppendAccepted, AppendRejected, HeartbeatEcho, NoRoom, SnapshotReceived
 from .role import Role
-from .witness import chunk_to_store, entries_to_store
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

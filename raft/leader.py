@@ -9,13 +9,13 @@ from .commit_notice import CommitNotice
 from .entries import CONFIGURATION, NOOP, OVERHEAD_BYTES
 from .errors import EntryTooLarge, Overloaded, ProposalRefused, TransferInProgress
 from .leadership_transfer import Transfers
+from .members.witness import WitnessMode, marked_chunk, marked_entries
 from .messages import Append, Heartbeat, SnapshotChunk
 from .progress import REPLICATE, SNAPSHOT, Progress
 from .quorum import reached
 from .reads import ReadRounds, freshness_index
 from .reconfiguration import Reconfiguration
 from .role import Role
-from .witness import WitnessMode, marked_chunk, marked_entries
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

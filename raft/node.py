@@ -4,15 +4,15 @@ from .back_off import BackOff
 from .candidate import Candidate, PreCandidate
 from .config import Config
 from .disk_space import DiskSpace
-from .eligibility import Eligibility
 from .errors import InvalidConfig, MemberRemoved, NotLeader, ProposalRefused, ReadFailed
+from .events.null_tracer import NullTracer
 from .features import Features
 from .follower import Follower
-from .identity import Identity
 from .log import Log
+from .members.eligibility import Eligibility
+from .members.identity import Identity
 from .membership import Configuration
 from .messages import MESSAGES, Append, Heartbeat, HigherTerm, Message, SnapshotChunk, VoteRequest
-from .null_tracer import NullTracer
 from .outbox import Outbox
 from .prng import Prng
 from .reads import Reads
@@ -23,10 +23,10 @@ from .snapshots import Snapshots
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .changes import Change
+    from .events.tracer import Tracer
     from .leader import Leader
     from .leadership_transfer import Transfer
     from .status import Status
-    from .tracer import Tracer
 
 
 class Node:

@@ -3,8 +3,8 @@
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .entries import Entry
+    from .events.observer import Event
     from .messages import Message, SnapshotChunk
-    from .observer import Event
     from .snapshot import ChunkRequest, Download, Snapshot
 
 

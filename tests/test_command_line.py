@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.command_line import SIM_COMMANDS
+from quorate.cli.main import SIM_COMMANDS
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
 from tests.patience import Patience

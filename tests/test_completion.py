@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.command_line import SHELLS, cli
+from quorate.cli.main import SHELLS, cli
 from tests.patience import Patience
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -8,8 +8,7 @@ import pytest
 import actors
 import quorate
 import transport_zmq
-from actors import recipes
-from quorate import typed
+from quorate import recipes, typed
 
 
 def python(program, folder):

@@ -13,8 +13,8 @@ from functools import cache
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NoReturn, cast
 
-from actors.cluster.leadership import Leadership
 from actors.storage.policy import ALWAYS, SyncPolicy
+from actors.supervision.leadership import Leadership
 from raft.config import Config
 from raft.leader import Leader
 from raft.machines.session_table import SessionLimits

@@ -7,8 +7,8 @@ effect breaks a promise.
 The second cluster is either unrelated, or made from the first in the middle of the run: recovered from one member's
 disk or restored from a backup. It must continue from there, and the first cluster must not be affected.
 At the end an older backup is restored too, which must repeat no number of either cluster (M14).
-The product's own code makes it: `raft.recovery`. The checker derives its initial state from what it observed in the
-first cluster, not from disks or snapshots.
+The product's own code makes it: `raft.members.recovery`. The checker derives its initial state from what it observed in
+the first cluster, not from disks or snapshots.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, Any
 from actors.storage.bootstrap import EPOCH_S, floor_at, skipped_by
 from actors.storage.policy import ALWAYS
 from raft.changes import VOTER, Change
+from raft.driver.requests import Backup
+from raft.members.recovery import found_new_cluster_and_lose_what_others_held, found_new_cluster_with_a_backup
 from raft.membership import Configuration
 from raft.ready import Restored
-from raft.recovery import found_new_cluster_and_lose_what_others_held, found_new_cluster_with_a_backup
-from raft.requests import Backup
 from transport_sim.checks.committed import Heritage
 from transport_sim.workloads.old_sessions import OldSessions
 from transport_sim.workloads.proposer import Client
@@ -32,9 +32,9 @@ from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, SnapshotError
+from transport_sim.world.membership import Roll
 from transport_sim.world.network import Weather
 from transport_sim.world.programs import LATEST
-from transport_sim.world.roll import Roll
 
 from .cluster import Cluster, Setting
 from .recovery import Recovery

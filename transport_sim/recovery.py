@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable
 from math import ceil, log
 from typing import Protocol
 
-from raft.machine_versions import LONGEST_PAUSE, MACHINE_LEVEL
+from raft.members.machine_versions import LONGEST_PAUSE, MACHINE_LEVEL
 from transport_sim.checks.quorums import halves_of, is_quorum
 from transport_sim.workloads.proposer import Client
 from transport_sim.world.checker_state import InvariantError

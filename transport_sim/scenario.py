@@ -20,6 +20,7 @@ from typing import Any
 from actors.storage.policy import SyncPolicy
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.config import Config
+from raft.driver.requests import LINEARIZABLE, STALE
 from raft.entries import CONFIGURATION
 from raft.errors import ProposalRefused
 from raft.features import BASE_LEVEL
@@ -28,7 +29,6 @@ from raft.machines.session_table import APPLIED, Reply, SessionLimits
 from raft.membership import Configuration
 from raft.messages import Message
 from raft.node import Node
-from raft.requests import LINEARIZABLE, STALE
 from transport_sim.faults.refusals import RECONNECT_US
 from transport_sim.workloads.reader import Readings
 from transport_sim.world.application import Application

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.errors import NodeStopped
 from actors.runtime.loop import Outcome, TimedOut, run
-from raft.blocking_queries import StopWaiting, WaitFor
+from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
 
 from .deadline import BACK_OFF_S, MAX_BACK_OFF_S, Deadline

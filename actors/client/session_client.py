@@ -17,6 +17,7 @@ from typing import Any, NamedTuple, Protocol
 
 from actors.errors import ResultNotKept, SessionExpired, Unavailable
 from actors.runtime.loop import Event, Tasks, TimedOut, run
+from raft.driver.requests import Propose
 from raft.errors import OutcomeUnknown, RaftError
 from raft.machines.session_commands import in_session, register
 from raft.machines.session_table import (
@@ -33,7 +34,6 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
-from raft.requests import Propose
 
 from .deadline import MAX_BACK_OFF_S, Deadline, Pause
 from .requester import Requester

@@ -12,9 +12,7 @@ from collections import Counter, deque
 from collections.abc import Iterator, Sized
 from typing import Protocol
 
-from raft.membership import Configuration
-from raft.node import Node
-from raft.observer import (
+from raft.events.observer import (
     INFO,
     CampaignBegun,
     CampaignLost,
@@ -28,6 +26,8 @@ from raft.observer import (
     SnapshotTaken,
     TransferEnded,
 )
+from raft.membership import Configuration
+from raft.node import Node
 from raft.quorum import majority
 from raft.status import Status
 

@@ -14,8 +14,6 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Protocol, TypeVar
 
-from actors.moved import names_of
-
 from .native_threads import LONGEST_WAIT_S, start_thread
 
 T = TypeVar("T")
@@ -181,6 +179,3 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
         return result
     coroutine.close()
     raise AssertionError("the coroutine suspended instead of waiting by gevent")
-
-
-__getattr__ = names_of(__name__)  # GeventLoop was here

@@ -14,7 +14,7 @@ from typing import Any
 
 from gevent import get_hub, getcurrent
 
-from .home import main_greenlet
+from .affinity import main_greenlet
 
 _holders = 0
 _on_its_way: Any = None  # a pending call that will interrupt the main greenlet

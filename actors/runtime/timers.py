@@ -1,4 +1,4 @@
-"""Real time: the ports `Clock` and `Timer` of `raft.ports`."""
+"""Real time: the ports `Clock` and `Timer` of `raft.driver.ports`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from gevent import get_hub
 from pykka import ActorRef
 
 from actors.ports import Clock
-from raft.actor import Tick
+from raft.driver.actor import Tick
 from raft.errors import InvalidConfig
 
 # Boot time includes the time in which the machine was suspended. So a node that wakes up does not trust its old leader

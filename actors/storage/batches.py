@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol
 
-from raft.actor import Persisted
+from raft.driver.actor import Persisted
 from raft.ready import Write
 from raft.storage.store import Store
 

@@ -26,7 +26,6 @@ from typing import TypeGuard
 
 from actors.log import logger
 from actors.machine import make_machine, with_sessions
-from actors.moved import names_of
 from actors.runtime.gevent_actor import describe
 from raft.changes import is_plain
 from raft.errors import InvalidConfig, MachineDiffers
@@ -37,8 +36,8 @@ from raft.machines.protocols import NumberingMachine, StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
 from raft.machines.snapshot_reader import MalformedSnapshot
+from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
 from raft.membership import LARGEST_INCARNATION, Configuration, is_id
-from raft.recovery import SKIPPED, found_new_cluster_with_a_backup
 from raft.snapshot import Snapshot
 from raft.storage.errors import DamagedStorage, StorageError
 from raft.storage.identity import Identity
@@ -331,6 +330,3 @@ def _restore(machine: NumberingMachine, saved: Saved) -> SnapshotSessionMachine:
 
 def _gives_numbers(machine: StateMachine) -> TypeGuard[NumberingMachine]:
     return all(callable(getattr(machine, method, None)) for method in ("skip_numbers", "snapshot", "restore"))
-
-
-__getattr__ = names_of(__name__)  # names that were here

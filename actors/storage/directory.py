@@ -23,7 +23,7 @@ from pykka import ActorRef
 
 from actors.metrics.registry import Histogram
 from actors.runtime.native_threads import NativeEvent
-from raft.actor import StorageBroke
+from raft.driver.actor import StorageBroke
 from raft.machines.session_table import SessionLimits
 from raft.membership import LARGEST_INCARNATION, Configuration
 from raft.messages import SnapshotChunk

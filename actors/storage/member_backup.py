@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from actors.machine import make_machine, with_sessions
-from actors.moved import names_of
 from raft.entries import COMMAND, Entry
 from raft.errors import InvalidConfig
 from raft.log import Log
@@ -181,6 +180,3 @@ def _content(
         raise
     except Exception as error:
         raise MachineFailed(error) from error
-
-
-__getattr__ = names_of(__name__)  # names that were here

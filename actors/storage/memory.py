@@ -10,12 +10,12 @@ from typing import Any
 from gevent import get_hub
 from pykka import ActorRef
 
-from raft.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
+from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
+from raft.driver.snapshot_schedule import SavingFailed
 from raft.entries import Entry
 from raft.membership import LARGEST_INCARNATION
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
-from raft.saving import SavingFailed
 from raft.snapshot import ChunkRequest, Download, Snapshot
 from raft.storage.fingerprint import EMPTY, extended
 

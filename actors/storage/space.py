@@ -11,7 +11,7 @@ import errno
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from raft.actor import RoomLeft
+from raft.driver.actor import RoomLeft
 from raft.storage.disk import CREATE, SYNC, WRITE, perform
 from raft.storage.store import Store
 

@@ -11,7 +11,7 @@ from raft.machines.kv import INVALID, KeyValue, Result
 from raft.machines.kv_commands import MalformedCommand
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
-from raft.recovery import SKIPPED
+from raft.members.recovery import SKIPPED
 from raft.snapshot import Snapshot
 from raft.storage.snapshots import PART
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raft.actor import ChunkRead, DownloadChecked, SnapshotSaved
+from raft.driver.actor import ChunkRead, DownloadChecked, SnapshotSaved
+from raft.driver.snapshot_schedule import SavingFailed
 from raft.messages import SnapshotChunk
-from raft.saving import SavingFailed
 from raft.snapshot import ChunkRequest, Snapshot
 from raft.storage.disk import SYNC
 from raft.storage.snapshots import PIECE_BYTES, SAVED_PART, SnapshotFile, file_name

@@ -19,9 +19,9 @@ from functools import partial
 from typing import Any
 
 from actors.log import logger
+from raft.driver.requests import Propose
 from raft.entries import Entry
-from raft.messages import Append, Message
-from raft.observer import (
+from raft.events.observer import (
     INFO,
     CampaignBegun,
     CampaignLost,
@@ -31,7 +31,7 @@ from raft.observer import (
     RoleChanged,
     SnapshotInstalled,
 )
-from raft.requests import Propose
+from raft.messages import Append, Message
 
 from .context import TraceContext
 from .spans import CONSUMER, SERVER, Attributes, Span, Spans

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, cast
 
-from raft.actor import Persisted, SnapshotSaved
+from raft.driver.actor import Persisted, SnapshotSaved
+from raft.driver.snapshot_schedule import SavingFailed
 from raft.ready import Write
-from raft.saving import SavingFailed
 from raft.snapshot import Snapshot
 
 if TYPE_CHECKING:

@@ -17,12 +17,12 @@ from typing import Any, TypeVar
 import click
 from rich.console import Console
 
-from actors.commands.number_range import NumberRange
-from actors.commands.path_type import PathType
+from quorate.cli.bench.run import BenchmarkFailed
+from quorate.cli.commands.bench import depths
+from quorate.cli.number_range import NumberRange
+from quorate.cli.path_type import PathType
+from quorate.daemon.local_daemons import signals_as_exceptions
 from raft.errors import RaftError
-from transport_zmq.bench.run import BenchmarkFailed
-from transport_zmq.commands.bench import depths
-from transport_zmq.daemon.local_daemons import signals_as_exceptions
 
 from . import etcd, floor, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Any
 
-from transport_zmq.bench.run import Measured
+from quorate.cli.bench.run import Measured
 
 from .system import Load, System
 

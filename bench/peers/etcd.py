@@ -13,8 +13,8 @@ from pathlib import Path
 import gevent
 from gevent.socket import wait_read
 
-from transport_zmq.bench.run import BenchmarkFailed, Measured
-from transport_zmq.daemon.local_daemons import LOCALHOST, free_ports
+from quorate.cli.bench.run import BenchmarkFailed, Measured
+from quorate.daemon.local_daemons import LOCALHOST, free_ports
 
 from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
 

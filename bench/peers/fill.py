@@ -13,8 +13,8 @@ from itertools import pairwise
 
 from gevent.event import Event
 
-from transport_zmq.client.client import Client
-from transport_zmq.client.pipeline import Pipeline
+from quorate.client.client import Client
+from quorate.client.pipeline import Pipeline
 
 PATIENCE_S = 60.0
 

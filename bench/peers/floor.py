@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from bench import floor
-from transport_zmq.bench.histogram import Histogram
-from transport_zmq.bench.run import Measured
-from transport_zmq.daemon.local_daemons import free_ports
+from quorate.cli.bench.histogram import Histogram
+from quorate.cli.bench.run import Measured
+from quorate.daemon.local_daemons import free_ports
 
 from .system import PATIENCE_S, VALUE_BYTES, Load, answer_of, home, measured
 

@@ -15,9 +15,9 @@ from typing import Any
 import gevent
 from gevent.socket import wait_read
 
-from transport_zmq.bench.histogram import Histogram
-from transport_zmq.bench.run import BenchmarkFailed, Measured
-from transport_zmq.daemon.local_daemons import LOCALHOST, free_ports
+from quorate.cli.bench.histogram import Histogram
+from quorate.cli.bench.run import BenchmarkFailed, Measured
+from quorate.daemon.local_daemons import LOCALHOST, free_ports
 
 from .system import PATIENCE_S, VALUE_BYTES, Load, home, measured
 

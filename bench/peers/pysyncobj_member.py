@@ -15,8 +15,8 @@ from typing import Any
 from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf
 from pysyncobj.batteries import ReplDict
 
-from transport_zmq.bench.histogram import Histogram
-from transport_zmq.bench.load import KEYS, WARM_UP_PART
+from quorate.cli.bench.histogram import Histogram
+from quorate.cli.bench.load import KEYS, WARM_UP_PART
 
 LOST_S = 5.0  # an answer that takes longer is lost
 

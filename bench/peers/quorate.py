@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from bench import failover
-from transport_zmq.bench.run import Measured, measure
-from transport_zmq.client.client import Client
-from transport_zmq.daemon.local_daemons import DaemonProcess, three
+from quorate.cli.bench.run import Measured, measure
+from quorate.client.client import Client
+from quorate.daemon.local_daemons import DaemonProcess, three
 
 from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
 

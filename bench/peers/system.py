@@ -15,9 +15,9 @@ import gevent
 from gevent.socket import wait_read
 
 from bench.probe import processor_s
-from transport_zmq.bench.histogram import Histogram
-from transport_zmq.bench.load import WARM_UP_PART
-from transport_zmq.bench.run import BenchmarkFailed, Measured
+from quorate.cli.bench.histogram import Histogram
+from quorate.cli.bench.load import WARM_UP_PART
+from quorate.cli.bench.run import BenchmarkFailed, Measured
 
 VALUE_BYTES = 128
 PATIENCE_S = 60.0  # after this time a step counts as failed

@@ -3,15 +3,10 @@
 Start reading at `machine.py`. docs/typed-commands.md shows how to use them.
 """
 
-from typing import TYPE_CHECKING
-
-from actors.lazy import names_from
-
-if TYPE_CHECKING:
-    from .calls import AsyncCalls
-    from .declarations import Since, command, query
-    from .errors import CommandFailed, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument, WrongState
-    from .machine import Machine
+from .calls import AsyncCalls
+from .declarations import Since, command, query
+from .errors import CommandFailed, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument, WrongState
+from .machine import Machine
 
 __all__ = [
     "AsyncCalls",
@@ -27,13 +22,3 @@ __all__ = [
     "command",
     "query",
 ]
-
-__getattr__ = names_from(
-    __name__,
-    {
-        ".calls": "AsyncCalls",
-        ".declarations": "Since command query",
-        ".errors": "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState",
-        ".machine": "Machine",
-    },
-)

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, TypeVar
 
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import InvalidConfig
-from raft.requests import LEASE, LINEARIZABLE, STALE
 
 from .errors import UnknownCommand
 
@@ -274,14 +274,14 @@ class SimulatedCalls(Calls):
 
 def connect(machine: type[Machine], endpoints: str | Sequence[str], options: dict[str, Any]) -> Any:
     """Return the calls of a machine on a new `Client`."""
-    from transport_zmq.client.client import Client
+    from quorate.client.client import Client
 
     return Calls(machine, Client(endpoints, machine=machine, **options), is_own=True)
 
 
 def connect_async(machine: type[Machine], endpoints: str | Sequence[str], options: dict[str, Any]) -> AsyncCalls:
     """Return the calls of a machine on a new `AsyncClient`."""
-    from transport_zmq.client.async_client import AsyncClient
+    from quorate.client.async_client import AsyncClient
 
     return AsyncCalls(machine, AsyncClient(endpoints, machine=machine, **options), is_own=True)
 

@@ -19,9 +19,9 @@ from .specification import Specification
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from actors.cluster.local_cluster import LocalCluster
-    from transport_zmq.client.async_client import AsyncClient
-    from transport_zmq.client.client import Client
+    from quorate.client.async_client import AsyncClient
+    from quorate.client.client import Client
+    from quorate.cluster.local_cluster import LocalCluster
 
     from .calls import AsyncCalls
     from .declarations import Consistency

@@ -3,7 +3,7 @@
 A user's machine changes over time, and its members are upgraded one by one. Two programs that apply the same command in
 different ways would part silently. So a machine with a method `use_version` has versions: `version` is the newest that
 it can follow, `oldest` the oldest. The log says which one is in force (`session_commands.MACHINE`); the leader raises
-it once all members can follow (see `raft.machine_versions`). A machine that cannot follow stops, and says why.
+it once all members can follow (see `raft.members.machine_versions`). A machine that cannot follow stops, and says why.
 
 The first command of a new cluster brings the newest version of its first leader in force, whatever the feature level:
 programs below that of versions ignore it, and have no machine that could change. Data that names no version is of

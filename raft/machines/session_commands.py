@@ -24,7 +24,7 @@ Runs on MicroPython too.
 
 import struct
 
-from raft.machine_versions import MACHINE_LEVEL as MACHINE_LEVEL
+from raft.members.machine_versions import MACHINE_LEVEL as MACHINE_LEVEL
 
 PLAIN = 0
 REGISTER = 1

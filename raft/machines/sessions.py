@@ -8,7 +8,7 @@ Runs on MicroPython too.
 """
 
 from raft.features import BASE_LEVEL, FEATURE_LEVEL
-from raft.state_comparison import PROMPT_LEVEL
+from raft.members.state_comparison import PROMPT_LEVEL
 
 from . import result_codec
 from .chunks import chunks_of

@@ -1,7 +1,7 @@
 """The stable storage of a member: it decides what must be written, and leaves the writing to others.
 
 `Store` takes what the core wants stored and returns operations (see `disk.py`), in an order that is safe whenever the
-power fails: a `Write` becomes durable as `raft.ports.Storage.write` requires.
+power fails: a `Write` becomes durable as `raft.driver.ports.Storage.write` requires.
 """
 
 from raft.entries import CONFIGURATION

@@ -8,7 +8,7 @@ import pytest
 
 from actors import ClusterClosed, InvalidConfig, LocalCluster, OutcomeUnknown, Unavailable
 from actors.client import in_time
-from actors.recipes import Lock
+from quorate.recipes import Lock
 from tests.actors.clusters import T
 from tests.forked import in_a_fork
 from tests.patience import Patience

@@ -24,10 +24,10 @@ from actors import (
 )
 from actors.storage import factories
 from actors.storage.backup_file import opened_backup
+from raft.driver.requests import Propose
 from raft.machines import kv_commands
 from raft.machines.session_commands import in_session, register
-from raft.recovery import SKIPPED
-from raft.requests import Propose
+from raft.members.recovery import SKIPPED
 from raft.storage.errors import WrongOwner
 from raft.storage.snapshots import PIECE_BYTES
 from tests.actors.clusters import T, leader_status, level, others, raft_status, wait_until

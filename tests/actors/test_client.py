@@ -7,10 +7,10 @@ import pytest
 
 from actors.client.deadline import Deadline
 from actors.client.requester import Requester
-from actors.cluster.leadership import Leadership
 from actors.errors import NodeStopped, Unavailable
 from actors.runtime.gevent_actor import GeventFuture
 from actors.runtime.loop import run
+from actors.supervision.leadership import Leadership
 from raft.errors import (
     ChangeInProgress,
     EntryTooLarge,
@@ -29,8 +29,8 @@ from raft.errors import (
     TransferInProgress,
     TransferRefused,
 )
+from raft.events.observer import RoleChanged
 from raft.membership import Configuration
-from raft.observer import RoleChanged
 
 MEMBERS = ("n1", "n2", "n3")
 SILENCE = object()

@@ -13,9 +13,9 @@ from actors.debugging.flight_recorder import MOST_EVENTS, FlightRecorder
 from actors.debugging.loop_watch import AGAIN_S, LIMIT_S, LOOK_S, MOST_PLACES, SELDOM_S, LoopWatch
 from actors.debugging.redaction import figures, redacted, without_passwords
 from raft.entries import COMMAND, Entry
+from raft.events.observer import Committed, ConfigurationChanged, MessageReceived, MessageSent
 from raft.membership import Configuration
 from raft.messages import Append, SnapshotChunk
-from raft.observer import Committed, ConfigurationChanged, MessageReceived, MessageSent
 from raft.snapshot import Snapshot
 from tests.patience import Patience
 

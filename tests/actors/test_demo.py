@@ -5,7 +5,7 @@ import pytest
 from rich.console import Console
 
 from actors import KeyValue, LocalCluster
-from actors.cluster import demo
+from quorate.cli.demo import in_process as demo
 from raft.machines.kv import DONE, Result
 from raft.machines.kv_commands import PUT, decode, put
 

@@ -4,13 +4,13 @@ import gevent
 import pytest
 
 from actors import LocalCluster
-from actors.cluster.local_cluster import LOCAL_CONFIG
 from actors.errors import Unavailable
 from actors.storage.policy import InvalidPolicy, SyncPolicy
 from actors.storage.real_disk import DirectoryInUse, ReadableDirectory
+from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.config import Config
 from raft.errors import InvalidConfig
-from raft.observer import AcknowledgedLost
+from raft.events.observer import AcknowledgedLost
 from raft.storage.errors import DamagedStorage, WrongOwner
 from raft.storage.identity import read_identity
 from tests.actors.clusters import T, leader_status, level, raft_status, voters, wait_until

@@ -10,7 +10,7 @@ from actors import LocalCluster, OutcomeUnknown
 from actors.storage import background_sync, transfers
 from actors.storage.directory import DirectoryStorage
 from actors.storage.policy import ALWAYS, NEVER
-from raft.actor import DownloadChecked, Persisted, RoomLeft, StorageBroke
+from raft.driver.actor import DownloadChecked, Persisted, RoomLeft, StorageBroke
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk

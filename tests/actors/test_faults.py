@@ -8,9 +8,9 @@ import gevent
 import pytest
 
 from actors import Config, KeyValue, LocalCluster, Unavailable
-from actors.cluster.leadership import Leadership
+from actors.supervision.leadership import Leadership
 from raft.errors import OutcomeUnknown
-from raft.observer import RoleChanged
+from raft.events.observer import RoleChanged
 from tests.actors.clusters import T, level, wait_until
 
 SABOTAGE_S = 6.0

@@ -6,7 +6,7 @@ import gevent
 import pytest
 
 from actors import LocalCluster
-from actors.recipes import Lock
+from quorate.recipes import Lock
 from tests.actors.clusters import T
 from tests.forked import in_a_fork
 

@@ -10,7 +10,7 @@ import pytest
 
 from actors.storage import space
 from actors.storage.directory import DirectoryStorage
-from raft.actor import DownloadChecked, Persisted, RoomLeft, SnapshotSaved
+from raft.driver.actor import DownloadChecked, Persisted, RoomLeft, SnapshotSaved
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk

@@ -112,7 +112,7 @@ with LocalCluster(1, machine=Endless) as cluster:
 
 SHOW = """
 from rich.console import Console
-from actors.cluster.demo import run
+from quorate.cli.demo.in_process import run
 
 try:
     run(Console(width=200), pace_s=0.5)

@@ -1,9 +1,9 @@
 import gevent
 
-from actors.cluster.leadership import Leadership
 from actors.runtime.loop import run
+from actors.supervision.leadership import Leadership
+from raft.events.observer import ConfigurationChanged, MessageDropped, RoleChanged
 from raft.membership import Configuration
-from raft.observer import ConfigurationChanged, MessageDropped, RoleChanged
 
 
 def watch(*roles, members=("n1", "n2", "n3"), configuration=None):

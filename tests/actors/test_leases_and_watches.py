@@ -16,7 +16,7 @@ from actors import (
     OutOfBounds,
     TooManyLeases,
 )
-from actors.cluster.local_cluster import LOCAL_CONFIG
+from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.errors import InvalidConfig
 from raft.machines import kv_history, kv_leases
 from tests.patience import Patience

@@ -1,6 +1,6 @@
 import pytest
 
-from actors.cluster.local_transport import LocalNetwork, LocalTransport
+from quorate.cluster.local_transport import LocalNetwork, LocalTransport
 
 
 class Mailbox:

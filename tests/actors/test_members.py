@@ -21,7 +21,7 @@ from actors import (
     UnknownNode,
     WitnessMajority,
 )
-from raft.observer import ConfigurationChanged
+from raft.events.observer import ConfigurationChanged
 from tests.actors.clusters import T, contents, leader_status, level, others, raft_status, voters, wait_until
 
 QUICK = Config(election_timeout_ms=100, heartbeat_interval_ms=20)

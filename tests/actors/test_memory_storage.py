@@ -3,12 +3,12 @@ import pytest
 
 from actors.runtime.gevent_actor import GeventActor
 from actors.storage.memory import MemoryStorage
-from raft.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
+from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
+from raft.driver.snapshot_schedule import SavingFailed
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk
 from raft.ready import Write
-from raft.saving import SavingFailed
 from raft.snapshot import ChunkRequest, Download, Snapshot
 from raft.storage.fingerprint import EMPTY, extended
 

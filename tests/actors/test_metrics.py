@@ -17,7 +17,7 @@ from actors.metrics.prometheus import exposition
 from actors.metrics.registry import Histogram, Registry, Sample
 from actors.metrics.selection import selected
 from actors.metrics.statsd import StatsdSink
-from raft.observer import CampaignLost, RoleChanged, TransferEnded
+from raft.events.observer import CampaignLost, RoleChanged, TransferEnded
 from tests.actors.clusters import T, raft_status, wait_until
 
 STRANGE = 'a"b\\c{d="e"}\nf,g|h:i#é'

@@ -9,10 +9,10 @@ import pytest
 from actors import KeyValue, LocalCluster, NodeStopped, Unavailable
 from actors.storage.memory import MemoryStorage
 from raft.config import Config
+from raft.driver.requests import Propose
 from raft.entries import COMMAND
 from raft.errors import OutcomeUnknown
 from raft.machines import kv_commands
-from raft.requests import Propose
 from tests.actors.clusters import (
     Counter,
     T,

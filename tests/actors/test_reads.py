@@ -7,8 +7,8 @@ import gevent
 import pytest
 
 from actors import Config, InvalidConfig, LocalCluster, NodeStopped, NotReadable, StaleRead, Unavailable, UnknownNode
+from raft.driver.requests import LINEARIZABLE, Read
 from raft.machines import kv_commands
-from raft.requests import LINEARIZABLE, Read
 from tests.actors.clusters import Counter, ReadableCounter, T, level, others, raft_status, wait_until
 
 LEASES = Config(election_timeout_ms=300, heartbeat_interval_ms=50, lease_promise_ms=300)

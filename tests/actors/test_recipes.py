@@ -6,9 +6,10 @@ import gevent
 import pytest
 
 from actors import Compacted, LocalCluster, OutOfBounds, Unavailable
-from actors.client.async_kv import AsyncWatch
-from actors.client.awaited import Awaited
-from actors.recipes import (
+from actors.runtime.loop import run
+from quorate.client.async_kv import AsyncWatch
+from quorate.client.awaited import Awaited
+from quorate.recipes import (
     AlreadyHeld,
     Barrier,
     Counter,
@@ -21,10 +22,9 @@ from actors.recipes import (
     Semaphore,
     wait_queue,
 )
-from actors.recipes import barrier as barrier_module
-from actors.recipes.front_waiter import FrontWaiter
-from actors.recipes.prefix_cache import PrefixCache
-from actors.runtime.loop import run
+from quorate.recipes import barrier as barrier_module
+from quorate.recipes.front_waiter import FrontWaiter
+from quorate.recipes.prefix_cache import PrefixCache
 from raft.errors import InvalidConfig, OutcomeUnknown
 from tests.actors.clusters import T, others, wait_until
 

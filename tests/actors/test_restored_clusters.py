@@ -9,14 +9,14 @@ from types import SimpleNamespace
 import pytest
 
 from actors import Compacted, InvalidConfig, KeyValue, LeaseExpired, LocalCluster, restore
-from actors.client import watches
-from actors.client.watches import Reach, Watch
-from actors.recipes import Lock
 from actors.storage import bootstrap
 from actors.storage.bootstrap import MachineFailed
 from actors.storage.real_disk import DirectoryInUse
 from actors.storage.survivor import recover
-from raft.recovery import SKIPPED
+from quorate.client import watches
+from quorate.client.watches import Reach, Watch
+from quorate.recipes import Lock
+from raft.members.recovery import SKIPPED
 from tests.actors.clusters import T
 
 ONE = {"n1": ""}

@@ -4,7 +4,7 @@ import gevent
 import pytest
 
 from actors import LocalCluster
-from raft.observer import RoleChanged
+from raft.events.observer import RoleChanged
 from tests.actors.clusters import T, leader_status, level, raft_status, wait_until
 
 

@@ -18,13 +18,13 @@ from actors import (
 )
 from actors.client.requester import Requester
 from actors.client.session_client import SessionClient
-from actors.cluster.leadership import Leadership
-from actors.cluster.local_cluster import LOCAL_CONFIG
 from actors.runtime.gevent_actor import GeventFuture
 from actors.storage.memory import MemoryStorage
+from actors.supervision.leadership import Leadership
+from quorate.cluster.local_cluster import LOCAL_CONFIG
+from raft.driver.requests import Propose
 from raft.machines.session_commands import in_session, register
 from raft.machines.session_table import AHEAD, APPLIED, EXPIRED, FULL, NARROWED, REGISTERED, Reply
-from raft.requests import Propose
 from tests.actors.clusters import Counter, T, level, others, raft_status, wait_until
 
 pytestmark = pytest.mark.contract("C1")

@@ -4,10 +4,10 @@ import gevent
 import pytest
 
 from actors import LocalCluster
-from actors.cluster.local_cluster import LOCAL_CONFIG
 from actors.machine import with_sessions
 from actors.storage.bootstrap import restore
 from actors.storage.member_backup import backup_directory
+from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.entries import COMMAND, Entry
 from raft.machines import result_codec
 from raft.machines.kv import KeyValue

@@ -7,7 +7,7 @@ import pytest
 
 from actors.storage.directory import DirectoryStorage
 from actors.storage.policy import ALWAYS, SyncPolicy
-from raft.actor import Persisted
+from raft.driver.actor import Persisted
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk

@@ -5,10 +5,10 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from actors.commands import wal
 from actors.storage import skipped
 from actors.storage.member_backup import backup_directory
 from quorate import LocalCluster, OutcomeUnknown, Unavailable
+from quorate.cli.commands import wal
 from raft.storage.errors import DamagedStorage
 from tests.actors.clusters import T, level, wait_until
 from tests.actors.test_failing_machines import CONFIG, Jobs

@@ -6,11 +6,11 @@ import pytest
 
 from actors import Config, KeyValue, LocalCluster
 from raft.entries import COMMAND, Entry
+from raft.events.observer import DownloadBegun, SnapshotInstalled
 from raft.machines.kv_commands import delete, put
 from raft.machines.session_commands import in_session, register
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
-from raft.observer import DownloadBegun, SnapshotInstalled
 from tests.actors.clusters import Counter, T, contents, level, others, raft_status, wait_until
 
 CONFIG = Config(

@@ -5,7 +5,7 @@ import time
 import gevent
 import pytest
 
-from actors.cluster.local_cluster import LOCAL_CONFIG
+from quorate.cluster.local_cluster import LOCAL_CONFIG
 from tests.actors.clusters import T, raft_status
 
 pytestmark = pytest.mark.real_time  # the whole thread stands still

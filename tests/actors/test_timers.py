@@ -5,7 +5,7 @@ import pytest
 
 from actors.runtime.gevent_actor import GeventActor
 from actors.runtime.timers import ClusterClock, GeventTimer, MonotonicClock
-from raft.actor import Tick
+from raft.driver.actor import Tick
 
 pytestmark = pytest.mark.real_time  # it is about time itself
 

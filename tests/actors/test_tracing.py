@@ -18,11 +18,11 @@ from actors.tracing.member import MemberTracing
 from actors.tracing.ports import trace_machine
 from actors.tracing.sender import Reporting, Sender, endpoint_of
 from actors.tracing.spans import Spans
+from raft.driver.requests import Propose
 from raft.entries import COMMAND, Entry
 from raft.errors import InvalidConfig, NotLeader
+from raft.events.observer import CampaignBegun, CampaignLost, CampaignWon, DownloadBegun, SnapshotInstalled
 from raft.messages import Append
-from raft.observer import CampaignBegun, CampaignLost, CampaignWon, DownloadBegun, SnapshotInstalled
-from raft.requests import Propose
 from tests.actors.clusters import wait_until
 from tests.collector import Collector
 

@@ -17,7 +17,7 @@ from actors import (
     TransferRefused,
     Unavailable,
 )
-from raft.requests import Propose, TransferLeadership
+from raft.driver.requests import Propose, TransferLeadership
 from tests.actors.clusters import T, leader_status, level, others, raft_status, wait_until
 
 pytestmark = pytest.mark.contract("L3")

@@ -3,11 +3,11 @@
 import pytest
 
 from actors import LocalCluster
-from actors.cluster.local_cluster import LOCAL_CONFIG
 from actors.errors import AlreadyRunning
+from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.config import Config
 from raft.errors import FatalError, InvalidConfig, ProgramTooOld
-from raft.observer import FeatureLevelRaised
+from raft.events.observer import FeatureLevelRaised
 from tests.actors.clusters import T, contents, leader_status, level, raft_status, wait_until
 
 pytestmark = pytest.mark.contract("M10")

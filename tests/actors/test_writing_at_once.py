@@ -12,7 +12,7 @@ from actors.storage.directory import DirectoryStorage
 from actors.storage.disk_latency import MOST_QUICK_WRITES, QUICK_S, QUICK_WRITES, STALL_S, DiskLatency
 from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
 from actors.storage.space import SMALL_BYTES
-from raft.actor import Persisted, StorageBroke
+from raft.driver.actor import Persisted, StorageBroke
 from raft.entries import COMMAND, Entry
 from raft.ready import Write
 from tests.actors.test_directory_storage import until

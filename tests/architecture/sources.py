@@ -11,7 +11,7 @@ NOT_FOR_BOARDS = {"protocols.py"}  # for type checkers
 
 def core():
     """Every file of the algorithm, which is never empty: a checker of nothing would always pass."""
-    return _python(CHECKOUT / "raft")
+    return [file for folder in ("", "members", "driver", "events") for file in _python(CHECKOUT / "raft" / folder)]
 
 
 def storage_and_machines():

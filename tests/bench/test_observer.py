@@ -12,7 +12,7 @@ import pytest
 from bench.copies import CORE, SITES, copies, is_site
 from bench.observer import LEVELS, SILENT, Figures, Plan, Report, measure
 from bench.replication import Replication
-from raft.observer import TRACE
+from raft.events.observer import TRACE
 
 ROOT = Path(__file__).resolve().parents[2]
 PLAN = Plan(nodes=3, commands=5, in_flight=2, repetitions=2)

@@ -13,9 +13,9 @@ from bench.peers import etcd, pysyncobj
 from bench.peers.comparison import Speeds
 from bench.peers.report import of_speeds
 from bench.peers.system import Load
+from quorate.cli.bench.run import Measured
 from tests.patience import run
 from tests.transport_zmq.daemon.daemons import until
-from transport_zmq.bench.run import Measured
 
 ROOT = Path(__file__).resolve().parents[2]
 QUICK = ("--rounds", "1", "--seconds", "0.1", "--outstanding", "8")

@@ -16,11 +16,11 @@ from micro.main import Clock, make_board
 from micro.transport import DatagramTransport
 from micro.udp import DATAGRAM_BYTES, Socket, address_of
 from raft.changes import Change
+from raft.driver.requests import STALE, ChangeMembership, Propose, Read
 from raft.machines import result_codec
 from raft.machines.kv import Result
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
-from raft.requests import STALE, ChangeMembership, Propose, Read
 from raft.status import Status
 from tests.transport_zmq.machines import CountingStore
 

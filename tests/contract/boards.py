@@ -18,18 +18,18 @@ import gevent
 from gevent.os import make_nonblocking, nb_read
 
 from actors.client.deadline import Deadline
-from actors.client.kv_calls import KeyValueCalls
 from actors.client.requester import LeaderTracker, Requester
 from actors.client.session_client import SessionClient
 from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped, Unavailable
 from actors.runtime.loop import GEVENT, run
+from quorate.client.kv_calls import KeyValueCalls
 from raft import errors
 from raft.changes import LEARNER, VOTER, Change
+from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.machines import result_codec
 from raft.machines.session_commands import plain
 from raft.machines.session_table import Reply, SessionLimits
-from raft.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, VOTERS, Capability, Cluster, Seen, T
 from tests.micropython.interpreters import find, none_found
@@ -275,7 +275,7 @@ class Board:
     # What it can be asked
 
     def submit(self, request):
-        """Sends a request of `raft.requests`; it may say whom it is for."""
+        """Sends a request of `raft.driver.requests`; it may say whom it is for."""
         match request(None):
             case Propose(data=data):
                 return self.ask("propose", data.hex(), read=_reply)

@@ -9,11 +9,11 @@ import gevent
 
 from actors import LocalCluster
 from actors.client.deadline import Deadline
-from actors.cluster.local_cluster import LOCAL_CONFIG
 from actors.runtime.loop import run
+from quorate.cluster.local_cluster import LOCAL_CONFIG
+from raft.driver.requests import Propose
 from raft.machines.session_commands import close, in_session, register
 from raft.machines.session_table import SessionLimits
-from raft.requests import Propose
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
 from tests.transport_zmq.machines import CountingStore
 from transport_zmq.server.node_info import report

@@ -105,7 +105,7 @@ class Cluster(ABC):
 
     @abstractmethod
     def client(self):
-        """A new client: an `actors.client.kv_calls.KeyValueCalls` whose `read` and `read_stale` can be told a node."""
+        """A new client: an `quorate.client.kv_calls.KeyValueCalls` whose `read` and `read_stale` can be told a node."""
 
     @abstractmethod
     def open_session(self) -> int:

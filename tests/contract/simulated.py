@@ -11,11 +11,12 @@ from functools import partial
 
 from greenlet import getcurrent, greenlet
 
-from actors.client.kv_calls import KeyValueCalls
 from actors.client.stale_read import StaleRead
 from actors.errors import Unavailable
+from quorate.client.kv_calls import KeyValueCalls
 from raft.changes import LEARNER, VOTER, Change
 from raft.config import Config
+from raft.driver.requests import LINEARIZABLE, STALE
 from raft.errors import (
     ChangeInProgress,
     NotLeader,
@@ -29,7 +30,6 @@ from raft.machines import result_codec
 from raft.machines.session_commands import close, in_session, register
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
-from raft.requests import LINEARIZABLE, STALE
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
 from tests.transport_zmq.machines import CountingStore
 from transport_sim import cluster as simulated

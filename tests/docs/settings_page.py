@@ -3,12 +3,12 @@
 import inspect
 import re
 
+from quorate.daemon.options import OPTIONS, Unreadable
 from raft.config import Config
 from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
 from raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
 from raft.storage.log import SEGMENT_BYTES
 from tests.docs.pages import CHECKOUT
-from transport_zmq.daemon.options import OPTIONS, Unreadable
 from transport_zmq.wire.limits import ClientLimits
 
 PAGE = CHECKOUT / "docs" / "settings.md"

@@ -76,7 +76,7 @@ def test_the_messages_that_troubleshooting_quotes_are_those_of_the_program():
     section = (CHECKOUT / "docs" / "operate.md").read_text(encoding="utf-8").split("## Troubleshooting")[1]
     seen = [row.split(" | ")[1] for row in section.splitlines() if row.startswith("| ") and " | " in row]
     quoted = {text for cell in seen for text in re.findall(r"`([a-z][a-z ]* [a-z ]+)`", cell)}
-    folders = ("raft", "actors", "transport_zmq")
+    folders = ("quorate", "raft", "actors", "transport_zmq")
     source = "\n".join(
         file.read_text(encoding="utf-8") for folder in folders for file in (CHECKOUT / folder).rglob("*.py")
     )

@@ -14,8 +14,8 @@ import gevent
 from gevent.event import AsyncResult
 
 from actors.errors import Unavailable
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import OutcomeUnknown
-from raft.requests import LEASE, LINEARIZABLE, STALE
 from tests.faults.store import DigestStore
 from transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, write_history
 from transport_zmq import Client

@@ -4,9 +4,9 @@ import io
 import sys
 from unittest.mock import patch
 
-from transport_zmq.daemon.http import HttpServer
-from transport_zmq.daemon.http_connections import Handler, Server
-from transport_zmq.daemon.server_sent_events import Streams
+from quorate.daemon.http import HttpServer
+from quorate.daemon.http_connections import Handler, Server
+from quorate.daemon.server_sent_events import Streams
 from transport_zmq.sockets.address import Address
 from transport_zmq.statistics import Statistics
 

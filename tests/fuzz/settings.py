@@ -1,8 +1,8 @@
 """The file of settings of a daemon."""
 
+from quorate.daemon.errors import SettingsError
+from quorate.daemon.settings import gather, settle
 from tests.fuzz.strange_file import file_of
-from transport_zmq.daemon.errors import SettingsError
-from transport_zmq.daemon.settings import gather, settle
 
 FILE = file_of("node.toml")
 

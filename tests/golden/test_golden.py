@@ -17,7 +17,7 @@ from actors import DamagedBackup, LocalCluster, backup_directory, import_snapsho
 from actors.storage.backup_file import opened_backup
 from actors.storage.directory import DirectoryStorage
 from actors.storage.real_disk import RealDisk
-from quorate.command_line import cli
+from quorate.cli.main import cli
 from raft.storage import ballot, identity, segment, snapshots
 from raft.storage.errors import NewerFormat
 from raft.storage.store import Store

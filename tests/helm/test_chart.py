@@ -5,9 +5,9 @@ import re
 
 import pytest
 
+from quorate.daemon.options import BY_NAME
 from tests.docs.pages import CHECKOUT
 from tests.helm.chart import CHART, DIGEST, FETCHED, VALUES, VERSIONS, by_name, objects, read, rendered, run
-from transport_zmq.daemon.options import BY_NAME
 
 OLDEST = "1.28"  # of Kubernetes, as in Chart.yaml
 OF_OPERATORS = "monitoring.coreos.com/v1"

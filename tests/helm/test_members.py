@@ -6,8 +6,8 @@ import json
 import pytest
 
 from quorate import AllowList, InvalidChange, KeyPair, Unavailable
+from quorate.client.client_core import EndpointStatus
 from tests.helm.chart import CHART, KEY
-from transport_zmq.client.client_core import EndpointStatus
 
 SPEC = importlib.util.spec_from_file_location("members", CHART / "files" / "members.py")
 members = importlib.util.module_from_spec(SPEC)

@@ -10,14 +10,14 @@ from heapq import heappop, heappush
 from micro.espnow import DATAGRAM_BYTES, ON_THE_WAY, RECEIVE_BUFFER_BYTES, EspNowTransport, address_of
 from micro.flash import fitting
 from micro.transport import LOOK_MS
-from raft.actor import RaftActor, Tick
 from raft.config import Config
+from raft.driver.actor import RaftActor, Tick
+from raft.driver.requests import Propose
+from raft.events.observer import ESSENTIAL
 from raft.membership import Configuration
 from raft.node import Node
-from raft.observer import ESSENTIAL
 from raft.prng import Prng
 from raft.ready import Restored
-from raft.requests import Propose
 
 AROUND_BYTES = 80  # what a datagram has around it in the air, and the pause after it, in bytes
 HELD_BYTES = 13  # what it takes beside its own bytes in the buffer of its receiver

@@ -3,12 +3,12 @@
 import random
 
 from micro.flash import Flash, fitting
-from raft.actor import RaftActor, Tick
 from raft.config import Config
+from raft.driver.actor import RaftActor, Tick
+from raft.driver.requests import Propose
+from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.node import Node
-from raft.requests import Propose
-from raft.witness import WitnessMachine
 
 HOP_MS = 10
 

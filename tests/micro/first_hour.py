@@ -13,7 +13,7 @@ from tests.micro.virtual_time import Clock
 CLOCK = Clock()
 
 from raft.changes import REMOVED, Change  # noqa: E402
-from raft.requests import ChangeMembership, TransferLeadership  # noqa: E402
+from raft.driver.requests import ChangeMembership, TransferLeadership  # noqa: E402
 from tests.micro.mesh import Mesh  # noqa: E402
 
 IDS = ("a", "b", "c", "d")

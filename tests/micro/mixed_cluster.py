@@ -6,11 +6,11 @@ import subprocess
 
 import pytest
 
+from quorate.client.client import Client
 from raft.errors import RaftError
 from tests.micropython.interpreters import find, none_found
 from tests.transport_zmq.daemon.daemons import CHECKOUT, Daemon, leader_of, quorate, until
 from tests.transport_zmq.daemon.operated import QUICK
-from transport_zmq.client.client import Client
 
 TIMES = {"election_timeout_ms": 250, "heartbeat_interval_ms": 50}
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from quorate.cli.demo import micropython
 from tests.micropython.interpreters import find, none_found
 from tests.transport_zmq.daemon.daemons import quorate
-from transport_zmq.demo import micropython
 
 
 @pytest.fixture

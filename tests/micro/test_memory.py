@@ -69,7 +69,7 @@ def sizes(interpreter, folder, modules):
 def test_all_that_a_member_needs_within_an_hour_fits(board, compiled, tmp_path):
     needed = run(board, "-X", "heapsize=32m", "-m", "tests.micro.first_hour", tmp_path).split()
     assert "raft.leader" in needed
-    assert "raft.observer" not in needed
+    assert "raft.events.observer" not in needed
 
     taken = sizes(board, compiled, [*needed, *PROGRAM])
 
@@ -79,6 +79,6 @@ def test_all_that_a_member_needs_within_an_hour_fits(board, compiled, tmp_path):
 
 def test_a_witness_needs_less(board, compiled):
     """It never leads; its board loads the leader only if it asks for it."""
-    witness = sizes(board, compiled, ["raft.actor", "raft.leader"])
+    witness = sizes(board, compiled, ["raft.driver.actor", "raft.leader"])
 
     assert witness["raft.leader"] > 15_000

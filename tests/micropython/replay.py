@@ -43,9 +43,9 @@ from raft.changes import Change
 from raft.config import Config
 from raft.entries import CONFIGURATION, Entry
 from raft.errors import RaftError
+from raft.events.observer import DEBUG
 from raft.membership import Configuration
 from raft.node import Node
-from raft.observer import DEBUG
 from raft.ready import Restored
 from raft.snapshot import Download
 

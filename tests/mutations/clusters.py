@@ -8,13 +8,17 @@ CLUSTERS = (
     Mutation(
         "recovered cluster keeps the id of the old one",
         (
-            ("raft/recovery.py", "incarnations=bound, cluster=cluster)", "incarnations=bound, cluster=old.cluster)"),
-            ("raft/recovery.py", "restored.base, cluster=cluster)", "restored.base, cluster=old.cluster)"),
+            (
+                "raft/members/recovery.py",
+                "incarnations=bound, cluster=cluster)",
+                "incarnations=bound, cluster=old.cluster)",
+            ),
+            ("raft/members/recovery.py", "restored.base, cluster=cluster)", "restored.base, cluster=old.cluster)"),
         ),
     ),
     in_core(
         "id of a recovered cluster is not stored",
-        "recovery",
+        "members/recovery",
         "restored.base, cluster=cluster)",
         "restored.base)",
     ),
@@ -26,14 +30,14 @@ CLUSTERS = (
     ),
     in_core(
         "restored cluster keeps the id of the old one",
-        "recovery",
+        "members/recovery",
         "        cluster=cluster,\n        feature_level=",
         "        cluster=old.cluster,\n        feature_level=",
     ),
-    in_core("log time begins anew in a restored cluster", "recovery", "backup.stamp_ms, new)", "0, new)"),
+    in_core("log time begins anew in a restored cluster", "members/recovery", "backup.stamp_ms, new)", "0, new)"),
     in_core(
         "backup without sessions",
-        "machine_reads",
+        "driver/machine_reads",
         "result = (self._described(), self._machine.snapshot())",
         "result = (self._described(), [bytes(8)] + list(self._machine._snapshots.snapshot()))",
     ),

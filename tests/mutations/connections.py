@@ -11,39 +11,39 @@ DECODING = "tests/transport_zmq/test_bounded_decoding.py"
 
 
 def in_network(name: str, file: str, before: str, after: str, test: str) -> Mutation:
-    return Mutation(name, ((f"transport_zmq/{file}.py", before, after),), test)
+    return Mutation(name, ((f"{file}.py", before, after),), test)
 
 
 CONNECTIONS = (
     in_network(
         "members do not say where clients reach them",
-        "wire/frame",
+        "transport_zmq/wire/frame",
         "if version >= CLIENT_ADDRESSES and self.client_address:",
         "if False:",
         "tests/transport_zmq/daemon/test_client_addresses.py",
     ),
     in_network(
         "of many silent connections the newest goes first",
-        "daemon/http_connections",
+        "quorate/daemon/http_connections",
         "for each in self._handlers if not each.is_answered",
         "for each in reversed(self._handlers) if not each.is_answered",
         HTTP,
     ),
     in_network(
         "who asks by HTTP without a pause has the node for himself",
-        "daemon/http_connections",
+        "quorate/daemon/http_connections",
         "            gevent.sleep(0)",
         "            pass",
         HTTP,
     ),
     Mutation(
         "all that one frame asks for is answered in one turn",
-        (("actors/cluster/node.py", "*ports, self.is_late)", "*ports)"),),
+        (("actors/supervision/node.py", "*ports, self.is_late)", "*ports)"),),
         "tests/transport_zmq/test_strange_clients.py",
     ),
     in_core(
         "reads for which a turn has no time are forgotten",
-        "machine_reads",
+        "driver/machine_reads",
         "self.ready = ready[served:]",
         "self.ready = []",
         LATE,
@@ -57,35 +57,35 @@ CONNECTIONS = (
     ),
     in_network(
         "pages from elsewhere take the places of those who watch",
-        "daemon/http",
+        "quorate/daemon/http",
         "elif path == EVENTS and self._is_of_stranger(environment):",
         "elif False:",
         "tests/transport_zmq/daemon/test_streams.py",
     ),
     in_network(
         "names that end in an address are taken for one",
-        "daemon/host_names",
+        "quorate/daemon/host_names",
         'or "." not in name.strip("[]")',
         'or name[:1].isdigit() or "." not in name.strip("[]")',
         HTTP,
     ),
     in_network(
         "only each connection is bounded in what it leaves unfinished",
-        "sockets/inbound",
+        "transport_zmq/sockets/inbound",
         "        self._look_at_all()\n",
         "",
         INBOUND,
     ),
     in_network(
         "only each client is bounded in what it leaves unread",
-        "server/unread",
+        "transport_zmq/server/unread",
         "if held > self._most_bytes:",
         "if False:",
         "tests/transport_zmq/test_client_port.py",
     ),
     in_network(
         "what is cut off is read to its end",
-        "sockets/tcp",
+        "transport_zmq/sockets/tcp",
         "            while socket.recv(DROPPED_BYTES, tcp.MSG_TRUNC | tcp.MSG_DONTWAIT):\n"
         "                pass  # otherwise ZeroMQ would still read, and hold, what the kernel has\n",
         "",
@@ -93,7 +93,7 @@ CONNECTIONS = (
     ),
     in_network(
         "arrays within arrays are made before they are refused",
-        "wire/client_codec",
+        "transport_zmq/wire/client_codec",
         "        by_field = may_nest(body)\n",
         "        by_field = False\n",
         DECODING,

@@ -10,9 +10,9 @@ IDENTITY = (
     Mutation(
         "a member campaigns as the voter that had its id before",
         (
-            ("raft/eligibility.py", "if identity.is_witness or identity", "if identity"),
+            ("raft/members/eligibility.py", "if identity.is_witness or identity", "if identity"),
             (
-                "raft/eligibility.py",
+                "raft/members/eligibility.py",
                 "if configuration.incarnations.get(node.id, 0) != identity.incarnation:",
                 "if False:",
             ),
@@ -26,13 +26,13 @@ IDENTITY = (
     ),
     in_core(
         "an outdated binding rejects a candidate",
-        "identity",
+        "members/identity",
         "(is_ours and message.cluster)",
         '(is_ours and message.cluster and "vote" not in message.handler)',
     ),
     in_core(
         "after a restart only the snapshot's voters finish their removal",
-        "eligibility",
+        "members/eligibility",
         "configurations.since(node.log.commit_index)",
         "configurations.since(node.log.commit_index)[:1]",
     ),
@@ -58,21 +58,21 @@ IDENTITY = (
     ),
     in_core(
         "a joining member helps to bootstrap a cluster",
-        "eligibility",
+        "members/eligibility",
         " or (is_joining and not request.cluster)",
         "",
         _SCENARIOS,
     ),
     in_core(
         "a full member stores a witness's entries",
-        "witness",
+        "members/witness",
         "None if is_witness is False else tuple(",
         "tuple(",
         _SCENARIOS,
     ),
     in_core(
         "a full member installs a witness's snapshot",
-        "witness",
+        "members/witness",
         "None if is_witness is False else SnapshotChunk(",
         "SnapshotChunk(",
         _SCENARIOS,

@@ -29,7 +29,7 @@ KEY_VALUE = (
     ),
     in_core(
         "key-value: leases expire only while clients write",
-        "log_timer",
+        "driver/log_timer",
         'self._has_due = hasattr(machine, "due")',
         "self._has_due = False",
     ),
@@ -71,7 +71,7 @@ KEY_VALUE = (
     ),
     in_core(
         "key-value: watch is not woken by a change",
-        "actor",
+        "driver/actor",
         "has_changed or bool(ready.committed or ready.restore)",
         "False",
     ),

@@ -10,7 +10,7 @@ from .mutation import Mutation, in_core
 MEMBERS_AND_READS = (
     in_core(
         "messages of another cluster taken",
-        "identity",
+        "members/identity",
         "if self.cluster and not is_ours and (message.cluster or not is_listed):",
         "if self.cluster and not message.cluster and not is_listed:",
     ),
@@ -96,7 +96,7 @@ MEMBERS_AND_READS = (
         "witness campaigns",
         (
             ("raft/membership.py", "self.votes(member) and member not in self.witnesses\n", "self.votes(member)\n"),
-            ("raft/eligibility.py", "if identity.is_witness or identity", "if identity"),
+            ("raft/members/eligibility.py", "if identity.is_witness or identity", "if identity"),
         ),
     ),
     in_core(
@@ -134,7 +134,7 @@ MEMBERS_AND_READS = (
     in_core("lease read after a transfer", "leader", "or self.transfers.sent_timeout_now or", "or"),
     in_core(
         "restarted voter without E10",
-        "eligibility",
+        "members/eligibility",
         "        self.promised_until_ms = now + node.config.lease_promise_ms if has_past else 0\n",
         "        self.promised_until_ms = 0\n",
         "tests/raft/test_leases.py",  # a lease attack seldom completes within a short run
@@ -241,14 +241,14 @@ MEMBERS_AND_READS = (
     ),
     in_core(
         "all who hear that their leader has ended campaign at once",
-        "lost",
+        "members/leader_loss",
         "            silent_ms = max(now, role.heard_ms + 2 * interval_ms)\n",
         "            silent_ms, interval_ms = now, 0\n",
         test="tests/transport_sim/test_scenarios_ended_leader.py",
     ),
     in_core(
         "a leader that is said to have ended is not heard any more",
-        "lost",
+        "members/leader_loss",
         "role.heard_ms + 2 * interval_ms - node.config.election_timeout_ms",
         "None",
         test="tests/transport_sim/test_scenarios_ended_leader.py",

@@ -189,7 +189,7 @@ MUTATIONS = (
     ),
     in_core(
         "vote requests are heard beside a leader",
-        "eligibility",
+        "members/eligibility",
         "        if node.role.hears_leader(now):\n",
         "        if False:\n",
     ),
@@ -212,20 +212,20 @@ MUTATIONS = (
     ),
     in_core(
         "committed commands are answered twice",
-        "actor",
+        "driver/actor",
         "            proposal.settle(None, answers[begin - first",
         "            proposal.settle(None, answers[begin - first : begin - first + count], place, place + count)\n"
         "            proposal.settle(None, answers[begin - first",
     ),
     in_core(
         "commands are answered with another's result",
-        "actor",
+        "driver/actor",
         "            proposal.settle(None, answers[begin - first : begin - first + count],",
         "            proposal.settle(None, (answers[begin - first - 1 :] + answers)[:count],",
     ),
     in_core(
         "proposers are not answered",
-        "actor",
+        "driver/actor",
         "            proposal.settle(None, answers[begin - first",
         "            (lambda *_: None)(None, answers[begin - first",
     ),
@@ -269,14 +269,14 @@ MUTATIONS = (
     ),
     in_core(
         "state machine not restored from an installed snapshot",
-        "restoring",
+        "driver/restoring",
         "        content = self._storage.read_snapshot(snapshot)\n",
         "        if snapshots.installing is not None:\n            snapshots.restored(snapshot)\n            return\n"
         "        content = self._storage.read_snapshot(snapshot)\n",
     ),
     in_core(
         "what a write that was waited for has made true is not said",
-        "actor",
+        "driver/actor",
         "            node.persisted(ready.write.number, now)\n",
         "            pass\n",
     ),
@@ -301,7 +301,7 @@ MUTATIONS = (
         "what replaced a command in the turn that deposed its leader is given as its result",
         (
             (
-                "raft/actor.py",
+                "raft/driver/actor.py",
                 "            if self._proposals and not node.leads(self._proposals_term):\n",
                 "            if self._proposals and not goes_on and not node.leads(self._proposals_term):\n",
             ),

@@ -19,14 +19,14 @@ NEXT_FOLLOWER = "            last = self.sendable_to(follower)\n"
 PROGRESS = (
     _in_core(
         "followers of a killed leader all campaign when their promise ends",
-        "eligibility",
+        "members/eligibility",
         "        return slot_ms\n",
         "        return self.promised_until_ms if node.now < self.promised_until_ms else slot_ms\n",
         "",
     ),
     _in_core(
         "members that granted a pre-vote all campaign when their wait ends",
-        "eligibility",
+        "members/eligibility",
         "            return self.slot_after(now)\n",
         "            return max(self.promised_until_ms, self._rival_until_ms)\n",
         "tests/raft/test_campaign_slots.py",
@@ -40,7 +40,7 @@ PROGRESS = (
                 "node.eligibility.disk_is_stalled(now):",
             ),
             (
-                "raft/eligibility.py",
+                "raft/members/eligibility.py",
                 "        patience_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)\n",
                 "        patience_ms = self._node.config.election_timeout_ms\n",
             ),
@@ -49,7 +49,7 @@ PROGRESS = (
     ),
     _in_core(
         "a witness helps out only for a voter that is not heard",
-        "witness",
+        "members/witness",
         "        return leader.hears(voter, now) and not leader.progress[voter].is_stuck(now, patience_ms)\n",
         "        return leader.hears(voter, now)\n",
         ONE_IN_TROUBLE,
@@ -95,7 +95,7 @@ PROGRESS = (
         "leadership goes to and fro between who is wanted most and whose disk is quick",
         (
             (
-                "raft/eligibility.py",
+                "raft/members/eligibility.py",
                 "        patience_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)\n",
                 "        patience_ms = self._node.config.election_timeout_ms\n",
             ),

@@ -12,7 +12,7 @@ ELECTIONS = [
     # A member that lost its disk votes a second time in a term, or elects a candidate that lacks committed entries.
     in_core(
         "incarnations are never checked",
-        "identity",
+        "members/identity",
         "is_member = configuration.has(sender, message.incarnation)\n",
         "is_member = is_listed\n",
     ),
@@ -117,7 +117,7 @@ REPLICATION = [
     # The client is given the result of another leader's command at the same index.
     in_core(
         "proposals outlive the leadership",
-        "actor",
+        "driver/actor",
         "if self._proposals and not node.leads(self._proposals_term):",
         "if self._proposals and node.leading is not None and not node.leads(self._proposals_term):",
     ),

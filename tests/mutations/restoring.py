@@ -17,12 +17,12 @@ RESTORING = (
         "stale read of a half-restored state machine",
         (
             (
-                "raft/actor.py",
+                "raft/driver/actor.py",
                 "        if self.node.snapshots.restoring is not None:\n",
                 "        if self.node.snapshots.restoring is not None and read.consistency != STALE:\n",
             ),
             (
-                "raft/machine_reads.py",
+                "raft/driver/machine_reads.py",
                 "            if self._node.snapshots.restoring is not None:\n",
                 "            if self._node.snapshots.restoring is not None and stale_at is None:\n",
             ),
@@ -31,7 +31,7 @@ RESTORING = (
     ),
     in_core(
         "campaigns while its state machine is being restored",
-        "eligibility",
+        "members/eligibility",
         " or node.snapshots.restoring is not None:\n",
         ":\n",
         "tests/transport_sim/test_scenarios_restoring.py",

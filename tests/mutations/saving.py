@@ -9,38 +9,44 @@ _LARGE = "tests/transport_sim/test_scenarios_large_states.py"
 _LONG = "tests/transport_sim/test_scenarios_long_snapshots.py"
 
 SAVING = (
-    in_core("failed snapshot tried again at once", "saving", "        self._retries.attempted(now)\n", "", _FAILING),
+    in_core(
+        "failed snapshot tried again at once",
+        "driver/snapshot_schedule",
+        "        self._retries.attempted(now)\n",
+        "",
+        _FAILING,
+    ),
     in_core(
         "failed snapshot forgets the size of the log",
-        "saving",
+        "driver/snapshot_schedule",
         "        node.log.applied_bytes += self._covered_bytes\n",
         "",
         _FAILING,
     ),
     in_core(
         "long snapshots of several members at once",
-        "saving",
+        "driver/snapshot_schedule",
         "        if not self._has_turn(members, now - self._goal[1]):\n",
         "        if False:\n",
         _LONG,
     ),
     in_core(
         "snapshots of a large state as often as of a small one",
-        "saving",
+        "driver/snapshot_schedule",
         "        if is_small and not self._has_grown(ENOUGH):\n",
         "        if False:\n",
         _LARGE,
     ),
     in_core(
         "members begin their snapshots at the same entry",
-        "saving",
+        "driver/snapshot_schedule",
         "        return members[log.applied_index // turn % len(members)] == node.id\n",
         "        return True\n",
         _LARGE,
     ),
     in_core(
         "leader leads on during its long snapshot",
-        "saving",
+        "driver/snapshot_schedule",
         "        if self._has_handed_over or not self._can_be_spared(leading, now):\n",
         "        if True:\n",
         _LONG,

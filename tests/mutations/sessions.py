@@ -64,7 +64,7 @@ SESSIONS = (
     ),
     Mutation(
         "entries from before the first limits applied by those of today",
-        (("actors/cluster/local_cluster.py", "if node.limits is not None), limits)", "if False), limits)"),),
+        (("quorate/cluster/local_cluster.py", "if node.limits is not None), limits)", "if False), limits)"),),
         RULES,
     ),
 )

@@ -10,28 +10,28 @@ _REMOVAL = "tests/raft/test_removal.py"
 STANDING = (
     in_core(
         "empty disks found a second cluster",
-        "founder",
+        "members/bootstrap",
         "        self.is_free = not self._pending\n",
         "        self.is_free = True\n",
         "tests/transport_sim/test_scenarios_founding.py",
     ),
     in_core(
         "refusal forgotten while the one that refuses is silent",
-        "founder",
+        "members/bootstrap",
         "        if self._refusing:\n            self._ask(",
         "        if self._refusing and now < self._deadline_ms:\n            self._ask(",
         _FOUNDER,
     ),
     in_core(
         "only a member that knows of a commit refuses an empty disk",
-        "founder",
+        "members/bootstrap",
         "        if message.sender not in self._refusing:\n",
         "        if not message.cluster:\n            return\n        if message.sender not in self._refusing:\n",
         "tests/transport_sim/test_scenarios_identity.py",
     ),
     in_core(
         "a founder votes before it has asked",
-        "eligibility",
+        "members/eligibility",
         '    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":\n'
         '        """Return why this node may not vote now, however complete the candidate\'s log is, or None."""\n'
         "        if self.abstains(request):\n",
@@ -49,35 +49,35 @@ STANDING = (
     ),
     in_core(
         "an old answer silences a member",
-        "removal",
+        "members/removal",
         "message.cluster != cluster or entry < self._newest_configuration():\n",
         "message.cluster != cluster:\n",
         _REMOVAL,
     ),
     in_core(
         "a change that is not committed removes a member",
-        "removal",
+        "members/removal",
         "        committed = log.configurations.at(index)\n",
         "        committed = log.configurations.newest\n",
         _REMOVAL,
     ),
     in_core(
         "removed members are told at every feature level",
-        "removal",
+        "members/removal",
         "not is_request or node.features.level < NOT_MEMBER_LEVEL or not cluster",
         "not is_request or not cluster",
         _REMOVAL,
     ),
     in_core(
         "removed learners and witnesses are never told",
-        "removal",
+        "members/removal",
         "        if not self._node.identity.cluster or",
         "        if True or",
         _REMOVAL,
     ),
     in_core(
         "removed for ever",
-        "removal",
+        "members/removal",
         "        return self.was_told and self._told >= self._newest_configuration()\n",
         "        return self.was_told\n",
         _REMOVAL,

@@ -1,8 +1,8 @@
 """Deliberate bugs in how storage that fails, and clocks that are wrong, are dealt with.
 
-Some of them are bugs of the simulated disk itself: it stands for the storage code, whose promises (see `raft/ports.py`)
-the core relies on, and the checker must notice when they are broken. Others are bugs of the storage code itself, which
-works on the disks of some runs.
+Some of them are bugs of the simulated disk itself: it stands for the storage code, whose promises (see
+`raft/driver/ports.py`) the core relies on, and the checker must notice when they are broken. Others are bugs of the
+storage code itself, which works on the disks of some runs.
 """
 
 from __future__ import annotations
@@ -19,7 +19,9 @@ def in_storage(name: str, file: str, before: str, after: str) -> Mutation:
 
 
 STORAGE_AND_CLOCKS = (
-    in_core("node goes on after its disk has failed", "actor", "        raise StorageFailed(message.reason)\n", ""),
+    in_core(
+        "node goes on after its disk has failed", "driver/actor", "        raise StorageFailed(message.reason)\n", ""
+    ),
     in_disk(
         "sync that failed is repeated, and what it was to sync is gone",
         "        if power_cycle != self._power_cycles or self._breaks():\n            return\n",
@@ -76,7 +78,7 @@ STORAGE_AND_CLOCKS = (
     ),
     in_core(
         "log cut off before the snapshot is durable",
-        "saving",
+        "driver/snapshot_schedule",
         "        self._storage.save_snapshot(snapshot, ",
         "        self._node.snapshots.saved(snapshot)\n        self._storage.save_snapshot(snapshot, ",
     ),

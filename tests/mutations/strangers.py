@@ -33,7 +33,7 @@ STRANGERS = (
     ),
     Mutation(
         "the parser of settings is handed whatever nests",
-        (("transport_zmq/daemon/settings_file.py", "        _check_is_flat(file, text)\n", ""),),
+        (("quorate/daemon/settings_file.py", "        _check_is_flat(file, text)\n", ""),),
         FILES,
     ),
     Mutation(

@@ -39,7 +39,7 @@ UPGRADES = (
     ),
     in_core(
         "version of the machine raised although one member lacks it",
-        "machine_versions",
+        "members/machine_versions",
         "min([version.newest] + ",
         "max([version.newest] + ",
         "tests/transport_sim/test_scenarios_machines.py",
@@ -52,7 +52,7 @@ UPGRADES = (
     ),
     in_core(
         "state compared with that of a minority",
-        "state_comparison",
+        "members/state_comparison",
         "        usual = max(told, key=told.count)\n        has_majority = 2 * told.count(usual) > len(full)\n",
         "        usual = min(told, key=told.count)\n        has_majority = True\n",
         "tests/transport_sim/test_scenarios_machines.py",

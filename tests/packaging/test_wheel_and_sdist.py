@@ -87,7 +87,7 @@ def test_every_package_is_in_and_says_that_it_is_typed(contents, packages, kind)
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("page", ["transport_sim/traces/page", "transport_zmq/daemon/page"])
+@pytest.mark.parametrize("page", ["transport_sim/traces/page", "quorate/daemon/page"])
 def test_every_part_of_the_pages_is_in(contents, kind, page):
     page = PurePosixPath(page)
     parts = {file.name for file in (CHECKOUT / page).iterdir() if file.is_file()}

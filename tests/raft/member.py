@@ -2,11 +2,11 @@
 
 from raft.config import Config
 from raft.entries import COMMAND, Entry
+from raft.events.observer import DEBUG
 from raft.features import BASE_LEVEL
 from raft.membership import Configuration
 from raft.messages import AppendAccepted, HeartbeatEcho, PreVoteReply, PreVoteRequest, VoteReply
 from raft.node import Node
-from raft.observer import DEBUG
 from raft.ready import Restored
 
 ELECTION_TIMEOUT_MS = 1000  # the default

@@ -1,15 +1,15 @@
 import pytest
 
-from raft.actor import Persisted, RaftActor, StorageBroke, Tick
 from raft.config import Config
+from raft.driver.actor import Persisted, RaftActor, StorageBroke, Tick
+from raft.driver.requests import LINEARIZABLE, Backup, Propose, ProposeAll, ReadAll
 from raft.entries import COMMAND, Entry
 from raft.errors import InvalidCommand, NotLeader, OutcomeUnknown, Overloaded, ReadFailed, StorageFailed
+from raft.events.observer import ESSENTIAL, RoleChanged
 from raft.membership import Configuration, Configurations
 from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, PreVoteReply, VoteReply
 from raft.node import Node
-from raft.observer import ESSENTIAL, RoleChanged
 from raft.ready import Restored
-from raft.requests import LINEARIZABLE, Backup, Propose, ProposeAll, ReadAll
 from tests.raft.member import entries
 
 

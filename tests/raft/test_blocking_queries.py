@@ -2,11 +2,11 @@
 
 import pytest
 
-from raft.actor import Tick
-from raft.blocking_queries import StopWaiting, WaitFor
+from raft.driver.actor import Tick
+from raft.driver.blocking_queries import StopWaiting, WaitFor
+from raft.driver.requests import Propose
 from raft.errors import ReadFailed, TooManyReads
 from raft.messages import AppendAccepted, HeartbeatEcho
-from raft.requests import Propose
 from tests.raft.test_actor import Stage, Surroundings
 
 STAMP = b"stamp"

@@ -6,13 +6,13 @@ from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.config import Config
 from raft.entries import CONFIGURATION, Entry
 from raft.errors import InvalidConfig, MemberTooOld, NotCaughtUp, ProgramTooOld
+from raft.events.observer import FeatureLevelRaised
 from raft.features import BASE_LEVEL, FEATURE_LEVEL, HIGHEST_LEVEL
+from raft.members.recovery import found_new_cluster_and_lose_what_others_held, found_new_cluster_with_a_backup
 from raft.membership import Configuration
 from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, SnapshotChunk
 from raft.node import Node
-from raft.observer import FeatureLevelRaised
 from raft.ready import Restored
-from raft.recovery import found_new_cluster_and_lose_what_others_held, found_new_cluster_with_a_backup
 from raft.snapshot import Snapshot
 from tests.raft.cluster import Cluster
 from tests.raft.keeper import Keeper

@@ -2,9 +2,9 @@
 
 import pytest
 
+from raft.events.observer import RefusalEnded, Refused
 from raft.membership import Configuration
 from raft.messages import Append, Heartbeat, HigherTerm, PreVoteReply, PreVoteRequest, VoteRequest, WrongIncarnation
-from raft.observer import RefusalEnded, Refused
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, signed
 

@@ -5,6 +5,7 @@ import pytest
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.entries import CONFIGURATION, Entry
 from raft.errors import InvalidChange
+from raft.events.observer import Refused
 from raft.membership import Configuration
 from raft.messages import (
     Append,
@@ -22,7 +23,6 @@ from raft.messages import (
     WrongIncarnation,
 )
 from raft.node import Node
-from raft.observer import Refused
 from raft.ready import Restored
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, picture, signed

@@ -2,10 +2,10 @@
 
 import pytest
 
-from raft.actor import Tick
-from raft.blocking_queries import WaitFor
+from raft.driver.actor import Tick
+from raft.driver.blocking_queries import WaitFor
+from raft.driver.requests import LINEARIZABLE, Propose, Read
 from raft.errors import ReadFailed
-from raft.requests import LINEARIZABLE, Propose, Read
 from tests.raft.test_blocking_queries import Told, leading
 
 pytestmark = pytest.mark.contract("A3")

@@ -5,6 +5,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_stat
 
 from raft.entries import COMMAND, NOOP, OVERHEAD_BYTES, Entry
 from raft.errors import EntryTooLarge, InvalidCommand, NotLeader, Overloaded
+from raft.events.observer import FollowerHealth
 from raft.messages import (
     Append,
     AppendAccepted,
@@ -17,7 +18,6 @@ from raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from raft.observer import FollowerHealth
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, only, terms
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from raft.entries import CONFIGURATION
+from raft.events.observer import AcknowledgedLost
 from raft.membership import Configuration
 from raft.messages import Append, AppendAccepted, AppendRejected, Heartbeat, HeartbeatEcho, WrongIncarnation
-from raft.observer import AcknowledgedLost
 from raft.progress import PROBE, REPLICATE, Progress
 from tests.raft.member import Member, entries, leading, only, signed
 

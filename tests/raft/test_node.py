@@ -2,10 +2,10 @@ import pytest
 
 from raft.entries import COMMAND, NOOP, Entry
 from raft.errors import InvalidConfig, InvalidRestore
+from raft.events.observer import FollowerHealth, MessageDropped, RoleChanged
 from raft.membership import Configuration
 from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, VoteReply, VoteRequest
 from raft.node import Node
-from raft.observer import FollowerHealth, MessageDropped, RoleChanged
 from raft.ready import Restored
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, picture
 

@@ -4,29 +4,14 @@ from collections import deque
 
 import pytest
 
-from raft.actor import Persisted, RaftActor, RoomLeft, StorageBroke, Tick
 from raft.changes import REMOVED, VOTER, Change
 from raft.config import Config
+from raft.driver.actor import Persisted, RaftActor, RoomLeft, StorageBroke, Tick
+from raft.driver.requests import Propose
+from raft.driver.restoring import Restoring
+from raft.driver.snapshot_schedule import Saving
 from raft.errors import InvalidConfig, StorageFailed
-from raft.features import BASE_LEVEL
-from raft.membership import Configuration
-from raft.messages import (
-    Append,
-    AppendAccepted,
-    AppendRejected,
-    Heartbeat,
-    HeartbeatEcho,
-    HigherTerm,
-    NotMember,
-    PreVoteReply,
-    PreVoteRequest,
-    SnapshotChunk,
-    VoteReply,
-    VoteRequest,
-    WrongIncarnation,
-)
-from raft.node import Node
-from raft.observer import (
+from raft.events.observer import (
     DEBUG,
     ESSENTIAL,
     EVENTS,
@@ -64,9 +49,24 @@ from raft.observer import (
     WriteBegun,
     WriteCompleted,
 )
-from raft.requests import Propose
-from raft.restoring import Restoring
-from raft.saving import Saving
+from raft.features import BASE_LEVEL
+from raft.membership import Configuration
+from raft.messages import (
+    Append,
+    AppendAccepted,
+    AppendRejected,
+    Heartbeat,
+    HeartbeatEcho,
+    HigherTerm,
+    NotMember,
+    PreVoteReply,
+    PreVoteRequest,
+    SnapshotChunk,
+    VoteReply,
+    VoteRequest,
+    WrongIncarnation,
+)
+from raft.node import Node
 from raft.snapshot import Snapshot
 from tests.raft.keeper import Keeper
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, signed

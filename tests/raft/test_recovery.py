@@ -5,11 +5,11 @@ import pytest
 from raft.config import Config
 from raft.entries import CONFIGURATION, NOOP, Entry
 from raft.errors import InvalidConfig
+from raft.members.recovery import found_new_cluster_and_lose_what_others_held
 from raft.membership import Configuration
 from raft.messages import Append, AppendAccepted, Heartbeat, SnapshotChunk, VoteRequest
 from raft.node import Node
 from raft.ready import Restored
-from raft.recovery import found_new_cluster_and_lose_what_others_held
 from raft.snapshot import Snapshot
 from tests.raft.cluster import Cluster
 from tests.raft.member import entries

@@ -7,9 +7,9 @@ import pytest
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.errors import REMOVED as WAY_BACK
 from raft.errors import NotLeader, ReadFailed
+from raft.events.observer import Removed
 from raft.membership import Configuration
 from raft.messages import AppendAccepted, NotMember, PreVoteRequest, ReadRequest, VoteRequest
-from raft.observer import Removed
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, signed
 

@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 
 from raft.entries import OVERHEAD_BYTES
 from raft.errors import CommittedEntryConflict, Overloaded
+from raft.events.observer import ESSENTIAL, FollowerHealth
 from raft.messages import Append, AppendAccepted, AppendRejected
-from raft.observer import ESSENTIAL, FollowerHealth
 from tests.raft.cluster import Cluster, with_logs
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, terms
 

@@ -4,7 +4,7 @@ import pytest
 
 from raft.changes import REMOVED, Change
 from raft.machines.state_digest import StateDigest
-from raft.state_comparison import DigestReport, StateComparison
+from raft.members.state_comparison import DigestReport, StateComparison
 from tests.raft.member import leading
 
 

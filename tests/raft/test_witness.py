@@ -7,6 +7,7 @@ import pytest
 from raft.changes import REMOVED, VOTER, Change
 from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
 from raft.errors import ProposalRefused, WrongKind
+from raft.members.witness import WitnessMachine, WitnessMode
 from raft.membership import Configuration
 from raft.messages import Append, AppendAccepted, AppendRejected, SnapshotChunk, VoteReply, VoteRequest
 from raft.node import Node
@@ -14,7 +15,6 @@ from raft.ready import Restored
 from raft.snapshot import Snapshot
 from raft.status import DEGRADED, NORMAL
 from raft.storage.fingerprint import EMPTY, extended
-from raft.witness import WitnessMachine, WitnessMode
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, leading, only
 

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from actors import Config, LocalCluster
 from actors.storage.backup_file import opened_backup, write_backup
-from quorate.command_line import cli
+from quorate.cli.main import cli
 from raft.snapshot import Snapshot
 from raft.storage.segment import HEADER_BYTES
 from tests.actors.clusters import T, level, wait_until

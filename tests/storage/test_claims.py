@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from actors.storage.backup_file import DamagedBackup, write_backup
 from actors.storage.bootstrap import restore
 from actors.storage.real_disk import WritableDirectory
-from quorate.command_line import cli
+from quorate.cli.main import cli
 from raft.entries import COMMAND, CONFIGURATION, Entry
 from raft.errors import MalformedConfiguration
 from raft.features import FEATURE_LEVEL

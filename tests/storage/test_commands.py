@@ -5,8 +5,8 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from actors.commands import snapshot, wal
 from actors.storage.real_disk import RealDisk, read_with_retries
+from quorate.cli.commands import snapshot, wal
 from raft.storage.errors import DamagedStorage
 from raft.storage.segment import BATCH_BYTES
 from raft.storage.snapshots import SnapshotFile

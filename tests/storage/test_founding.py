@@ -10,10 +10,10 @@ from actors.storage import bootstrap
 from actors.storage.backup_file import write_backup
 from actors.storage.factories import DirectoryFactory
 from actors.storage.real_disk import ReadableDirectory, WritableDirectory
-from quorate.command_line import cli
+from quorate.cli.main import cli
 from raft.errors import InvalidConfig
+from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
 from raft.membership import Configuration
-from raft.recovery import SKIPPED, found_new_cluster_with_a_backup
 from raft.snapshot import Snapshot
 from raft.storage.errors import NoDataDirectory
 from raft.storage.identity import Identity

@@ -15,7 +15,7 @@ from actors.storage import bootstrap
 from actors.storage.survivor import recover
 from examples.fifo_queue import FifoQueue
 from raft.errors import InvalidConfig
-from raft.recovery import SKIPPED
+from raft.members.recovery import SKIPPED
 from tests.actors.clusters import T
 from tests.storage.test_backup_commands import make_stopped, refused, run
 

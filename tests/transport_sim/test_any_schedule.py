@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.machines.session_commands import in_session, plain, register
 from raft.machines.session_table import REGISTERED
-from raft.requests import LEASE, LINEARIZABLE, STALE
 from transport_sim import Simulation
 
 MEMBERS = st.integers(0, 4)  # three first members, and two machines that stand by

@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.actor import Persisted, RoomLeft
+from raft.driver.actor import Persisted, RoomLeft
 from raft.entries import COMMAND, NOOP, Entry
 from raft.membership import Configuration
 from raft.ready import Write

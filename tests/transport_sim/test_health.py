@@ -4,7 +4,7 @@ from types import SimpleNamespace as Object
 
 import pytest
 
-from raft.observer import FollowerHealth
+from raft.events.observer import FollowerHealth
 from transport_sim.checks.health import Health
 from transport_sim.world.checker_state import InvariantError
 

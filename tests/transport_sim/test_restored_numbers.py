@@ -3,10 +3,10 @@
 import pytest
 
 from actors import OutcomeUnknown, Unavailable
+from raft.driver.requests import Backup
 from raft.machines import kv_history, kv_leases, kv_transactions
 from raft.machines.kv import COMPACTED, DONE, KeyValue
 from raft.machines.kv_commands import PUT
-from raft.requests import Backup
 from transport_sim import Simulation
 from transport_sim.neighbour import restored
 from transport_sim.recovery import Recovery

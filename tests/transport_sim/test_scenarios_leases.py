@@ -6,11 +6,11 @@ shown to be real: without the one rule that averts it, the same script meets a s
 
 import pytest
 
-from raft.eligibility import Eligibility
+from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import ReadFailed
 from raft.leader import Leader
+from raft.members.eligibility import Eligibility
 from raft.messages import HeartbeatEcho, TimeoutNow, VoteReply
-from raft.requests import LEASE, LINEARIZABLE
 from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 

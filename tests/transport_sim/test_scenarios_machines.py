@@ -3,10 +3,10 @@
 import pytest
 
 from raft.errors import MachineDiffers
-from raft.machine_versions import MachineNote
 from raft.machines.kv import KeyValue
 from raft.machines.state_digest import StateDigest
-from raft.state_comparison import DigestReport
+from raft.members.machine_versions import MachineNote
+from raft.members.state_comparison import DigestReport
 from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 

@@ -2,8 +2,8 @@
 
 import pytest
 
+from raft.driver.requests import STALE
 from raft.errors import NotCaughtUp, ReadFailed, TransferRefused
-from raft.requests import STALE
 from transport_sim.scenario import Scenario
 
 SETTINGS = {

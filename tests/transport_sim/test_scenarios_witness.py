@@ -3,7 +3,7 @@
 import pytest
 
 from raft.changes import REMOVED, Change
-from raft.witness import WitnessMode
+from raft.members.witness import WitnessMode
 from transport_sim.scenario import Scenario
 
 E = 1000

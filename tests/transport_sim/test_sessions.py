@@ -4,6 +4,7 @@ from collections import Counter
 
 import pytest
 
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.entries import COMMAND, Entry
 from raft.errors import OutcomeUnknown
 from raft.machines.session_commands import in_session, register
@@ -18,7 +19,6 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
-from raft.requests import LEASE, LINEARIZABLE, STALE
 from transport_sim import Simulation, simulation
 from transport_sim.checks.session_model import SessionModel
 from transport_sim.workloads.product_client import ProductClient

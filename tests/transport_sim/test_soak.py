@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.sim.soak import command
 from tests.mutations.run import ROOT
 from tests.patience import Patience
 from tests.transport_sim.traces import mutated
-from transport_sim.commands.soak import command
 from transport_sim.faults.fault_profile import CLIMATES
 from transport_sim.simulation import Violation
 from transport_sim.soaking.journal import Failure, Journal, OtherSettings, Progress, UnreadableState, UnusableDirectory
@@ -26,7 +26,7 @@ from transport_sim.soaking.runner import Plan, run_seed
 from transport_sim.soaking.soak import soak
 
 PLAN = Plan(3, ("drop", "crash"), 0.5)
-SOAK = "from transport_sim.commands.soak import command; command()"
+SOAK = "from quorate.cli.sim.soak import command; command()"
 FAST = ["--nodes", "3", "--seconds", "0.5", "--faults", "drop,crash"]
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.actor import StorageBroke
+from raft.driver.actor import StorageBroke
 from raft.errors import OutcomeUnknown
 from transport_sim import Simulation
 from transport_sim.scenario import Scenario

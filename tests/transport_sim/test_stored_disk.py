@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from actors.storage.background_sync import IDLE_US
 from actors.storage.batches import MOST_BATCHES
-from raft.actor import Persisted, RoomLeft, StorageBroke
+from raft.driver.actor import Persisted, RoomLeft, StorageBroke
 from raft.entries import COMMAND, NOOP, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk

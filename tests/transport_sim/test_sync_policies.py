@@ -5,12 +5,12 @@ import itertools
 import pytest
 
 from actors.storage.policy import ALWAYS, NEVER, InvalidPolicy, SyncPolicy
-from raft.actor import Persisted
+from raft.driver.actor import Persisted
 from raft.entries import COMMAND, CONFIGURATION, Entry
 from raft.errors import CommittedEntryConflict, InvalidConfig
+from raft.events.observer import AcknowledgedLost
 from raft.machines.kv import KeyValue
 from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
-from raft.observer import AcknowledgedLost
 from raft.ready import Write
 from transport_sim import Simulation
 from transport_sim.aftermath import Aftermath

@@ -4,19 +4,19 @@ from functools import partial
 
 import gevent
 
-from actors.cluster.node import NodeActor
 from actors.errors import NodeStopped
 from actors.runtime.gevent_actor import GeventFuture
 from actors.runtime.timers import MonotonicClock
 from actors.storage.directory import DirectoryStorage
+from actors.supervision.node import NodeActor
 from raft.config import Config
+from raft.driver.requests import Propose
 from raft.errors import RaftError
 from raft.machines import kv_commands
 from raft.machines.kv import KeyValue
 from raft.machines.session_commands import plain
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
-from raft.requests import Propose
 from tests.patience import Patience
 from transport_zmq.peers.transport import PeerTransport, RoutingObserver
 from transport_zmq.sockets.address import resolve

@@ -8,7 +8,7 @@ import pytest
 from gevent import monkey
 
 from actors.errors import NotKeyValue, Unavailable
-from actors.recipes import (
+from quorate.recipes import (
     AlreadyHeld,
     AsyncBarrier,
     AsyncCounter,

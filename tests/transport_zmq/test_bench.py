@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from transport_zmq.bench.histogram import PRECISION, SHORTEST_S, Histogram
+from quorate.cli.bench.histogram import PRECISION, SHORTEST_S, Histogram
 
 durations = st.lists(st.floats(SHORTEST_S * 2, 100.0), min_size=1, max_size=200)
 

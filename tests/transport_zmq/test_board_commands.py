@@ -6,7 +6,7 @@ import stat
 import pytest
 from click.testing import CliRunner
 
-from transport_zmq.commands.boards import command
+from quorate.cli.commands.boards import command
 from transport_zmq.security.board_keys import KEY, BoardKeys
 
 

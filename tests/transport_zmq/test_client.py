@@ -7,7 +7,11 @@ import gevent
 import pytest
 
 from actors.errors import NotKeyValue, Unavailable, UnknownNode
+from quorate.client import node_connection as link_module
+from quorate.client.cluster_connections import SETTLE_S
+from quorate.client.pipeline import UNDER_WAY
 from raft.changes import LEARNER, Change
+from raft.driver.requests import LINEARIZABLE, Propose, Read, TransferLeadership
 from raft.errors import (
     EntryTooLarge,
     InvalidChange,
@@ -21,7 +25,6 @@ from raft.machines import kv_commands
 from raft.machines.kv_commands import OutOfBounds
 from raft.machines.result_codec import UnsupportedResult
 from raft.machines.session_table import SessionLimits
-from raft.requests import LINEARIZABLE, Propose, Read, TransferLeadership
 from tests.patience import Stopwatch
 from tests.transport_zmq.front_ends import FRONT_ENDS
 from tests.transport_zmq.machines import Sums
@@ -37,9 +40,6 @@ from transport_zmq import (
     NotConnected,
     WrongMachine,
 )
-from transport_zmq.client import node_connection as link_module
-from transport_zmq.client.cluster_connections import SETTLE_S
-from transport_zmq.client.pipeline import UNDER_WAY
 from transport_zmq.refusal import TOO_LARGE
 
 IDS = ("n1", "n2", "n3")

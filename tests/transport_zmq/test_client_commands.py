@@ -14,14 +14,14 @@ from click.testing import CliRunner
 
 from actors import LocalCluster
 from actors.errors import Unavailable
-from quorate.command_line import cli
+from quorate.cli.commands import member as member_module
+from quorate.cli.commands import status as status_module
+from quorate.cli.main import cli
 from tests.transport_zmq.children import PIPE, Child
 from tests.transport_zmq.keyring import Keyring
 from tests.transport_zmq.nodes import wait_until
 from tests.transport_zmq.served import ServedNode, cluster, endpoints_of, leading
 from transport_zmq import Client
-from transport_zmq.commands import member as member_module
-from transport_zmq.commands import status as status_module
 
 
 class Shell:

@@ -4,10 +4,10 @@ import pytest
 
 from actors.errors import Unavailable
 from raft.config import Config
+from raft.driver.requests import Propose
 from raft.errors import ProposalRefused
 from raft.machines.session_commands import set_limits
 from raft.machines.session_table import SessionLimits
-from raft.requests import Propose
 from tests.patience import Stopwatch
 from tests.transport_zmq.front_ends import FRONT_ENDS
 from tests.transport_zmq.nodes import CONFIG, wait_until

@@ -5,7 +5,7 @@ import pytest
 
 from raft.changes import LEARNER, VOTER, Change
 from raft.config import Config
-from raft.requests import ChangeMembership
+from raft.driver.requests import ChangeMembership
 from tests.transport_zmq.keyring import Keyring
 from tests.transport_zmq.nodes import Node, configuration_of, have, leader_of, put, wait_until
 

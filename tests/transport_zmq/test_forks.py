@@ -2,7 +2,7 @@
 
 import gevent
 
-from actors.recipes import Lock
+from quorate.recipes import Lock
 from tests.forked import in_a_fork
 from tests.threads import in_a_thread
 from tests.transport_zmq.nodes import wait_until

@@ -1,9 +1,9 @@
 import pytest
 
 from raft.config import Config
-from raft.machine_versions import MachineNote
+from raft.members.machine_versions import MachineNote
+from raft.members.state_comparison import DigestReport
 from raft.messages import MESSAGES
-from raft.state_comparison import DigestReport
 from tests.golden.wire import samples
 from tests.golden.wire.write import FOLDER, SAMPLES, file_of, golden_frame, messages_of
 from transport_zmq.wire.codec import KINDS, MessageUnpacker

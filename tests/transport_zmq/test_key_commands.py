@@ -6,8 +6,8 @@ import stat
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.commands.keys import command
 from transport_zmq import InvalidAllowList
-from transport_zmq.commands.keys import command
 from transport_zmq.security import allow_list_file
 from transport_zmq.security.allow_list import AllowList
 from transport_zmq.security.keys import KeyPair

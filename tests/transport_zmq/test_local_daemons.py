@@ -3,7 +3,7 @@ import sys
 
 import gevent
 
-from transport_zmq.daemon.local_daemons import three
+from quorate.daemon.local_daemons import three
 
 
 def test_other_children_of_the_program_keep_their_exit_codes(tmp_path):

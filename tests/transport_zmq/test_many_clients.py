@@ -6,10 +6,10 @@ import gevent
 import pytest
 
 from actors.errors import Unavailable
+from quorate.client.client import Client
+from quorate.daemon.local_daemons import free_ports
 from tests.transport_zmq.nodes import configuration_of, put, wait_until
 from tests.transport_zmq.served import ServedNode, cluster, endpoints_of, leading
-from transport_zmq.client.client import Client
-from transport_zmq.daemon.local_daemons import free_ports
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.client_connection import ClientConnection
 from transport_zmq.sockets.connection import RECONNECT_MS, Route

@@ -8,12 +8,12 @@ import gevent
 import pytest
 
 from actors.errors import Unavailable
+from quorate.daemon.http import HttpServer
+from quorate.daemon.server_sent_events import Streams
 from raft.messages import Heartbeat
 from tests.transport_zmq.nodes import wait_until
 from tests.transport_zmq.ports import Port, configuration
 from transport_zmq import AsyncClient, Client
-from transport_zmq.daemon.http import HttpServer
-from transport_zmq.daemon.server_sent_events import Streams
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address, resolve
 from transport_zmq.sockets.datagrams import DatagramPort

@@ -6,7 +6,7 @@ import pytest
 import zmq
 
 from raft.entries import COMMAND, Entry
-from raft.lost import MemberDown
+from raft.members.leader_loss import MemberDown
 from raft.messages import Append, Heartbeat, HeartbeatEcho, SnapshotChunk
 from raft.snapshot import Snapshot
 from tests.patience import Stopwatch

@@ -5,7 +5,7 @@ import sys
 import gevent
 import pytest
 
-from actors.recipes import Election, Lock, wait_queue
+from quorate.recipes import Election, Lock, wait_queue
 from tests.transport_zmq.children import PIPE, Child
 from tests.transport_zmq.nodes import T, wait_until
 from tests.transport_zmq.served import cluster, endpoints_of, leading
@@ -16,7 +16,7 @@ from transport_zmq.wire.limits import ClientLimits
 HOLDER = """
 import sys
 import time
-from actors.recipes import Lock
+from quorate.recipes import Lock
 from transport_zmq import Client
 
 with Client(sys.argv[1]) as client, Lock(client, "l", ttl=float(sys.argv[2])) as lock:

@@ -7,8 +7,8 @@ import gevent.socket
 import pytest
 
 from raft.entries import COMMAND, Entry
+from raft.events.observer import DEBUG, ESSENTIAL, ConfigurationChanged
 from raft.messages import Append, Heartbeat, HeartbeatEcho
-from raft.observer import DEBUG, ESSENTIAL, ConfigurationChanged
 from tests.descriptors import no_descriptor_leaked
 from tests.transport_zmq import wire
 from tests.transport_zmq.keyring import Keyring

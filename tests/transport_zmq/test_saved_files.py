@@ -5,11 +5,11 @@ import codecs
 import pytest
 from click.testing import CliRunner
 
-from transport_zmq.client.client import Client
-from transport_zmq.commands.config import command as config
-from transport_zmq.commands.keys import command as keys
-from transport_zmq.daemon.errors import SettingsError, SettingsFileError
-from transport_zmq.daemon.settings import gather, settle
+from quorate.cli.commands.config import command as config
+from quorate.cli.commands.keys import command as keys
+from quorate.client.client import Client
+from quorate.daemon.errors import SettingsError, SettingsFileError
+from quorate.daemon.settings import gather, settle
 from transport_zmq.errors import InvalidAddress, InvalidAllowList, KeyFileError
 from transport_zmq.security import allow_list_file
 from transport_zmq.security.allow_list import AllowList

@@ -3,6 +3,7 @@
 import gevent
 import pytest
 
+from quorate.client import node_connection
 from raft.entries import COMMAND, Entry
 from raft.messages import Append, SnapshotChunk
 from raft.snapshot import Snapshot
@@ -11,7 +12,6 @@ from tests.transport_zmq.ports import Port, configuration
 from tests.transport_zmq.served import cluster, endpoints_of
 from tests.transport_zmq.slow_link import SlowLink
 from transport_zmq import Client
-from transport_zmq.client import node_connection
 from transport_zmq.sockets import client_connection, connection, listener
 
 RATE = 900_000

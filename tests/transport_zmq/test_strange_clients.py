@@ -7,9 +7,9 @@ import gevent
 import pytest
 
 from actors.runtime.gevent_actor import MAX_TURN_S
+from raft.driver.requests import Propose
 from raft.machines.session_commands import FIRST_CHOSEN, close, in_session
 from raft.machines.session_table import EXPIRED
-from raft.requests import Propose
 from tests.transport_zmq.front_ends import FRONT_ENDS
 from tests.transport_zmq.machines import Sums
 from tests.transport_zmq.nodes import wait_until

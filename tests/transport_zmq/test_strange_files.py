@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from transport_zmq.daemon import settings_file
-from transport_zmq.daemon.errors import SettingsError, SettingsFileError
-from transport_zmq.daemon.settings import gather
+from quorate.daemon import settings_file
+from quorate.daemon.errors import SettingsError, SettingsFileError
+from quorate.daemon.settings import gather
 from transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
 from transport_zmq.security.allow_list import AllowList
 from transport_zmq.security.keys import KeyPair

@@ -8,15 +8,15 @@ import pytest
 
 from actors.client import in_time
 from actors.errors import Unavailable
-from actors.recipes import Lock
 from actors.runtime import background
 from actors.runtime.gevent_actor import GeventFuture
+from quorate.client import client as client_module
+from quorate.client.client_core import ClientCore
+from quorate.recipes import Lock
 from tests.descriptors import no_descriptor_leaked, open_descriptors
 from tests.threads import directly, in_a_thread, in_threads
 from tests.transport_zmq.nodes import wait_until
 from transport_zmq import Client, ClientClosed, InvalidAddress
-from transport_zmq.client import client as client_module
-from transport_zmq.client.client_core import ClientCore
 
 T = 20
 

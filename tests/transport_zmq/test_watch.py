@@ -4,6 +4,7 @@ import gevent
 import pytest
 
 from actors.errors import Compacted, NodeStopped, NotWatchable
+from quorate.client import node_connection as link_module
 from raft.errors import InvalidConfig
 from raft.machines import kv_history, result_codec
 from raft.machines.kv_commands import OutOfBounds
@@ -13,7 +14,6 @@ from tests.transport_zmq.nodes import configuration_of, leader_of, wait_until
 from tests.transport_zmq.served import cluster, endpoints_of, leading
 from tests.transport_zmq.test_client_port import RawClient, one_node
 from transport_zmq import Client, ClientClosed, ClientLimits, PortOverloaded
-from transport_zmq.client import node_connection as link_module
 from transport_zmq.server import client_port as port_module
 from transport_zmq.wire.client_answers import DONE, error_in
 from transport_zmq.wire.client_codec import READ, UNWATCH, WATCH

@@ -8,9 +8,9 @@ import gevent
 import greenlet
 import pytest
 
+from quorate.client.client import Client
 from raft.config import Config
 from tests.transport_zmq.served import cluster, endpoints_of, leading
-from transport_zmq.client.client import Client
 
 T = 30.0
 ATTEMPTS = 12

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from actors import Compacted
-from raft.recovery import SKIPPED
+from raft.members.recovery import SKIPPED
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
 from tests.upgrade.conftest import ROLES
 from tests.upgrade.programs import TODAYS

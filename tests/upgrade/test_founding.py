@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import trio, until
 from tests.upgrade.programs import TODAYS
-from transport_zmq.client.client import Client
 
 T = 30.0
 

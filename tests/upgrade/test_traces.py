@@ -4,12 +4,12 @@ import pytest
 from opentelemetry.sdk.trace import TracerProvider
 
 from actors.tracing.client import ClientTracing
+from quorate.client.client import Client
 from tests.collector import Collector
 from tests.transport_zmq.daemon.daemons import leader_of, trio, until
 from tests.transport_zmq.daemon.test_siege import refused
 from tests.transport_zmq.daemon.test_traces import SOON
 from tests.upgrade.programs import TODAYS
-from transport_zmq.client.client import Client
 
 pytestmark = pytest.mark.contract("M10")
 

@@ -15,10 +15,10 @@ from urllib.request import urlopen
 import gevent
 
 from quorate import Client, KeyPair, LocalCluster
+from quorate.daemon.local_daemons import three
 from tests.collector import Collector
 from tests.patience import Patience
 from tests.typed import generated
-from transport_zmq.daemon.local_daemons import three
 
 SEED = "7"
 STOPS_WITHIN_S = 30

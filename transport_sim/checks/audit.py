@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from raft.changes import Change
+from raft.driver.requests import STALE
+from raft.events.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
 from raft.messages import AppendAccepted, Heartbeat, Message, SnapshotReceived
-from raft.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
-from raft.requests import STALE
 from transport_sim.world.checker_state import InvariantError
 
 from .ages import Ages

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from raft.entries import COMMAND, CONFIGURATION, Entry
 from raft.membership import Configuration
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.roll import Roll, Rolls
+from transport_sim.world.membership import Roll, Rolls
 
 from .chains import Chains
 from .session_model import SessionModel

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
+from raft.driver.requests import LEASE
 from raft.entries import CONFIGURATION
 from raft.errors import (
     ChangeInProgress,
@@ -18,10 +19,7 @@ from raft.errors import (
     TermNotCommitted,
     TransferInProgress,
 )
-from raft.machines.session_table import AHEAD, EXPIRED, FULL, NOT_KEPT, Reply
-from raft.membership import Configuration
-from raft.messages import Append, HigherTerm, Message, NoRoom, PreVoteReply, SnapshotChunk
-from raft.observer import (
+from raft.events.observer import (
     CampaignBegun,
     CampaignWon,
     CaughtUp,
@@ -38,8 +36,10 @@ from raft.observer import (
     Truncated,
     VoteAnswered,
 )
+from raft.machines.session_table import AHEAD, EXPIRED, FULL, NOT_KEPT, Reply
+from raft.membership import Configuration
+from raft.messages import Append, HigherTerm, Message, NoRoom, PreVoteReply, SnapshotChunk
 from raft.reads import UNCONFIRMED
-from raft.requests import LEASE
 
 from .quorums import halves_of, is_quorum
 from .situations import Situations

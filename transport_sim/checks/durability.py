@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from actors.storage.policy import ALWAYS
 from raft.entries import CONFIGURATION
 from transport_sim.world.checker_state import CheckerState, CommittedLost, InvariantError
-from transport_sim.world.roll import Roll, Rolls
+from transport_sim.world.membership import Roll, Rolls
 
 from .chains import Chains
 from .quorums import Halves, is_quorum

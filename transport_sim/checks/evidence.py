@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from raft.driver.requests import LEASE
 from raft.messages import (
     Append,
     AppendAccepted,
@@ -23,7 +24,6 @@ from raft.messages import (
     TimeoutNow,
     VoteRequest,
 )
-from raft.requests import LEASE
 from transport_sim.world.checker_state import InvariantError
 
 from .quorums import halves_of
@@ -31,7 +31,7 @@ from .quorums import halves_of
 if TYPE_CHECKING:
     from raft.snapshot import Snapshot
     from transport_sim.world.host import Host, Reply
-    from transport_sim.world.roll import Rolls
+    from transport_sim.world.membership import Rolls
 
 NEVER = -1
 FOREVER = 1 << 62

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from raft.events.observer import FollowerHealth
 from raft.membership import Configuration
 from raft.messages import AppendAccepted, SnapshotReceived
-from raft.observer import FollowerHealth
 from transport_sim.world.checker_state import InvariantError
 
 if TYPE_CHECKING:

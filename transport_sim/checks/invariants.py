@@ -27,7 +27,7 @@ from raft.messages import (
     WrongIncarnation,
 )
 from transport_sim.world.checker_state import CheckerState, InvariantError
-from transport_sim.world.roll import Roll, Rolls
+from transport_sim.world.membership import Roll, Rolls
 
 from .committed import CommittedLog, Heritage
 from .durability import Durability, Election

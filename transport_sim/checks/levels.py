@@ -10,7 +10,7 @@ from raft.features import BASE_LEVEL
 from raft.membership import Configuration
 from raft.node import Node
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.roll import Roll
+from transport_sim.world.membership import Roll
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.errors import MemberTooOld, NotCaughtUp, OutcomeUnknown, ProposalRefused, SilentVoters
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.roll import Roll, Rolls
+from transport_sim.world.membership import Roll, Rolls
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from transport_sim.world.checker_state import CheckerState, InvariantError
-from transport_sim.world.roll import Roll, Rolls
+from transport_sim.world.membership import Roll, Rolls
 
 from .quorums import Halves, is_quorum
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, TypeAlias
 
 from raft.membership import Configuration
-from transport_sim.world.roll import Roll
+from transport_sim.world.membership import Roll
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from raft.errors import TransferFailed
-from raft.observer import CampaignWon, TransferBegun, TransferEnded
+from raft.events.observer import CampaignWon, TransferBegun, TransferEnded
 from transport_sim.world.checker_state import InvariantError
 
 if TYPE_CHECKING:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.moved import names_of
 from raft.entries import Entry
 from raft.messages import Message
 
@@ -160,6 +159,3 @@ def _shown(value: Any) -> Any:
     if isinstance(value, Entry):
         return {"index": value.index, "term": value.term, "kind": value.kind, "bytes": len(value.data)}
     return value
-
-
-__getattr__ = names_of(__name__)  # finds names that were defined here before

@@ -1,4 +1,4 @@
-"""One turn of a member's actor (see `raft/actor.py`) with one input, on a copy of its node.
+"""One turn of a member's actor (see `raft/driver/actor.py`) with one input, on a copy of its node.
 
 The outcome depends only on the member and the input. So it is computed once for all worlds with this member and input.
 """

@@ -8,9 +8,9 @@ from raft.quorum import majority
 from raft.storage.disk import RENAME, SYNC, SYNC_DIRECTORY
 from transport_sim.checks.quorums import suffices
 from transport_sim.world.host import Host
+from transport_sim.world.membership import Roll
 from transport_sim.world.network import Network
 from transport_sim.world.rng import RandomSource
-from transport_sim.world.roll import Roll
 from transport_sim.world.scheduler import Scheduler
 from transport_sim.world.stored_disk import StoredDisk
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from raft.changes import LEARNER, VOTER, Change
+from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.messages import (
     Append,
     AppendAccepted,
@@ -29,7 +30,6 @@ from raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from raft.requests import LEASE, LINEARIZABLE
 from transport_sim.cluster import Cluster
 from transport_sim.world.host import Host
 from transport_sim.world.network import Hold

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from actors.text_files import NotText, without_mark
-from raft.requests import LINEARIZABLE
+from raft.driver.requests import LINEARIZABLE
 
 from .operation import CAS, GET, Operation
 from .validation import MAX_OPERATIONS, InvalidHistory, check_model, validate

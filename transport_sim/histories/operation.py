@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from raft.requests import LEASE, LINEARIZABLE, STALE
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
 GET = "get"
 PUT = "put"

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from raft.driver.requests import LINEARIZABLE
 from raft.errors import PortableError
-from raft.requests import LINEARIZABLE
 
 from .operation import Operation
 from .validation import check_model, validate_operation

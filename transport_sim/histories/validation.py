@@ -22,8 +22,8 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from raft.driver.requests import LINEARIZABLE, STALE
 from raft.errors import PortableError
-from raft.requests import LINEARIZABLE, STALE
 
 from .operation import ADD, APPEND, CAS, CONSISTENCIES, DELETE, GET, PUT, Operation
 from .values import NotJson, frozen

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from actors.moved import names_of
 from raft.errors import PortableError
 from transport_sim.whole_file import check_replaceable, replacing
 
@@ -78,6 +77,3 @@ def check_writable(path: Path) -> None:
         os.unlink(file)
     except OSError as error:
         raise UnwritableTrace(path, error.strerror or str(error)) from error
-
-
-__getattr__ = names_of(__name__)  # finds names that were defined here before

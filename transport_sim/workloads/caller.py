@@ -10,6 +10,7 @@ from typing import Any
 
 from actors.client.stale_read import StaleRead
 from actors.errors import ResultNotKept, SessionExpired, Unavailable
+from raft.driver.requests import STALE
 from raft.errors import EntryTooLarge, NotLeader, OutcomeUnknown, ProposalRefused, ReadFailed
 from raft.machines import result_codec
 from raft.machines.session_commands import in_session, plain, register
@@ -24,7 +25,6 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
-from raft.requests import STALE
 from transport_sim.traces.story import LEFT_OUT
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host

@@ -8,7 +8,7 @@ from actors.client.deadline import Deadline
 from actors.client.requester import Requester
 from actors.client.stale_read import StaleRead
 from actors.errors import Unavailable
-from raft.requests import STALE, Read
+from raft.driver.requests import STALE, Read
 from transport_sim.histories.operation import GET
 from transport_sim.world.machine import Query
 from transport_sim.world.rng import RandomSource

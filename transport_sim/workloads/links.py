@@ -7,10 +7,10 @@ from typing import Any
 
 from actors.errors import NodeStopped
 from actors.runtime.loop import Outcome
+from raft.driver.requests import Propose, Read
 from raft.errors import OutcomeUnknown
 from raft.machines.session_commands import HEADER_BYTES, numbers_in
 from raft.machines.session_table import APPLIED, Reply
-from raft.requests import Propose, Read
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.loop import SimLoop

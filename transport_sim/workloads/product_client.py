@@ -10,10 +10,10 @@ from actors.client.deadline import Deadline
 from actors.client.requester import Requester
 from actors.client.session_client import SessionClient, Started
 from actors.errors import ResultNotKept, Unavailable
+from raft.driver.requests import Propose
 from raft.errors import OutcomeUnknown, RaftError
 from raft.machines import result_codec
 from raft.machines.session_commands import CLOSING_LEVEL, close
-from raft.requests import Propose
 from transport_sim.world.rng import RandomSource
 
 from .key_reader import KeyReader

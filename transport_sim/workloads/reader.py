@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import OutcomeUnknown, ReadFailed
-from raft.requests import LEASE, LINEARIZABLE
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.repeated import Repeated

@@ -8,8 +8,8 @@ from typing import Any, TypeVar
 
 from actors.arguments import checked_timeout
 from actors.errors import NotReadable, NotWatchable
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import InvalidCommand, InvalidConfig, RaftError
-from raft.requests import LEASE, LINEARIZABLE, STALE
 from transport_sim.world.application import Application
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler

@@ -11,9 +11,9 @@ from typing import Any
 
 from actors.client.stale_read import StaleRead
 from actors.errors import ResultNotKept, Unavailable
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import OutcomeUnknown
 from raft.machines.kv import COMPACTED, DONE
-from raft.requests import LEASE, LINEARIZABLE, STALE
 from transport_sim.world.rng import RandomSource
 
 from .requests import Request, SimClient

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from actors.client.blocking_query import Waiter
 from actors.errors import NodeStopped, Unavailable
 from actors.runtime.loop import Outcome
-from raft.blocking_queries import StopWaiting, WaitFor
+from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import ReadFailed
 from transport_sim.traces.story import LEFT_OUT
 from transport_sim.world.checker_state import InvariantError

@@ -7,9 +7,9 @@ from typing import Any
 
 from actors.client.stale_read import StaleRead
 from actors.errors import ResultNotKept, Unavailable
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import OutcomeUnknown
 from raft.machines.kv import DONE, Result
-from raft.requests import LEASE, LINEARIZABLE, STALE
 from transport_sim.histories.operation import CAS, DELETE, GET, PUT
 from transport_sim.histories.recorder import Pending, Recorder
 from transport_sim.histories.validation import REGISTER

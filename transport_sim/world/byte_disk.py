@@ -18,7 +18,7 @@ from dataclasses import replace
 from typing import Any
 
 from actors.storage.policy import ALWAYS, SyncPolicy
-from raft.actor import StorageBroke
+from raft.driver.actor import StorageBroke
 from raft.ready import Write
 from raft.storage.disk import SYNC, SYNC_DIRECTORY, WRITE, perform
 from raft.storage.errors import StorageError

@@ -8,7 +8,7 @@ from raft.entries import Entry
 from raft.errors import PortableError
 from raft.membership import Configuration
 
-from .roll import Roll, Rolls
+from .membership import Roll, Rolls
 
 if TYPE_CHECKING:
     from .host import Host

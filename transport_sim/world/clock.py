@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from raft.actor import Tick
+from raft.driver.actor import Tick
 
 from .scheduler import Scheduler
 

@@ -12,12 +12,12 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
-from raft.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, StorageBroke
+from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, StorageBroke
+from raft.driver.ports import Storage
+from raft.driver.snapshot_schedule import SavingFailed
 from raft.entries import Entry
 from raft.messages import SnapshotChunk
-from raft.ports import Storage
 from raft.ready import Restored, Write
-from raft.saving import SavingFailed
 from raft.snapshot import ChunkRequest, Download, Snapshot
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.store import changes_members

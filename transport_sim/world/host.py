@@ -7,23 +7,23 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from actors.cluster.leadership import Leadership
 from actors.machine import with_sessions
 from actors.storage.policy import SyncPolicy
-from raft.actor import RaftActor
+from actors.supervision.leadership import Leadership
 from raft.changes import Change
+from raft.driver.actor import RaftActor
+from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
 from raft.errors import MachineDiffers, ProgramTooOld, StorageFailed
+from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.log import Log
-from raft.lost import MemberDown
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SessionMachine
+from raft.members.leader_loss import MemberDown
+from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.messages import Message
 from raft.node import Node
-from raft.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.ready import Restored, Write
-from raft.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
-from raft.witness import WitnessMachine
 
 from .application import Application
 from .checker_state import InvariantError

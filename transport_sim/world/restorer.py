@@ -1,4 +1,4 @@
-"""Restores state machines in virtual time: the port `Restorer` of `raft.ports`."""
+"""Restores state machines in virtual time: the port `Restorer` of `raft.driver.ports`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from actors.storage.transfers import StoredContent
-from raft.restoring import MachineRestored
+from raft.driver.restoring import MachineRestored
 
 from .machine import Machine
 from .scheduler import Scheduler

@@ -10,8 +10,8 @@ from pykka import Actor, ActorRegistry, Future
 from pykka._envelope import Envelope
 
 from actors.runtime.references import BareRef
-from raft.actor import RaftActor
-from raft.routine import is_routine
+from raft.driver.actor import RaftActor
+from raft.driver.deferred_responses import is_routine
 
 from .scheduler import Scheduler
 

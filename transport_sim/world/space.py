@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from raft.actor import RoomLeft
+from raft.driver.actor import RoomLeft
 from raft.entries import COMMAND
 from raft.ready import Write
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from actors.storage.space import Reserve, carry_out
-from raft.actor import RoomLeft
+from raft.driver.actor import RoomLeft
 from raft.ready import Write
 from raft.storage.store import exists
 

@@ -1,5 +1,1 @@
 """The transport between members."""
-
-from actors.moved import names_of
-
-__getattr__ = names_of(__name__)

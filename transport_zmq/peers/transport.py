@@ -18,11 +18,11 @@ from pykka import ActorDeadError, ActorRef
 from actors.address_book import MAX_PEERS, AddressBook
 from actors.ports import Observer
 from micro.requests import Request, Response
+from raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
 from raft.features import BASE_LEVEL
-from raft.lost import MemberDown
+from raft.members.leader_loss import MemberDown
 from raft.membership import Configuration
 from raft.messages import Message
-from raft.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
 from transport_zmq.refusal import CLUSTER, SENDER, TOO_LARGE, Refusal
 from transport_zmq.security.allow_list import PEER as PEER_ROLE
 from transport_zmq.sockets.address import Address

@@ -27,16 +27,16 @@ import zmq
 from gevent import get_hub
 from pykka import ActorDeadError
 
-from actors.cluster.node import NodeActor
 from actors.errors import NodeStopped, TakesNoSnapshots
+from actors.supervision.node import NodeActor
 from actors.text import text_of
 from actors.tracing.context import TraceContext
+from raft.driver.requests import Backup, ProposeAll, ReadAll
 from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed
 from raft.machines import result_codec
 from raft.machines.protocols import StateMachine
 from raft.machines.session_commands import SESSION
 from raft.machines.session_table import SessionLimits
-from raft.requests import Backup, ProposeAll, ReadAll
 from transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, Unauthorized
 from transport_zmq.refusal import (
     CLUSTER,

@@ -6,9 +6,10 @@ from collections.abc import Callable, Sequence
 from secrets import randbelow
 from typing import Any
 
-from actors.cluster.node import NodeActor
-from raft.blocking_queries import WaitFor
+from actors.supervision.node import NodeActor
 from raft.changes import Change
+from raft.driver.blocking_queries import WaitFor
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
 from raft.machines import result_codec
 from raft.machines.session_commands import (
@@ -25,7 +26,6 @@ from raft.machines.session_commands import (
     set_machine,
 )
 from raft.machines.session_table import APPLIED, UNSUPPORTED, Reply
-from raft.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from transport_zmq.errors import NotAnswerable
 from transport_zmq.refusal import MALFORMED, Refusal
 from transport_zmq.sockets.address import is_board
@@ -62,7 +62,7 @@ _REGISTER = register()
 def message_of(
     request: Request, reply: Callable[[Exception | None, Any], None], node: NodeActor, budget: result_codec.Budget
 ) -> Any:
-    """Return the message of `raft.actor` for a request.
+    """Return the message of `raft.driver.actor` for a request.
 
     A client that opens a session gets an id that no other client can guess, if the feature level in force allows it.
 

@@ -7,9 +7,9 @@ from contextlib import suppress
 
 from pykka import ActorDeadError
 
-from actors.cluster.node import NodeActor
 from actors.errors import NotWatchable
-from raft.blocking_queries import StopWaiting, WaitFor
+from actors.supervision.node import NodeActor
+from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.machines.protocols import StateMachine
 from transport_zmq.errors import PortOverloaded
 from transport_zmq.refusal import TOO_MANY_REQUESTS

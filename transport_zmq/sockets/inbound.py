@@ -21,7 +21,6 @@ from typing import Any
 
 import zmq
 
-from actors.moved import names_of
 from transport_zmq.refusal import FLOOD, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
 from transport_zmq.statistics import Statistics
 
@@ -253,6 +252,3 @@ def descriptor_of(frame: zmq.Frame) -> int:
         return int(frame.get(zmq.SRCFD))
     except zmq.ZMQError:
         return -1
-
-
-__getattr__ = names_of(__name__)  # some of `tcp` was here

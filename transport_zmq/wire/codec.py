@@ -26,7 +26,8 @@ import msgpack
 
 from raft.entries import Entry
 from raft.errors import MalformedConfiguration
-from raft.machine_versions import MachineNote
+from raft.members.machine_versions import MachineNote
+from raft.members.state_comparison import DigestReport
 from raft.membership import Configuration
 from raft.messages import (
     Append,
@@ -50,7 +51,6 @@ from raft.messages import (
     WrongIncarnation,
 )
 from raft.snapshot import Snapshot
-from raft.state_comparison import DigestReport
 from transport_zmq.refusal import MALFORMED, MESSAGE_KIND, TOO_LARGE, TOO_MANY, TRUNCATED, Refusal
 
 from .frame import Header

@@ -13,8 +13,8 @@ from __future__ import annotations
 from functools import cache
 
 from raft.features import BASE_LEVEL
-from raft.machine_versions import MACHINE_LEVEL
-from raft.removal import NOT_MEMBER_LEVEL
+from raft.members.machine_versions import MACHINE_LEVEL
+from raft.members.removal import NOT_MEMBER_LEVEL
 
 OLDEST = 1
 CLIENT_ADDRESSES = 3

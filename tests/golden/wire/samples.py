@@ -1,7 +1,8 @@
 """One message of every class, no field as by default: what each wire version makes of them is fixed."""
 
 from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
-from raft.machine_versions import MachineNote
+from raft.members.machine_versions import MachineNote
+from raft.members.state_comparison import DigestReport
 from raft.membership import Configuration
 from raft.messages import (
     Append,
@@ -24,7 +25,6 @@ from raft.messages import (
     WrongIncarnation,
 )
 from raft.snapshot import Snapshot
-from raft.state_comparison import DigestReport
 
 CLUSTER = 0xC1C2C3C4C5C6C7C8
 INCARNATION = 0xA1A2A3A4A5A6A7A8

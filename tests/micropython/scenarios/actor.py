@@ -5,15 +5,15 @@
 What it prints must be the same on every interpreter.
 """
 
-from raft.actor import Persisted, RaftActor, StorageBroke, Tick
 from raft.changes import REMOVED, VOTER, Change
 from raft.config import Config
+from raft.driver.actor import Persisted, RaftActor, StorageBroke, Tick
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import RaftError, StorageFailed
+from raft.events.observer import DEBUG
 from raft.membership import Configuration
 from raft.node import Node
-from raft.observer import DEBUG
 from raft.ready import Restored
-from raft.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from tests.micropython.replay import Digest
 
 FOUNDERS = ("a", "b", "c")

@@ -5,6 +5,7 @@ from collections import Counter
 from raft import errors, rare_errors
 from raft.entries import COMMAND
 from raft.errors import TransferRefused
+from raft.events.observer import ConfigurationChanged, DownloadBegun, FollowerHealth, MessageDropped, Refused
 from raft.messages import (
     MESSAGES,
     Append,
@@ -20,7 +21,6 @@ from raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from raft.observer import ConfigurationChanged, DownloadBegun, FollowerHealth, MessageDropped, Refused
 from raft.progress import REPLICATE
 from raft.ready import Answer
 from tests.micropython.replay import Replay

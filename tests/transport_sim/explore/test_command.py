@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.sim.explore import command
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
-from transport_sim.commands.explore import command
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 SMALL = ["--nodes", "2", "--max-terms", "1", "--max-timeouts", "1", "--max-commands", "0", "--jobs", "1"]
@@ -92,7 +92,7 @@ def test_a_broken_promise_comes_with_a_trace(tmp_path):
     apply(mutation, tmp_path)
 
     ran = subprocess.run(
-        [sys.executable, "-P", "-m", "transport_sim.commands.explore", "--max-heartbeats", "0", "--max-crashes", "0"]
+        [sys.executable, "-P", "-m", "quorate.cli.sim.explore", "--max-heartbeats", "0", "--max-crashes", "0"]
         + ["--jobs", "2", "--output", "way.ndjson", "--json"],
         cwd=tmp_path,
         env={**os.environ, "PYTHONPATH": str(tmp_path)},
@@ -118,7 +118,7 @@ def test_a_broken_promise_comes_with_a_trace(tmp_path):
 def test_an_interrupted_exploration_is_kept(tmp_path):
     file = tmp_path / "walk"
     process = subprocess.Popen(
-        [sys.executable, "-m", "transport_sim.commands.explore", "--jobs", "2", "--checkpoint", str(file)]
+        [sys.executable, "-m", "quorate.cli.sim.explore", "--jobs", "2", "--checkpoint", str(file)]
         + ["--seconds", "60", "--json"],
         cwd=CHECKOUT,
         env={**os.environ, "PYTHONPATH": str(CHECKOUT)},

@@ -5,9 +5,9 @@ import json
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.sim.check import MODELS, command
 from tests.transport_sim.histories.executed import executed, with_stale_result
 from tests.transport_sim.histories.notation import history
-from transport_sim.commands.check import MODELS, command
 from transport_sim.histories import MODELS as KNOWN_MODELS
 from transport_sim.histories import checker, core, write_history
 

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.sim.convert import command
 from tests.transport_sim.traces import sample
-from transport_sim.commands.convert import command
 from transport_sim.traces.etcd import NAMES, translate
 from transport_sim.traces.reading import opened
 

@@ -9,8 +9,8 @@ from importlib import resources
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.sim.explain import command
 from tests.transport_sim.traces import sample
-from transport_sim.commands.explain import command
 from transport_sim.traces.explain import bundle, explain
 
 PAGE = resources.files("transport_sim.traces") / "page"

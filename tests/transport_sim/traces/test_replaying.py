@@ -6,10 +6,10 @@ import shutil
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.sim.replay import command
 from tests.mutations.run import ROOT
 from tests.transport_sim.traces import mutated
 from transport_sim import Simulation
-from transport_sim.commands.replay import command
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe, replay, replay_recipe
 from transport_sim.traces.reading import MalformedTrace, NoTrace, TraceError, TruncatedTrace

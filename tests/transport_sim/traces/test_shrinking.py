@@ -10,10 +10,10 @@ import time
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.sim.shrink import command
 from tests.patience import Patience
 from tests.transport_sim.traces import mutated, sample
 from transport_sim import Simulation
-from transport_sim.commands.shrink import command
 from transport_sim.replay.replaying import Recipe
 from transport_sim.replay.shrinking import NothingToShrink, shrink
 from transport_sim.traces.reading import opened

@@ -3,10 +3,10 @@
 python -m tests.transport_zmq.daemon.impatient_program serve …
 """
 
-import quorate.command_line
-from transport_zmq.daemon import disk_watch, service
+import quorate.cli.main
+from quorate.daemon import disk_watch, service
 
 service.DISK_S = disk_watch.HANGS_S = 0.2
 
 if __name__ == "__main__":
-    quorate.command_line.main()
+    quorate.cli.main.main()

@@ -8,10 +8,10 @@ import raft.features
 
 raft.features.FEATURE_LEVEL += 1  # before anybody reads it
 
-import quorate.command_line  # noqa: E402
+import quorate.cli.main  # noqa: E402
 from transport_zmq.wire.versions import SENT_FROM  # noqa: E402
 
 SENT_FROM[max(SENT_FROM) + 1] = raft.features.FEATURE_LEVEL
 
 if __name__ == "__main__":
-    quorate.command_line.main()
+    quorate.cli.main.main()

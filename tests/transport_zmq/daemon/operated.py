@@ -7,10 +7,10 @@ from contextlib import contextmanager
 import gevent
 from click.testing import CliRunner
 
-from quorate.command_line import cli
+from quorate.cli.main import cli
+from quorate.client.client import Client
 from raft.errors import RaftError
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
-from transport_zmq.client.client import Client
 
 IDS = ("n1", "n2", "n3")
 ELECTION_TIMEOUT_S = 0.25

@@ -2,11 +2,11 @@
 
 import subprocess
 
+from quorate.client.client import Client
+from quorate.daemon.client_addresses import ClientAddresses
 from raft.config import Config
 from raft.features import FEATURE_LEVEL
 from tests.transport_zmq.daemon.daemons import quorate, trio, until
-from transport_zmq.client.client import Client
-from transport_zmq.daemon.client_addresses import ClientAddresses
 from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.network import Network

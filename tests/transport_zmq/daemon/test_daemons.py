@@ -5,9 +5,9 @@ import signal
 import gevent
 import pytest
 
+from quorate.client.client import Client
 from tests.patience import Stopwatch
 from tests.transport_zmq.daemon.daemons import leader_of, trio, until
-from transport_zmq.client.client import Client
 
 T = 30.0
 

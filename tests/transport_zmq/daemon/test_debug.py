@@ -3,9 +3,9 @@
 import json
 import os
 
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import quorate, until
 from tests.transport_zmq.daemon.test_one_daemon import T, founder, ready
-from transport_zmq.client.client import Client
 
 
 def debug(daemon, *arguments):

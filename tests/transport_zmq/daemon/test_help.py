@@ -3,9 +3,9 @@
 import pytest
 from click.testing import CliRunner
 
-from quorate.command_line import cli
-from transport_zmq.daemon.errors import variable
-from transport_zmq.daemon.options import OPTIONS
+from quorate.cli.main import cli
+from quorate.daemon.errors import variable
+from quorate.daemon.options import OPTIONS
 
 COMMANDS = [
     "serve",

@@ -7,14 +7,14 @@ import gevent
 import pytest
 from gevent import socket
 
+from quorate.daemon import http_connections
+from quorate.daemon.host_names import HostNames
+from quorate.daemon.http import HttpServer
+from quorate.daemon.member import names_of
+from quorate.daemon.server_sent_events import Streams
+from quorate.daemon.state import State
 from tests.transport_zmq.daemon.daemons import until
 from tests.transport_zmq.daemon.test_settings import settled
-from transport_zmq.daemon import http_connections
-from transport_zmq.daemon.host_names import HostNames
-from transport_zmq.daemon.http import HttpServer
-from transport_zmq.daemon.member import names_of
-from transport_zmq.daemon.server_sent_events import Streams
-from transport_zmq.daemon.state import State
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address
 from transport_zmq.statistics import Statistics

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, quorate, trio, until
 from tests.transport_zmq.daemon.test_siege import Writer
-from transport_zmq.client.client import Client
 
 T = 30.0
 SNAPSHOTS = ("--snapshot-entries", "50", "--snapshot-tail-entries", "5")

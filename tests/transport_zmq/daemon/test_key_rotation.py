@@ -5,10 +5,10 @@ import signal
 import pytest
 
 from actors import OutcomeUnknown
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import trio, until
 from tests.transport_zmq.daemon.test_siege import Writer, refused
 from tests.transport_zmq.ports import Stranger
-from transport_zmq.client.client import Client
 from transport_zmq.errors import Unauthorized
 from transport_zmq.refusal import REVOKED, UNKNOWN_KEY
 from transport_zmq.security.allow_list_file import allow, revoke

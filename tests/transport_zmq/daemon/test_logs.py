@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from raft.membership import Configuration
-from raft.observer import (
+from quorate.daemon.logs import EventLog
+from raft.events.observer import (
     AcknowledgedLost,
     CampaignBegun,
     CampaignLost,
@@ -20,8 +20,8 @@ from raft.observer import (
     SpaceChanged,
     StorageFault,
 )
+from raft.membership import Configuration
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
-from transport_zmq.daemon.logs import EventLog
 
 
 @pytest.mark.parametrize(

@@ -6,12 +6,12 @@ import threading
 import gevent
 import pytest
 
+from quorate.client.client import Client
+from quorate.daemon.member import Member
 from raft.errors import OutcomeUnknown, RaftError
 from raft.machines.kv_commands import put
 from tests.transport_zmq.daemon.daemons import until
 from tests.transport_zmq.daemon.test_settings import settled
-from transport_zmq.client.client import Client
-from transport_zmq.daemon.member import Member
 
 T = 30.0
 COMMANDS = 20

@@ -5,8 +5,8 @@ import socket
 from prometheus_client.parser import text_string_to_metric_families
 
 from actors.metrics.catalogue import METRICS, PREFIX
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import trio, until
-from transport_zmq.client.client import Client
 from transport_zmq.refusal import REASONS
 from transport_zmq.statistics import MOST_ERRORS, OTHER, Statistics
 

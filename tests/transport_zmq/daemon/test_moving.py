@@ -6,9 +6,9 @@ import socket
 
 import pytest
 
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, quorate, trio, until
 from tests.transport_zmq.daemon.test_key_rotation import Keys
-from transport_zmq.client.client import Client
 
 T = 30.0
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")

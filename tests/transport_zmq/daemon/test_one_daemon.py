@@ -9,10 +9,10 @@ import subprocess
 import pytest
 
 from actors import OutcomeUnknown, RaftError
+from quorate.client.client import Client
 from raft.errors import EntryTooLarge
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, quorate, trio, until
 from tests.typed.machines import Stock
-from transport_zmq.client.client import Client
 from transport_zmq.security.allow_list_file import allow, revoke
 from transport_zmq.security.keys import KeyPair
 
@@ -164,7 +164,7 @@ def test_the_text_of_a_failed_snapshot_is_in_the_log_but_not_in_status_or_dump(t
 
 MISTAKE = """
 from actors import KeyValue
-from transport_zmq.daemon.member import Member
+from quorate.daemon.member import Member
 
 
 def end(member, timeout_s):

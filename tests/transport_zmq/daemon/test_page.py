@@ -3,10 +3,10 @@
 import pytest
 from selenium.webdriver.common.by import By
 
+from quorate.client.client import Client
 from tests.browser.browsers import browser, prefer, resize
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
 from tests.transport_zmq.daemon.test_one_daemon import founder
-from transport_zmq.client.client import Client
 
 __all__ = ["browser"]
 

@@ -7,11 +7,11 @@ import gevent
 import pytest
 
 from actors import Compacted
-from actors.recipes import Lock
+from quorate.client.client import Client
+from quorate.recipes import Lock
 from tests.patience import Patience
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, quorate, trio, until
 from transport_zmq import AnotherCluster
-from transport_zmq.client.client import Client
 
 T = 30.0
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from quorate.client.client import Client
 from raft.features import FEATURE_LEVEL
 from tests.transport_zmq.daemon.daemons import leader_of, trio, until
 from tests.transport_zmq.daemon.test_siege import Writer, refused
-from transport_zmq.client.client import Client
 from transport_zmq.refusal import VERSION
 from transport_zmq.wire.versions import version_at
 

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
+from quorate.cli.commands import status as command
+from quorate.client.client import Client
+from quorate.client.client_core import EndpointStatus
 from tests.transport_zmq.daemon.daemons import quorate, until
 from tests.transport_zmq.daemon.test_one_daemon import founder, ready
-from transport_zmq.client.client import Client
-from transport_zmq.client.client_core import EndpointStatus
-from transport_zmq.commands import status as command
 
 pytestmark = pytest.mark.contract("C5")
 

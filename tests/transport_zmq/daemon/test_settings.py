@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from transport_zmq.daemon.errors import (
+from quorate.daemon.errors import (
     ConflictingSettings,
     InvalidSetting,
     MissingSetting,
@@ -12,8 +12,8 @@ from transport_zmq.daemon.errors import (
     SettingsFileError,
     UnknownSetting,
 )
-from transport_zmq.daemon.options import OPTIONS
-from transport_zmq.daemon.settings import gather, settle
+from quorate.daemon.options import OPTIONS
+from quorate.daemon.settings import gather, settle
 from transport_zmq.sockets.address import Address
 
 NEEDED = {"name": "n1", "data-dir": "d1"}

@@ -11,6 +11,7 @@ import gevent
 import pytest
 import zmq
 
+from quorate.client.client import Client
 from raft.config import Config
 from raft.machines import kv_commands, result_codec
 from raft.machines.session_commands import plain as without_session
@@ -20,7 +21,6 @@ from tests.transport_zmq import wire
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
 from tests.transport_zmq.ports import Stranger
 from tests.transport_zmq.test_hostile import GREETING, greeted
-from transport_zmq.client.client import Client
 from transport_zmq.errors import Unauthorized
 from transport_zmq.refusal import (
     CLUSTER,

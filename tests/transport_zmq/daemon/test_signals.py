@@ -16,7 +16,7 @@ __all__ = ["in_namespaces"]
 
 HELD_UP = """
 import gevent
-from transport_zmq.daemon import signals
+from quorate.daemon import signals
 
 signals.listen(lambda name: print(name, flush=True), lambda: print("reload", flush=True))
 gevent.spawn_later(0.01, print, "ready", flush=True)
@@ -29,7 +29,7 @@ while True:
 AMID_THE_FIRST_WAIT = """
 import signal, sys
 import gevent
-from transport_zmq.daemon.local_daemons import signals_as_exceptions
+from quorate.daemon.local_daemons import signals_as_exceptions
 
 def interrupt(event, arguments):
     if event == "exec" and arguments[0].co_filename.endswith("pprint.py"):  # which gevent imports for its hub
@@ -45,7 +45,7 @@ with signals_as_exceptions():
 SEVERAL_SIGNALS = """
 import signal
 import gevent
-from transport_zmq.daemon.local_daemons import signals_as_exceptions
+from quorate.daemon.local_daemons import signals_as_exceptions
 
 signal.signal(signal.SIGINT, signal.SIG_IGN)
 with signals_as_exceptions():

@@ -5,8 +5,8 @@ import shutil
 import pytest
 
 from actors.errors import Unavailable
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, quorate, trio, until
-from transport_zmq.client.client import Client
 
 T = 30.0
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")

@@ -7,21 +7,21 @@ import gevent
 import pytest
 from gevent import socket
 
+from quorate.daemon import streams as streams_module
+from quorate.daemon.event_history import MOST_CHARACTERS, MOST_EVENTS, EventHistory
+from quorate.daemon.http import HttpServer
+from quorate.daemon.member import Member
+from quorate.daemon.server_sent_events import MOST_STREAMS, Streams
+from quorate.daemon.state import State
+from raft.driver.requests import Propose
+from raft.events.observer import CampaignWon, ChangeEnded, ConfigurationChanged
 from raft.machines.kv_commands import put
 from raft.membership import Configuration
-from raft.observer import CampaignWon, ChangeEnded, ConfigurationChanged
-from raft.requests import Propose
 from tests.patience import Stopwatch
 from tests.transport_zmq.daemon.daemons import until
 from tests.transport_zmq.daemon.streaming import Watcher
 from tests.transport_zmq.daemon.test_http import get
 from tests.transport_zmq.daemon.test_settings import settled
-from transport_zmq.daemon import streams as streams_module
-from transport_zmq.daemon.event_history import MOST_CHARACTERS, MOST_EVENTS, EventHistory
-from transport_zmq.daemon.http import HttpServer
-from transport_zmq.daemon.member import Member
-from transport_zmq.daemon.server_sent_events import MOST_STREAMS, Streams
-from transport_zmq.daemon.state import State
 from transport_zmq.sockets.address import Address
 from transport_zmq.statistics import Statistics
 
@@ -210,7 +210,7 @@ def test_who_says_more_on_his_stream_has_ended_it(served, closing):
 
 
 def test_streams_outlive_the_time_that_a_question_may_take(served, closing, monkeypatch):
-    monkeypatch.setattr("transport_zmq.daemon.http_connections.CONNECTION_S", 0.2)
+    monkeypatch.setattr("quorate.daemon.http_connections.CONNECTION_S", 0.2)
     watcher = watch(served, closing)
     gevent.sleep(0.5)
     served.told["term"] = 9
@@ -279,7 +279,7 @@ def test_the_page_comes_with_a_policy_that_lets_it_speak_to_members_only(served)
 
 
 def test_nothing_of_the_page_comes_from_elsewhere_or_makes_markup_of_what_is_told():
-    for part in resources.files("transport_zmq.daemon.page").iterdir():
+    for part in resources.files("quorate.daemon.page").iterdir():
         if part.name.endswith((".js", ".html", ".css")):
             text = part.read_text(encoding="utf-8").replace("http://www.w3.org/2000/svg", "").replace("`http://$", "")
             for forbidden in ("innerHTML", "outerHTML", "insertAdjacent", "document.write", "eval(", "://", "style="):

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from gevent import socket
 
-from transport_zmq.daemon.service import Service
+from quorate.daemon.service import Service
 
 
 @pytest.mark.contract("A4")

@@ -10,12 +10,12 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 
 from actors.tracing.client import ClientTracing
+from quorate.client.client import Client
+from quorate.daemon.errors import MissingLibrary
+from quorate.daemon.member import Member
 from tests.collector import Collector
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
 from tests.transport_zmq.daemon.test_settings import settled
-from transport_zmq.client.client import Client
-from transport_zmq.daemon.errors import MissingLibrary
-from transport_zmq.daemon.member import Member
 
 SOON = {"OTEL_BSP_SCHEDULE_DELAY": "50", "NO_PROXY": "127.0.0.1"}
 

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from actors.errors import Compacted
+from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import until
 from tests.transport_zmq.daemon.operated import DISK_LOST, ELECTION_TIMEOUT_S, IDS, KEY, Cluster, quorate
-from transport_zmq.client.client import Client
 
 T = 30.0
 LONG_AFTER_S = 8 * ELECTION_TIMEOUT_S

@@ -6,12 +6,12 @@ import random
 import gevent
 from gevent.event import AsyncResult
 
+from quorate.daemon.maelstrom.envelope import Envelope, decode
+from quorate.daemon.maelstrom.lines import Lines
 from raft.config import Config
 from raft.messages import Append, Heartbeat
 from tests.patience import Patience
 from tests.transport_zmq.daemon.daemons import quorate
-from transport_zmq.maelstrom.envelope import Envelope, decode
-from transport_zmq.maelstrom.lines import Lines
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.frame import split
 from transport_zmq.wire.limits import Limits

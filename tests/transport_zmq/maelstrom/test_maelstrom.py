@@ -5,12 +5,8 @@ import random
 import gevent
 import pytest
 
-from tests.transport_zmq.daemon.daemons import quorate
-from tests.transport_zmq.maelstrom.network import Maelstrom, T
-from transport_sim.histories import CAS, GET, PUT, REGISTER, Recorder, check
-from transport_zmq.daemon.errors import InvalidSetting
-from transport_zmq.daemon.settings import gather
-from transport_zmq.maelstrom.envelope import (
+from quorate.daemon.errors import InvalidSetting
+from quorate.daemon.maelstrom.envelope import (
     CRASH,
     KEY_DOES_NOT_EXIST,
     MALFORMED_REQUEST,
@@ -19,7 +15,11 @@ from transport_zmq.maelstrom.envelope import (
     TEMPORARILY_UNAVAILABLE,
     TIMEOUT,
 )
-from transport_zmq.maelstrom.settings import settled_for
+from quorate.daemon.maelstrom.settings import settled_for
+from quorate.daemon.settings import gather
+from tests.transport_zmq.daemon.daemons import quorate
+from tests.transport_zmq.maelstrom.network import Maelstrom, T
+from transport_sim.histories import CAS, GET, PUT, REGISTER, Recorder, check
 
 INDEFINITE = (TIMEOUT, CRASH)
 

@@ -1,1 +1,0 @@
-"""The subcommands of `quorate` that work on data directories and backups, one module for each."""

@@ -1,0 +1,1 @@
+"""One member as a gevent actor (`node.py`), and the supervisor that starts and stops it."""

@@ -1,0 +1,62 @@
+"""The leader of a cluster, derived from the events of all nodes, so that no client has to poll for it."""
+
+from __future__ import annotations
+
+from actors.client.requester import LeaderTracker
+from actors.runtime.loop import GEVENT, Tasks
+from raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
+from raft.membership import Configuration
+from raft.quorum import WON, tally
+
+
+class Leadership(LeaderTracker):
+    """Observes every node of a cluster and knows its leader; the port `Observer` of `actors.ports`.
+
+    Args:
+        loop: the event loop on which clients wait for changes.
+
+    Attributes:
+        level: the level of events that it needs.
+    """
+
+    level = ESSENTIAL
+
+    def __init__(self, loop: Tasks = GEVENT) -> None:
+        super().__init__(loop)
+        self._roles: dict[str, RoleChanged] = {}
+        self._configurations: dict[str, Configuration] = {}  # the one in force at each node
+
+    def begin(self, node: str, configuration: Configuration) -> None:
+        """Note that a node has started with the configuration in its storage."""
+        self._configurations[node] = configuration
+
+    def observe(self, event: object) -> None:
+        """Note a change of role or configuration; ignore all other events."""
+        if isinstance(event, RoleChanged):
+            self._roles[event.node] = event
+            self._wake()
+        elif isinstance(event, ConfigurationChanged):
+            self._configurations[event.node] = event.configuration
+            self._wake()
+
+    def forget(self, node: str) -> None:
+        """Note that a node has gone down."""
+        self._roles.pop(node, None)
+        self._configurations.pop(node, None)
+        self._wake()
+
+    def leader(self) -> str | None:
+        """Return the leader that a majority of the voters agree on, or None.
+
+        The voters are those of the leader's configuration. If that is joint, a majority of each half must agree.
+        """
+        for claim in self._roles.values():
+            if claim.role == "leader":
+                agree = {
+                    role.node: True
+                    for role in self._roles.values()
+                    if (role.term, role.leader) == (claim.term, claim.node)
+                }
+                if tally(agree, self._configurations[claim.node].halves) == WON:
+                    return claim.node
+        return None

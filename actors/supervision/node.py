@@ -1,0 +1,286 @@
+"""One member of a cluster as a gevent actor: `raft.driver.actor.RaftActor` with its ports and a mailbox.
+
+The node always goes down in the same way, whatever ends the actor: it sets no alarm, sends no message and writes
+nothing after that. A client that waits for a proposal learns that the outcome is unknown, or, if the proposal was still
+in the mailbox, that it was refused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from types import TracebackType
+from typing import TYPE_CHECKING, Any
+
+from actors.debugging import insides
+from actors.errors import NodeStopped
+from actors.machine import with_sessions
+from actors.machine_guard import MachineGuard
+from actors.metrics.node import NodeMetrics
+from actors.ports import Clock, Observer, Storage, Transport
+from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, describe
+from actors.runtime.timers import GeventTimer
+from actors.tracing.ports import TracedStorage, trace_machine
+from raft.config import Config
+from raft.driver.actor import RaftActor
+from raft.driver.deferred_responses import is_routine
+from raft.machines.protocols import StateMachine
+from raft.machines.session_table import SessionLimits
+from raft.members.witness import WitnessMachine
+from raft.membership import Configuration
+from raft.node import Node
+from raft.status import Status
+
+from .restorer import GeventRestorer
+
+if TYPE_CHECKING:
+    from actors.tracing.member import MemberTracing
+
+
+class NodeActor(GeventActor):
+    """Runs one node.
+
+    Args:
+        id: this member's id; it must be in `configuration`, if that is given.
+        configuration: the members of a new cluster; None for a member that joins later. Ignored if the storage holds a
+            configuration.
+        config: timeouts and limits.
+        seed: seeds the election timeouts; must differ between members and between starts.
+        clock: the time.
+        storage: this member's storage; loaded before the actor starts.
+        transport: sends messages to the other members.
+        machine: a fresh state machine, which the node restores from its snapshot and log; None for a witness.
+        limits: limits of client sessions that apply until the log sets others; the same on every member.
+        wanted_limits: limits that this member writes to the log when it leads; the same when None (see
+            `SessionMachine`).
+        observer: receives the node's events.
+        metrics: what to measure; nothing when None. Its counters need the events, too.
+        on_down: called when the node has gone down: with the exception if it failed, with None if it was asked to stop.
+            Not called after `crash`.
+        tracing: learns which entries the node stores and applies; None if nothing is traced.
+
+    Raises:
+        InvalidConfig: the id is not a member.
+        InvalidRestore: the stored data contradicts itself.
+
+    Attributes:
+        on_turn: may be set to a function that is called after each turn; the status changes only within turns. It must
+            neither wait nor raise.
+    """
+
+    on_turn: Callable[[], object] | None = None
+
+    def __init__(
+        self,
+        id: str,
+        configuration: Configuration | None,
+        config: Config,
+        seed: int,
+        *,
+        clock: Clock,
+        storage: Storage,
+        transport: Transport,
+        machine: StateMachine | None,
+        limits: SessionLimits,
+        wanted_limits: SessionLimits | None = None,
+        observer: Observer,
+        on_down: Callable[[BaseException | None], None],
+        metrics: NodeMetrics | None = None,
+        tracing: MemberTracing | None = None,
+    ) -> None:
+        super().__init__()
+        self.id = id
+        restored = storage.load()
+        skipped = getattr(storage, "skipped", {})
+        if tracing is not None:
+            storage = TracedStorage(storage, tracing)
+        self._storage = storage
+        self._transport = transport
+        self._clock = clock
+        self._timer = GeventTimer(self.actor_ref, clock)
+        self._on_down = on_down
+        self._failure: str | None = None
+        self._node = Node(id, configuration, config, restored, seed, clock.now_ms())
+        measured = machine
+        if metrics is not None and machine is not None:
+            measured = metrics.commands.measured(machine)
+        self._sessions = None if measured is None else with_sessions(measured, limits, wanted_limits)
+        applies = WitnessMachine() if self._sessions is None else self._sessions
+        self._guard: MachineGuard | None = None
+        if machine is not None and self._sessions is not None:
+            self._sessions.skipped = skipped
+            self._guard = MachineGuard(id, machine, self._sessions)
+        self._hooks = getattr(machine, "__quorate__", None)
+        if tracing is not None:
+            trace_machine(applies, tracing)
+        self._restorer = GeventRestorer(self.actor_ref.tell)
+        ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
+        self._raft = RaftActor(self._node, *ports, self.is_late)
+        self.actor_inbox.may_wait = partial(is_routine, self._node)
+        self._metrics = metrics
+        if metrics is not None:
+            metrics.begin(self, self._node)
+
+    def status(self) -> Status:
+        """Return the status of the node. It is always consistent, since no other greenlet runs during a turn."""
+        return self._node.status()
+
+    def staleness_ms(self) -> int | None:
+        """Return how long ago the state machine was last known to have every committed entry; None if it never was."""
+        return self._node.staleness_ms(self._clock.now_ms())
+
+    @property
+    def leader(self) -> str | None:
+        """The leader of this node's term, as far as the node knows."""
+        return self._node.role.leader
+
+    @property
+    def configuration(self) -> Configuration:
+        """The configuration in force, committed or not (contract M3)."""
+        return self._node.configuration
+
+    @property
+    def committed(self) -> tuple[int, Configuration]:
+        """The commit index, and the configuration as of that entry."""
+        log = self._node.log
+        return log.commit_index, log.configurations.at(log.commit_index)
+
+    @property
+    def committed_on_disk(self) -> tuple[int, Configuration]:
+        """Like `committed`, but only as far as the log is durable on this node's own disk."""
+        log = self._node.log
+        return log.appliable_index, log.configurations.at(log.appliable_index)
+
+    @property
+    def cluster(self) -> int:
+        """The id of the cluster; 0 until it is known to be committed (contract M9)."""
+        return self._node.identity.cluster
+
+    @property
+    def incarnation(self) -> int:
+        """The incarnation of this member's storage; 0 if it has none (contract M6)."""
+        return self._node.identity.incarnation
+
+    @property
+    def feature_level(self) -> int:
+        """The feature level in force, as far as the node knows (contract M10)."""
+        return self._node.features.level
+
+    @property
+    def machine_version(self) -> dict[str, Any] | None:
+        """The name of the state machine, its version in force and the newest it has; None for a witness."""
+        if self._sessions is None:
+            return None
+        version = self._sessions.version
+        return {"name": version.name or None, "version": version.in_force, "newest": version.newest}
+
+    @property
+    def machine_failures(self) -> int:
+        """How many commands and alarms have raised an exception that the state machine contained."""
+        return 0 if self._sessions is None else self._sessions.failures
+
+    @property
+    def diverged(self) -> tuple[str, ...]:
+        """The members whose state differed at their last comparison; only the leader knows (contract M16)."""
+        if self._sessions is None or self._node.leading is None:
+            return ()
+        return tuple(id for id in self._sessions.state.diverged if id in self._node.configuration.members)
+
+    @property
+    def receipt(self) -> str:
+        """What `quorate wal skip` needs from this member, if a command has stopped it; else empty."""
+        return "" if self._guard is None else self._guard.receipt
+
+    def check_command(self, command: bytes) -> None:
+        """Raise `EntryTooLarge` if decoding a command of the state machine would exceed its limits (contract A3)."""
+        if self._hooks is not None:
+            self._hooks.check(command)
+
+    @property
+    def session_limits(self) -> SessionLimits | None:
+        """The limits of client sessions, as far as this node has applied the log; None for a witness."""
+        return None if self._sessions is None else self._sessions.limits
+
+    @property
+    def sessions(self) -> int | None:
+        """How many clients have a session, as far as this node has applied the log; None for a witness."""
+        return None if self._sessions is None else self._sessions.sessions
+
+    @property
+    def snapshot_failure(self) -> Exception | None:
+        """The exception because of which the state machine has given no newer snapshot, so that the log grows."""
+        return None if self._raft.snapshots is None else self._raft.snapshots.failure
+
+    @property
+    def position(self) -> dict[str, Any]:
+        """Its term, role and commit index, for lines of the log. This may be read in any thread."""
+        node = self._node
+        role = "down" if self.actor_stopped.is_set() else node.role.name
+        return {"term": node.term, "role": role, "index": node.log.commit_index}
+
+    def listen(self, level: int) -> None:
+        """Give the observer events up to another level from now on."""
+        self._node.tracer.listen(level)
+
+    def insides(self) -> dict[str, Any]:
+        """Return the state of the node for debugging, as a JSON object; see `actors.debugging.insides`."""
+        return {
+            "mailbox": self.actor_inbox.kinds(),
+            **insides.of_node(self._node, self._clock.now_ms(), self._timer.deadline_ms),
+        }
+
+    def on_start(self) -> None:
+        """Open the ports on this mailbox and set the first alarm."""
+        self._storage.open(self.actor_ref)
+        self._transport.open(self.actor_ref)
+        self._raft.on_start()
+
+    def on_receive(self, message: Any) -> None:
+        """Handle a message; its effects follow at the end of the turn."""
+        self._raft.on_receive(message)
+
+    def on_drained(self) -> None:
+        """Write, send and reply what the messages of this turn require."""
+        self._raft.on_drained()
+        if self._metrics is not None:
+            self._metrics.after_turn(self._node, self._until_s - MAX_TURN_S)
+        if self.on_turn is not None:
+            self.on_turn()
+
+    def on_undelivered(self, message: Any) -> None:
+        """Refuse a request that the node has not seen before it went down."""
+        if hasattr(message, "reply"):
+            message.reply(NodeStopped(self.id, self._failure), None)
+
+    def on_stop(self) -> None:
+        """Go down on request."""
+        self._take_down(f"node {self.id} was stopped")
+        self._on_down(None)
+
+    def on_failure(
+        self,
+        exception_type: type[BaseException] | None,
+        exception_value: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        """Go down, because the node's state cannot be trusted after an error, and report the error."""
+        assert exception_value is not None
+        self._failure = describe(exception_value)
+        try:
+            self._take_down(f"node {self.id} has failed: {self._failure}")
+        finally:  # or the node would be dead while its supervisor reports it as running
+            self._on_down(exception_value)
+
+    def crash(self) -> None:
+        """Go down at once, as in a power failure: the mailbox and unfinished writes are lost."""
+        self._take_down(f"node {self.id} was killed")
+        super().crash()
+
+    def _take_down(self, reason: str) -> None:
+        self._restorer.close()
+        self._timer.cancel()
+        self._transport.close()
+        self._storage.close()
+        self._raft.abandon(reason)
+        if self._metrics is not None:
+            self._metrics.end()

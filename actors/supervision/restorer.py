@@ -1,0 +1,71 @@
+"""The `Restorer` port: restores a state machine from a snapshot while the event loop keeps running.
+
+`restore(chunks)` is a single call in a greenlet of its own. When it asks for its next chunk and has used the loop for
+long enough, other greenlets run first.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+import gevent
+
+from raft.driver.restoring import MachineRestored
+
+SMALL_BYTES = 128 * 1024
+"""A snapshot of at most this size is restored at once; that takes less time than a turn may."""
+SLICE_S = 0.004
+"""How long it may use the loop before others run."""
+PAUSE_S = 1e-6
+"""Not 0: then the loop would call it up to 50 times before it looks at timers and sockets again."""
+
+
+class GeventRestorer:
+    """Restores the state machine of one node.
+
+    Args:
+        tell: puts a message into the mailbox of the node.
+    """
+
+    def __init__(self, tell: Callable[[object], object]) -> None:
+        self._tell = tell
+        self._greenlet: Any = None
+        self._is_closed = False
+
+    def restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int | None) -> bool:
+        """Restore the machine. Return True if that is done; else `MachineRestored` follows."""
+        if size_bytes is not None and size_bytes <= SMALL_BYTES:
+            machine.restore(chunks)
+            return True
+        self._greenlet = gevent.spawn(self._restore, machine, chunks)
+        return False
+
+    def close(self) -> None:
+        """Abandon an unfinished restore; its machine will not be used."""
+        self._is_closed = True
+        if self._greenlet is not None:
+            self._greenlet.kill(block=False)
+
+    def _restore(self, machine: Any, chunks: Iterable[bytes]) -> None:
+        try:
+            machine.restore(self._in_slices(chunks))
+        except gevent.GreenletExit:
+            return
+        except BaseException as error:
+            self._tell(MachineRestored(error))
+            if not isinstance(error, Exception):
+                raise  # Ctrl-C may hit any greenlet; gevent passes it to the main one
+            return
+        self._tell(MachineRestored())
+
+    def _in_slices(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        until_s = time.perf_counter() + SLICE_S
+        for chunk in chunks:
+            if time.perf_counter() > until_s:
+                gevent.sleep(PAUSE_S)
+                if self._is_closed:
+                    raise gevent.GreenletExit
+                until_s = time.perf_counter() + SLICE_S
+            yield chunk

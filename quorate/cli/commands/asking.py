@@ -1,0 +1,232 @@
+"""The common parts of all commands that talk to a cluster: options, the client, output and errors."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import json
+import os
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import wraps
+from pathlib import Path
+from typing import Any, NoReturn
+
+import click
+
+from actors.errors import Unavailable
+from actors.runtime.poll_loop import PollLoop
+from actors.text import one_line
+from quorate.cli.path_type import PathType
+from quorate.client.client import Client
+from quorate.client.sides import Make, OneSide, Sides
+from raft.errors import InvalidConfig, OutcomeUnknown, RaftError
+from raft.machines.kv_commands import OutOfBounds
+from raft.storage.errors import StorageError
+from transport_zmq.errors import BackupCutOff, TransportError
+from transport_zmq.security.keys import KeyPair
+from transport_zmq.sockets.address import look_up
+
+NO = 1  # the command worked, and its answer is no
+USAGE = 2  # the command line is wrong; click uses the same code
+UNAVAILABLE = 3  # no node served the request in time; it had no effect
+UNKNOWN = 4  # the request may have taken effect, or may still do so
+REFUSED = 5  # the request was refused, and a retry would be refused too
+
+PREFIX = "QUORATE_"
+VARIABLES = ("QUORATE_ENDPOINTS", "QUORATE_CLIENT_KEY_FILE", "QUORATE_SERVER_KEY")
+ALIKE = 0.8  # similarity of names from which on one is taken for the other, misspelt
+
+
+def asks(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the options of a client to a command, which is then called with `client`, `timeout` and `as_json` too."""
+
+    @wraps(function)
+    def run(
+        endpoints: str, key_file: Path | None, server_key: tuple[str, ...], timeout: float, as_json: bool, **own: Any
+    ) -> None:
+        with connected(endpoints, key_file, server_key, as_json) as client:
+            function(client=client, timeout=timeout, as_json=as_json, **own)
+
+    return with_client_options(run)
+
+
+def with_client_options(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the options of a client to a command."""
+    for option in reversed(_OPTIONS):
+        function = option(function)
+    return function
+
+
+@contextmanager
+def connected(
+    endpoints: str, key_file: Path | None, server_key: tuple[str, ...], as_json: bool, **settings: Any
+) -> Iterator[Client]:
+    """Yield a client by the options of a command, and more settings; an error ends the command with its exit code."""
+    if bool(key_file) != bool(server_key):
+        raise click.UsageError("give --key-file and --server-key together: the client's key, and the keys of the nodes")
+    for problem in misspelt(VARIABLES):
+        complain(problem)
+    kind = Client if "gevent" in sys.modules else _PlainClient
+    try:
+        keys = None if key_file is None else KeyPair.load(key_file)
+        with kind(endpoints, keys=keys, server_keys=server_key, **settings) as client:
+            yield client
+    except (RaftError, TransportError, OutOfBounds) as error:
+        fail(error, as_json)
+
+
+def misspelt(known: Iterable[str]) -> Iterator[str]:
+    """Yield a sentence about each environment variable that looks like one of ours and is none.
+
+    Only similar names count: others may be of another program, or of Kubernetes, which names services in this way.
+    """
+    known = set(known)
+    for name in sorted(os.environ):
+        if name.startswith(PREFIX) and name not in known:
+            from difflib import get_close_matches
+
+            ours = [each.removeprefix(PREFIX) for each in known]
+            for near in get_close_matches(name.removeprefix(PREFIX), ours, n=1, cutoff=ALIKE):
+                yield f"nothing reads the environment variable {name}; did you mean {PREFIX}{near}?"
+
+
+def with_key(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the argument KEY to a command, which receives it as bytes."""
+
+    @wraps(function)
+    def run(key: str, key_base64: bool, **own: Any) -> None:
+        function(key=_decoded(key) if key_base64 else as_typed(key), **own)
+
+    option = click.option("--key-base64", is_flag=True, help="KEY is base64, as --json shows a key that is not text.")
+    return click.argument("key")(option(run))
+
+
+def _decoded(key: str) -> bytes:
+    try:
+        return base64.b64decode(key, validate=True)
+    except (binascii.Error, ValueError):
+        raise click.UsageError(f"{key!r} is not base64, as --key-base64 says") from None
+
+
+class _PlainClient(Client):
+    """A client without gevent, because importing gevent takes longer than a command takes to run."""
+
+    def _connect(self, make: Make) -> Sides:
+        return OneSide(make(PollLoop(), look_up))
+
+
+def pause(seconds: float) -> None:
+    """Wait in the way that suits the client of this process."""
+    gevent: Any = sys.modules.get("gevent", time)
+    gevent.sleep(seconds)
+
+
+def fail(error: Exception, as_json: bool) -> NoReturn:
+    """Print an error in one line, and exit with its exit code."""
+    text = str(error)
+    if isinstance(error, OSError):
+        text = f"{error.filename}: {error.strerror}" if error.filename else str(error.strerror)
+    if as_json:
+        click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": text}))
+    else:
+        complain(text)
+    sys.exit(_exit_code(error))
+
+
+def complain(problem: object) -> None:
+    """Print a problem in one line on stderr."""
+    click.echo(f"quorate: {one_line(problem)}", err=True)
+
+
+def tell(as_json: bool, answer: dict[str, Any], text: str) -> None:
+    """Print an answer, as a JSON object or as a line of text."""
+    click.echo(json.dumps({"ok": True, **answer}) if as_json else one_line(text))
+
+
+def as_cell(text: object) -> str:
+    """Return a text for a table cell of rich, without markup and terminal control characters."""
+    from rich.markup import escape
+
+    return escape(one_line(text))
+
+
+def as_value(value: bytes | None) -> dict[str, Any]:
+    """Return a value for JSON: "value" if it is text, else "base64"."""
+    if value is None:
+        return {"value": None}
+    try:
+        return {"value": value.decode()}
+    except UnicodeDecodeError:
+        return {"base64": base64.b64encode(value).decode()}
+
+
+def as_key(key: bytes, name: str = "key") -> dict[str, Any]:
+    """Return a key for JSON: "key" if it is text, else "key_base64"."""
+    try:
+        return {name: key.decode()}
+    except UnicodeDecodeError:
+        return {f"{name}_base64": base64.b64encode(key).decode()}
+
+
+def as_line(data: bytes) -> str:
+    """Return a key or a value for a line of text, with unprintable characters escaped."""
+    return one_line(data.decode("utf-8", "backslashreplace"))
+
+
+def read_value(text: str) -> bytes:
+    """Return the bytes of a command-line argument; "-" reads all of standard input."""
+    return sys.stdin.buffer.read() if text == "-" else as_typed(text)
+
+
+def as_typed(text: str) -> bytes:
+    """Return the bytes of a command-line argument, which need not be text."""
+    return text.encode("utf-8", "surrogateescape")
+
+
+def _exit_code(error: Exception) -> int:
+    if isinstance(error, (Unavailable, BackupCutOff)):
+        return UNAVAILABLE
+    if isinstance(error, OutcomeUnknown):
+        return UNKNOWN
+    if isinstance(error, (TransportError, OutOfBounds, InvalidConfig, StorageError, OSError)):
+        return USAGE
+    return REFUSED
+
+
+_OPTIONS = (
+    click.option(
+        "--endpoints",
+        envvar="QUORATE_ENDPOINTS",
+        default="127.0.0.1:7201",
+        show_default=True,
+        metavar="HOST:PORT,...",
+        help="The client addresses of one or more members; they name the others.  [QUORATE_ENDPOINTS]",
+    ),
+    click.option(
+        "--key-file",
+        envvar="QUORATE_CLIENT_KEY_FILE",
+        type=PathType(),
+        metavar="FILE",
+        help="The client's secret key; without it nothing is encrypted.  [QUORATE_CLIENT_KEY_FILE]",
+    ),
+    click.option(
+        "--server-key",
+        envvar="QUORATE_SERVER_KEY",
+        multiple=True,
+        metavar="KEY",
+        help="The public key of the nodes: one for all nodes, or one for each endpoint, in the same order."
+        "  [QUORATE_SERVER_KEY, separated by blanks]",
+    ),
+    click.option(
+        "--timeout",
+        type=click.FloatRange(min=0),
+        default=5.0,
+        show_default=True,
+        metavar="SECONDS",
+        help="Give up after this time.",
+    ),
+    click.option("--json", "as_json", is_flag=True, help="Print one JSON object, for errors too."),
+)

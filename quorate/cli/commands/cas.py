@@ -1,0 +1,44 @@
+"""`quorate cas`: store a value if the key holds an expected one."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from quorate.client.client import Client
+
+from .asking import NO, as_key, as_line, as_typed, asks, read_value, tell, with_key
+
+
+@click.command("cas")
+@with_key
+@click.argument("values", metavar="[EXPECTED] VALUE", nargs=-1, required=True)
+@click.option("--absent", is_flag=True, help="Store VALUE only if KEY does not exist.")
+@asks
+def command(client: Client, timeout: float, as_json: bool, key: bytes, values: tuple[str, ...], absent: bool) -> None:
+    """Store VALUE under KEY if the key holds EXPECTED (compare and set).
+
+    If VALUE is -, it is read from standard input.
+
+    \b
+      quorate cas KEY EXPECTED VALUE
+      quorate cas KEY VALUE --absent
+
+    \b
+    Exit codes:
+      0  stored
+      1  not stored: the key holds another value
+      2  wrong command line
+      3  not done in time; nothing has changed
+      4  outcome unknown: it may have been stored, or may still be
+      5  refused; a retry would be refused too
+    """
+    if len(values) != (1 if absent else 2):
+        raise click.UsageError("expected KEY EXPECTED VALUE, or KEY VALUE --absent")
+    expected = None if absent else as_typed(values[0])
+    stored = client.cas(key, expected, read_value(values[-1]), timeout)
+    told = "ok" if stored else f"not stored: {as_line(key)} holds another value"
+    tell(as_json, {**as_key(key), "stored": stored}, told)
+    if not stored:
+        sys.exit(NO)

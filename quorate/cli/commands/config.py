@@ -1,0 +1,82 @@
+"""`quorate config`: show the settings of a daemon before it runs."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import click
+from rich.table import Table
+
+from actors.text import one_line
+from quorate.daemon.errors import SettingsError
+from quorate.daemon.options import BY_NAME, Unreadable
+from quorate.daemon.settings import Given, settle
+
+from . import tables
+from .asking import complain
+from .settings_options import gathered, misspelt_variables, refuse, with_options
+
+
+@click.group("config")
+def command() -> None:
+    """Show the settings of a daemon.
+
+    \b
+      quorate config show --config node.toml
+    """
+
+
+@command.command()
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object with the value and source of each option.")
+@with_options
+def show(as_json: bool, **flags: Any) -> None:
+    """Show the settings that `quorate serve` would use, and where each comes from.
+
+    Takes the same flags, environment variables and file. Flags override environment variables, which override the file,
+    which overrides the defaults. Keys are never shown, only the paths of their files.
+
+    This only checks the settings. Whether the key files, the data directory, the state machine and the ports can be
+    used shows when the daemon starts, and so does a setting that only a new directory or a daemon without keys needs.
+
+    \b
+      quorate config show --config node.toml
+
+    \b
+    Exit codes:
+      0  the settings are valid
+      2  they are not; stderr says why
+    """
+    given = gathered(flags)
+    for problem in misspelt_variables():
+        complain(problem)
+    if as_json:
+        shown = {name: {"value": _shown(name, what), "source": what.source} for name, what in given.items()}
+        click.echo(json.dumps(shown))
+    else:
+        _print(given)
+    try:
+        settle(given)
+    except SettingsError as error:
+        refuse(error)
+
+
+def _shown(name: str, given: Given) -> str | None:
+    """Return the text of an option, and a path whole. A secret key instead of the path of its file is hidden."""
+    if given.text is None:
+        return None
+    try:
+        value = BY_NAME[name].value_of(given.text)
+    except Unreadable as error:
+        return error.shown
+    return str(value.absolute()) if isinstance(value, Path) else given.text
+
+
+def _print(given: dict[str, Given]) -> None:
+    table = Table()
+    for column in ("option", "value", "from"):
+        table.add_column(column, overflow="fold")
+    for name, what in given.items():
+        table.add_row(name, one_line(_shown(name, what) or "-"), one_line(what.source))
+    tables.console(markup=False).print(table)

@@ -1,0 +1,143 @@
+"""`quorate get`: print the value of a key, or all keys with a prefix."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+import click
+
+from actors.text import lines
+from quorate.cli.path_type import PathType
+from quorate.client.client import Client
+from quorate.client.ranges import Page
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from raft.machines.kv_ranges import after_prefix
+
+from .asking import NO, USAGE, as_key, as_line, as_value, asks, complain, tell, with_key
+
+STDOUT = "-"
+
+
+@click.command("get")
+@with_key
+@click.option(
+    "--consistency",
+    type=click.Choice([LINEARIZABLE, LEASE, STALE]),
+    default=LINEARIZABLE,
+    show_default=True,
+    help="linearizable: the newest value, confirmed by a majority; lease: the same without asking a majority, if "
+    "clocks can be trusted; stale: what one node has.",
+)
+@click.option("--node", metavar="ID", help="Node to ask, with --consistency stale.  [default: any]")
+@click.option("--prefix", is_flag=True, help="Print all keys that begin with KEY; an empty KEY matches every key.")
+@click.option("--raw", is_flag=True, help="Print the exact bytes of the value, without a line end, even to a terminal.")
+@click.option(
+    "-o",
+    "--output",
+    metavar="FILE",
+    type=PathType(str, dir_okay=False, allow_dash=True),
+    help="Write the exact bytes of the value to FILE. Without such a key, FILE stays as it is.",
+)
+@asks
+def command(
+    client: Client,
+    timeout: float,
+    as_json: bool,
+    key: bytes,
+    consistency: str,
+    node: str | None,
+    prefix: bool,
+    raw: bool,
+    output: str | None,
+) -> None:
+    """Print the value of KEY.
+
+    Files and pipes receive the bytes and a line end; with --raw or -o FILE, exactly the bytes. On a terminal, control
+    characters are escaped unless --raw is given.
+
+    With --prefix, each key is a line "KEY VALUE", in order of the keys, with unprintable characters escaped. Many keys
+    take several reads, of at most 1,000 keys or 1 MiB each, and each is printed at once. --json prints one object in
+    the end; its "revision" is that of the last read.
+
+    \b
+      quorate get color
+      quorate get logo -o logo.png
+      quorate get --prefix config/
+
+    \b
+    Exit codes:
+      0  found
+      1  there is no such key
+      2  wrong command line, or FILE cannot be written
+      3  no answer in time
+      5  refused; a retry would be refused too
+    """
+    if (raw or output is not None) and (prefix or as_json):
+        flag = "--raw" if raw else "-o"
+        raise click.UsageError(f"{flag} gives the value of one key; remove --prefix and --json")
+    if prefix:
+        _print_all(client, timeout, as_json, key, consistency)
+        return
+    more: dict[str, Any] = {}
+    if consistency == STALE:
+        stale = client.get_stale(key, timeout, node=node)
+        value = stale.value
+        more["staleness_s"] = stale.staleness_s
+    else:
+        value = client.get(key, timeout, consistency=consistency)
+    if as_json:
+        tell(as_json, {**as_key(key), "found": value is not None, **as_value(value), **more}, "")
+    elif value is None:
+        complain(f"there is no key {as_line(key)}")
+    elif raw or output is not None:
+        _write(output or STDOUT, value)
+    elif not sys.stdout.isatty():
+        sys.stdout.buffer.write(value + b"\n")
+    else:
+        click.echo(lines(value.decode("utf-8", "backslashreplace")))
+    if value is None:
+        sys.exit(NO)
+
+
+def _write(output: str, value: bytes) -> None:
+    try:
+        with click.open_file(output, "wb") as file:
+            file.write(value)
+    except OSError as error:
+        if output == STDOUT:
+            raise
+        complain(f"{output}: {error.strerror}")
+        sys.exit(USAGE)
+
+
+def _print_all(client: Client, timeout: float, as_json: bool, prefix: bytes, consistency: str) -> None:
+    if consistency == STALE:
+        raise click.UsageError("--prefix cannot read stale values; use --consistency linearizable or lease")
+    found: list[dict[str, Any]] = []
+    revision = count = 0
+    for page in _pages(client, timeout, prefix, consistency):
+        revision = page.revision
+        count += len(page.items)
+        if as_json:
+            found += [
+                {**as_key(item.key), **as_value(item.value), "revision": item.revision, "lease": item.lease or None}
+                for item in page.items
+            ]
+        elif page.items:
+            click.echo("\n".join(f"{as_line(item.key)} {as_line(item.value)}" for item in page.items))
+    if as_json:
+        tell(as_json, {**as_key(prefix, "prefix"), "revision": revision, "items": found}, "")
+    elif not count:
+        complain(f"no key begins with {as_line(prefix)}")
+    if not count:
+        sys.exit(NO)
+
+
+def _pages(client: Client, timeout: float, prefix: bytes, consistency: str) -> Iterator[Page]:
+    page = client.prefix(prefix, timeout=timeout, consistency=consistency)
+    yield page
+    while page.next_key is not None:
+        page = client.range(page.next_key, after_prefix(prefix), timeout=timeout, consistency=consistency)
+        yield page

@@ -1,0 +1,221 @@
+"""`quorate member`: show and change the members of a cluster."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+import click
+from rich.table import Table
+
+from actors.errors import Unavailable
+from actors.text import one_line
+from quorate.client.client import Client
+from raft.errors import InvalidChange
+
+from . import tables
+from .asking import as_cell, asks, tell
+
+_AT_NEW_NODE = "does it run, with this --client-listen, and with the key of --node-key if there are keys?"
+LOOK_S = 2.0  # for finding the leader before a member is added or removed
+
+
+@click.group("member")
+def command() -> None:
+    """Show and change the members of a cluster.
+
+    If the cluster uses keys, changes need a key with the role admin.
+
+    \b
+      quorate member list
+      quorate member add n4 --client-endpoint db4:7201
+      quorate member remove n1
+
+    \b
+    Exit codes:
+      0  done
+      2  wrong command line
+      3  not done in time; nothing has changed
+      4  outcome unknown: it may have been done, or may still be
+      5  refused; a retry would be refused too
+    """
+
+
+@command.command("list")
+@asks
+def list_members(client: Client, timeout: float, as_json: bool) -> None:
+    """List the members, as the leader knows them."""
+    node = _leader(client, timeout)
+    configuration = node["configuration"]
+    members = [
+        {
+            "id": id,
+            "part": _part(configuration, id),
+            "witness": id in configuration["witnesses"],
+            "leads": id == node["leader"],
+            "priority": configuration["priorities"].get(id, 0),
+            "address": configuration["addresses"].get(id),
+        }
+        for id in _ids(configuration)
+    ]
+    if as_json:
+        tell(as_json, {"members": members}, "")
+        return
+    table = Table()
+    for column in ("member", "part", "leads", "priority", "address"):
+        table.add_column(column, overflow="fold")
+    for member in members:
+        part = f"{member['part']}, witness" if member["witness"] else member["part"]
+        leads = "leads" if member["leads"] else ""
+        table.add_row(as_cell(member["id"]), part, leads, str(member["priority"]), as_cell(member["address"] or "-"))
+    tables.console().print(table)
+
+
+@command.command()
+@click.argument("id")
+@click.option("--client-endpoint", metavar="HOST:PORT",
+              help="Client address of the new node; everything else is read from it.")  # fmt: skip
+@click.option("--node-key", metavar="KEY", help="Public key of the new node, if the cluster uses keys.")
+@click.option(
+    "--address",
+    metavar="HOST:PORT",
+    help="Address for other members, if the node does not report one; udp://HOST:PORT of a board.",
+)
+@click.option("--incarnation", metavar="HEX",
+              help="Incarnation of its storage, from its status, if the node cannot be asked.")  # fmt: skip
+@click.option("--learner", is_flag=True, help="Add it as a learner, which receives the log but does not vote.")
+@click.option(
+    "--witness",
+    is_flag=True,
+    help="Add it as a witness, which votes but has no state machine. Not needed with --client-endpoint.",
+)
+@click.option(
+    "--priority", type=click.IntRange(0, 1000), default=0, help="Members of higher priority are preferred as leader."
+)
+@asks
+def add(
+    client: Client,
+    timeout: float,
+    as_json: bool,
+    id: str,
+    client_endpoint: str | None,
+    node_key: str | None,
+    address: str | None,
+    incarnation: str | None,
+    learner: bool,
+    witness: bool,
+    priority: int,
+) -> None:
+    """Add the node ID, which must run with --join.
+
+    The node first receives the data, then becomes a voter. If that takes longer than --timeout, the command ends with
+    exit code 4, and the leader continues.
+
+    \b
+      quorate member add n4 --client-endpoint db4:7201
+    """
+    if client_endpoint is not None:
+        if node_key is None and click.get_current_context().params["key_file"] is not None:
+            raise click.UsageError(f"give --node-key, the public key of {id}, which quorate keys show prints")
+        joining = _status_of(client, client_endpoint, node_key, id, timeout)
+        _check_program(client, min(timeout, LOOK_S), joining)
+        incarnation = incarnation or joining.get("incarnation")
+        address = address or joining.get("address")
+        if witness and joining.get("made_as_witness") is False:
+            raise click.UsageError(
+                f"{id} runs as a full member; drop --witness here, or start it with --witness and an empty directory"
+            )
+        witness = witness or bool(joining.get("made_as_witness"))
+        if address is None:
+            raise click.UsageError(f"{id} does not know its address for other members; give it with --address")
+    if incarnation is None or address is None:
+        raise click.UsageError("give --client-endpoint, or both --address and --incarnation")
+    try:
+        number = int(incarnation, 16)
+    except ValueError:
+        raise click.BadParameter("must be a hexadecimal number", param_hint="--incarnation") from None
+    client.add(id, address, number, learner=learner, witness=witness, priority=priority, timeout=timeout)
+    tell(as_json, {"member": id}, f"{id} is a {'learner' if learner else 'voter'}{', witness' if witness else ''}")
+
+
+@command.command()
+@click.argument("id")
+@asks
+def remove(client: Client, timeout: float, as_json: bool, id: str) -> None:
+    """Remove the member ID, which may be down, or the leader.
+
+    ID can also be written as `quorate member list` prints it, with unprintable characters escaped.
+    """
+    members = _members(client, min(timeout, LOOK_S))
+    if members is not None and id not in members:
+        id = next((member for member in members if one_line(member) == id), id)
+    client.remove(id, timeout)  # even if it is not on the list, which may be out of date; this is harmless
+    if members is None or id in members:
+        tell(as_json, {"member": id, "was_member": None if members is None else True}, f"{id} is removed")
+    else:
+        text = f"{id} is not a member, so nothing has changed; the members are {', '.join(members)}"
+        tell(as_json, {"member": id, "was_member": False}, text)
+
+
+@command.command()
+@click.argument("id")
+@asks
+def promote(client: Client, timeout: float, as_json: bool, id: str) -> None:
+    """Make the learner ID a voter, once it has caught up."""
+    client.promote(id, timeout)
+    tell(as_json, {"member": id}, f"{id} is a voter")
+
+
+@command.command()
+@click.argument("id")
+@asks
+def demote(client: Client, timeout: float, as_json: bool, id: str) -> None:
+    """Make the voter ID a learner, which receives the log but does not vote."""
+    client.demote(id, timeout)
+    tell(as_json, {"member": id}, f"{id} is a learner")
+
+
+def _members(client: Client, timeout: float) -> list[str] | None:
+    """Return the ids of the members, as the leader knows them; None when it does not answer in time."""
+    try:
+        return _ids(_leader(client, timeout)["configuration"])
+    except Unavailable:
+        return None
+
+
+def _leader(client: Client, timeout: float) -> dict[str, Any]:
+    statuses = client.status(timeout, cluster=True)
+    leading = [found.node for found in statuses if found.node is not None and found.node["role"] == "leader"]
+    if not leading:
+        answers = {found.endpoint: found.problem or "does not lead" for found in statuses}
+        raise Unavailable("no leader was found", timeout, answers)
+    return max(leading, key=lambda node: int(node["term"]))
+
+
+def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout: float) -> dict[str, Any]:
+    """Return the status of a node that waits to be added."""
+    found = client.status_of(endpoint, timeout, server_key=key)
+    if found.node is None:
+        raise Unavailable("the new node was not reached", timeout, {endpoint: str(found.problem)}, _AT_NEW_NODE)
+    if found.node["id"] != id:
+        raise InvalidChange(id, f"the node at {endpoint} is {found.node['id']}")
+    return found.node
+
+
+def _check_program(client: Client, timeout: float, joining: dict[str, Any]) -> None:
+    """Refuse a node whose program is too old for the cluster: it would remain a learner that understands nothing."""
+    with suppress(Unavailable):  # the cluster checks this too
+        level, supported = _leader(client, timeout)["feature_level"], joining["supported_level"]
+        if supported < level:
+            reason = f"its program supports feature levels up to {supported}, and the cluster is at {level}"
+            raise InvalidChange(joining["id"], f"{reason}: start it with the program that the members run")
+
+
+def _ids(configuration: dict[str, Any]) -> list[str]:
+    return sorted({*configuration["voters"], *configuration["outgoing"], *configuration["learners"]})
+
+
+def _part(configuration: dict[str, Any], id: str) -> str:
+    if id in configuration["learners"]:
+        return "learner"
+    return "voter" if id in configuration["voters"] else "voter, leaving"

@@ -1,0 +1,210 @@
+"""The common part of the commands on data directories: options, the handling of errors, and output."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, NoReturn, TypeVar
+
+import click
+
+from actors.lists import parts
+from actors.machine import import_machine
+from actors.storage.backup_file import DamagedBackup
+from actors.storage.real_disk import DirectoryInUse, ReadableDirectory
+from actors.text import one_line
+from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
+from quorate.cli.path_type import PathType
+from raft.errors import FatalError, InvalidConfig, ProgramTooOld
+from raft.members.recovery import SKIPPED
+from raft.snapshot import Snapshot
+from raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, StorageError, WrongOwner
+from raft.storage.identity import FILE as IDENTITY
+from raft.storage.snapshots import PART
+
+DAMAGED = 1
+UNUSABLE = 2
+
+# Options
+
+Command = TypeVar("Command", bound=Callable[..., Any])
+
+DIRECTORY = PathType()
+FILE = PathType(dir_okay=False)
+FORCE = click.option("--force", is_flag=True, help="Replace FILE if it exists.")
+JSON = click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+GAP = click.option(
+    "--gap",
+    type=int,
+    default=SKIPPED,
+    metavar="N",
+    help="How many indexes and terms to skip, and at least how many revisions and leases.  "
+    f"[default and minimum: {SKIPPED:,}]",
+)
+HELP_ON_MACHINES = "as in --machine actors:KeyValue, or --machine my_module:MyMachine"
+
+
+def _machine(context: click.Context, option: click.Parameter, name: str | None) -> Callable[[], Any] | None:
+    """Return the class or function that the option `--machine` names."""
+    if name is None:
+        return None
+    try:
+        return import_machine(name)
+    except InvalidConfig as error:
+        raise click.BadParameter(f"{name!r}; it must be {error.bound}") from None
+
+
+def machine_option(note: str) -> Callable[[Command], Command]:
+    """Return the option `--machine`; the note says when it is needed."""
+    return click.option(
+        "--machine",
+        metavar="MODULE:NAME",
+        callback=_machine,
+        help=f"The state machine of the cluster, {HELP_ON_MACHINES}; {note}.",
+    )
+
+
+def _members(context: click.Context, option: click.Parameter, text: str | None) -> dict[str, str] | None:
+    """Return the address of each member by its id; "" for a member without one."""
+    if text is None:
+        return None
+    members: dict[str, str] = {}
+    for part in parts(text) or [""]:
+        id, _, address = map(str.strip, part.partition("="))
+        if not id:
+            raise click.BadParameter(f"{text!r} has a member without an id; write n1,n2,n3 or n1=address,n2=address")
+        if id in members:
+            raise click.BadParameter(f"{id!r} is named twice; each member needs an id of its own")
+        members[id] = address
+    return members
+
+
+def members_option(text: str, required: bool) -> Callable[[Command], Command]:
+    """Return the option `--members`."""
+    return click.option("--members", metavar="ID[=ADDRESS],…", callback=_members, required=required, help=text)
+
+
+# Errors
+
+
+@contextmanager
+def opened(directory: Path) -> Iterator[ReadableDirectory]:
+    """Open a data directory for reading; an error ends the command as in `ended_by_reading`."""
+    disk = ReadableDirectory(directory)
+    try:
+        with ended_by_reading(directory):
+            yield disk
+    finally:
+        disk.close()
+
+
+@contextmanager
+def ended_by_reading(directory: Path) -> Iterator[None]:
+    """End the command if a data directory cannot be read: with exit code 1 if it is damaged, else with 2."""
+    try:
+        yield
+    except DamagedStorage as error:
+        end(DAMAGED, f"{directory}: {error}")
+    except NewerFormat as error:
+        end(UNUSABLE, _newer(directory / error.file, error))
+    except (ProgramTooOld, WrongOwner) as error:
+        end(UNUSABLE, f"{directory}: {error}")
+    except (NoDataDirectory, FileNotFoundError, NotADirectoryError) as error:
+        end(UNUSABLE, _no_data_directory(directory, error))
+    except BrokenPipeError:
+        raise  # it is that of the output
+    except OSError as error:
+        end(UNUSABLE, f"{error.filename or directory}: {error.strerror or error}")
+
+
+@contextmanager
+def ended_by_errors(source: Path, target: Path) -> Iterator[None]:
+    """End the command on any error: with exit code 1 if something is damaged, else with 2.
+
+    Args:
+        source: the file or directory that is read.
+        target: the file or directory that is written.
+    """
+    try:
+        yield
+    except DamagedBackup as error:
+        end(DAMAGED, str(error))
+    except DamagedStorage as error:
+        end(DAMAGED, f"{source}: {error}")
+    except NewerFormat as error:
+        end(UNUSABLE, _newer(source if source.name == error.file else source / error.file, error))
+    except ProgramTooOld as error:
+        end(UNUSABLE, f"{source}: {error}")
+    except FatalError as error:  # the stored data contradicts itself
+        end(DAMAGED, f"{source}: {error}")
+    except NoDataDirectory as error:
+        end(UNUSABLE, _no_data_directory(source, error))
+    except (StorageError, InvalidConfig, DirectoryInUse) as error:
+        end(UNUSABLE, str(error))
+    except OSError as error:
+        # The error names a file that could not be opened, but not one that could not be written.
+        place = Path(error.filename or target)
+        end(UNUSABLE, f"{place.parent if place.name.endswith(PART) else place}: {error.strerror or error}")
+
+
+def _newer(file: Path, error: NewerFormat) -> str:
+    return str(NewerFormat(str(file), error.version, error.known))
+
+
+def _no_data_directory(directory: Path, error: Exception) -> str:
+    """Explain that this is not a data directory; if it contains some, as that of a cluster does, suggest one."""
+    members = sorted(file.parent for file in directory.glob(f"*/{IDENTITY}")) if directory.is_dir() else []
+    if members:
+        return f"{directory} is not a data directory, but contains some: name one of them, as in {members[0]}"
+    if isinstance(error, OSError):
+        if directory.is_dir():
+            return f"{error.filename}: {error.strerror}"
+        return f"{directory}: {error.strerror}; name the data directory of a node, as in data/n1"
+    return f"{directory}: {error}"
+
+
+def end(code: int, problem: str) -> NoReturn:
+    """Print a problem and end the command."""
+    say(f"quorate: {problem}")
+    sys.exit(code)
+
+
+# Output
+
+
+def say(text: str) -> None:
+    """Print a line for people on stderr, with control characters escaped: names and contents of files may have some."""
+    click.echo(one_line(text), err=True)
+
+
+def say_cluster(directory: Path, snapshot: Snapshot, as_json: bool) -> None:
+    """Print the id of a new cluster and its data directories."""
+    places = [str(directory / node) for node in snapshot.configuration.members]
+    if as_json:
+        found = {"directories": places, "cluster": snapshot.configuration.cluster}
+        click.echo(json.dumps({**found, "index": snapshot.index, "term": snapshot.term}))
+    else:
+        say(f"{', '.join(places)}: cluster {snapshot.configuration.cluster}, entry {snapshot.index:,}")
+
+
+@contextmanager
+def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
+    """Yield a function for the bytes done and the bytes in total; a terminal shows them as a progress bar."""
+    from rich.console import Console  # only if needed, since this import is slow
+    from rich.progress import Progress
+
+    console = Console(stderr=True)
+    with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
+        task = bar.add_task(what, total=None)
+        shown = 0
+
+        def told(done: int, of: int) -> None:
+            nonlocal shown
+            if (done - shown) * 100 >= of:  # drawing takes longer than most steps
+                shown = done
+                bar.update(task, completed=done, total=of)
+
+        yield told

@@ -1,0 +1,81 @@
+"""The options of a daemon as options of click. All values stay text here; `daemon/settings.py` reads them."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterator
+from typing import Any, NoReturn
+
+import click
+from click.shell_completion import CompletionItem
+
+from actors.text import one_line
+from quorate.daemon.errors import WRONG_SETTINGS, SettingsError, variable
+from quorate.daemon.options import LOG_FORMATS, LOG_LEVELS, OPTIONS, Option, flag
+from quorate.daemon.settings import Given, gather
+
+from .asking import VARIABLES, misspelt
+
+_PATHS = {"DIR": "dir", "FILE": "file"}
+_WORDS = {"log-level": LOG_LEVELS, "log-format": LOG_FORMATS, "sync": ("always", "interval(", "never")}
+
+
+def with_options(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Give a command all options of a daemon. It receives the given ones as keyword arguments."""
+    for option in reversed(OPTIONS):
+        function = _option(option)(function)
+    file = click.option(
+        "--config",
+        metavar="FILE",
+        type=click.Path(),
+        help=f"TOML file with any of these options, named without the dashes.  [{variable('config')}]",
+    )
+    return file(function)
+
+
+def gathered(flags: dict[str, Any]) -> dict[str, Given]:
+    """Return what every option is set to. If the settings cannot be read, the command ends with the reason.
+
+    Args:
+        flags: the options as click passes them.
+    """
+    texts = {name.replace("_", "-"): _text(value) for name, value in flags.items() if value is not None}
+    try:
+        return gather(texts, os.environ)
+    except SettingsError as error:
+        refuse(error)
+
+
+def misspelt_variables() -> Iterator[str]:
+    """Yield a sentence about each environment variable that looks like an option and is none."""
+    return misspelt([variable("config"), *(variable(option.name) for option in OPTIONS), *VARIABLES])
+
+
+def refuse(problem: object, code: int = WRONG_SETTINGS) -> NoReturn:
+    """End the command with the reason, in one line on stderr."""
+    click.echo(f"quorate: {one_line(problem)}", err=True)
+    sys.exit(code)
+
+
+def _text(value: Any) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def _option(option: Option) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+    default = f"; default: {option.default}" if option.default and option.read is not flag else ""
+    help = f"{option.help}  [{variable(option.name)}{default}]"
+    if option.read is flag:
+        return click.option(f"--{option.name}/--no-{option.name}", default=None, help=help)
+    return click.option(f"--{option.name}", metavar=option.metavar, help=help, shell_complete=_completion(option))
+
+
+def _completion(option: Option) -> Callable[[click.Context, click.Parameter, str], list[CompletionItem]]:
+    """Return the function that completes a value of the option in a shell."""
+
+    def complete(context: click.Context, parameter: click.Parameter, begun: str) -> list[CompletionItem]:
+        if option.metavar in _PATHS:
+            return [CompletionItem(begun, type=_PATHS[option.metavar])]
+        return [CompletionItem(word) for word in _WORDS.get(option.name, ()) if word.startswith(begun)]
+
+    return complete

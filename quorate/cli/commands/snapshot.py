@@ -1,0 +1,192 @@
+"""`quorate snapshot`: lists, checks, exports and imports the snapshots of a data directory."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import click
+
+from actors.storage.backup_file import write_backup
+from actors.storage.bootstrap import import_snapshot
+from actors.storage.ownership import check_is_vacant
+from actors.storage.real_disk import ReadableDirectory, read_with_retries
+from actors.text import one_line
+from raft.storage import snapshots
+from raft.storage.errors import DamagedStorage
+from raft.storage.identity import read_identity
+from raft.storage.snapshots import SnapshotFile
+
+from .offline import (
+    DAMAGED,
+    DIRECTORY,
+    FILE,
+    FORCE,
+    JSON,
+    UNUSABLE,
+    end,
+    ended_by_errors,
+    ended_by_reading,
+    opened,
+    progress,
+    say,
+)
+
+_FIELDS = ("file", "index", "term", "bytes", "members")
+_COLUMNS = "{:<46}  {:>10}  {:>10}  {:>12}  {}"  # names are never cut, so that they can be copied
+
+
+@click.group("snapshot", short_help="Inspect, export and import snapshots.")
+def command() -> None:
+    """Inspect the snapshots of a data directory, export them, and import them into a new one.
+
+    \b
+      quorate snapshot ls data/n1
+      quorate snapshot export data/n1 copy.snap
+      quorate snapshot import copy.snap data/n4
+    """
+
+
+@command.command()
+@click.argument("directory", type=DIRECTORY)
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line.")
+def ls(directory: Path, as_json: bool) -> None:
+    """List the snapshots of DIRECTORY, the newest last.
+
+    Exit code 0, or 1 when a snapshot is damaged, or 2 when DIRECTORY is not a data directory.
+    """
+
+    def read(disk: ReadableDirectory) -> tuple[list[SnapshotFile], list[DamagedStorage]]:
+        found: list[SnapshotFile] = []
+        damage: list[DamagedStorage] = []
+        read_identity(disk)
+        for name in _names(disk):
+            try:
+                found.append(SnapshotFile(disk, name))
+            except DamagedStorage as error:
+                damage.append(error)
+        return found, damage
+
+    with ended_by_reading(directory):
+        disk, (found, damage) = read_with_retries(directory, read)
+        disk.close()
+        if found and not as_json:
+            click.echo(_COLUMNS.format(*_FIELDS))
+        for file in found:
+            taken = file.snapshot
+            members = list(taken.configuration.members)
+            if as_json:
+                row = (file.name, taken.index, taken.term, file.size, members)
+                click.echo(json.dumps(dict(zip(_FIELDS, row, strict=True))))
+            else:
+                ids = one_line(",".join(members))
+                click.echo(_COLUMNS.format(file.name, taken.index, taken.term, file.size, ids))
+        if not found and not damage:
+            say(f"{directory} holds no snapshot yet")
+    _end(directory, damage)
+
+
+@command.command()
+@click.argument("directory", type=DIRECTORY)
+def verify(directory: Path) -> None:
+    """Check every snapshot of DIRECTORY by reading all of it.
+
+    Exit code 0 when all are intact, 1 when one is damaged, 2 when DIRECTORY is not a data directory.
+    """
+
+    def read(disk: ReadableDirectory) -> tuple[int, list[DamagedStorage]]:
+        damage: list[DamagedStorage] = []
+        read_identity(disk)
+        names = _names(disk)
+        for name in names:
+            try:
+                for _ in SnapshotFile(disk, name).pieces():
+                    pass
+            except DamagedStorage as error:
+                damage.append(error)
+        return len(names), damage
+
+    with ended_by_reading(directory):
+        disk, (count, damage) = read_with_retries(directory, read)
+        disk.close()
+    if count:
+        say(f"{count - len(damage)} of {count} snapshots are intact")
+    else:
+        say(f"{directory} holds no snapshot yet")
+    _end(directory, damage)
+
+
+@command.command(short_help="Copy the newest snapshot to a file.")
+@click.argument("directory", type=DIRECTORY)
+@click.argument("file", type=FILE)
+@FORCE
+@JSON
+def export(directory: Path, file: Path, force: bool, as_json: bool) -> None:
+    """Copy the newest snapshot of DIRECTORY to FILE, and check it meanwhile.
+
+    FILE appears only when it is complete. It lacks the commands after the snapshot; quorate backup includes them.
+
+    Exit code 0 when the copy is complete, 1 when the snapshot is damaged, 2 when there is none or FILE cannot be
+    written.
+    """
+    with opened(directory) as disk, ended_by_errors(directory, file), progress("copying") as told:
+        read_identity(disk)
+        names = _names(disk)
+        if not names:
+            end(UNUSABLE, f"{directory} holds no snapshot yet")
+        try:
+            newest = SnapshotFile(disk, names[-1])
+            written = write_backup(file, newest.snapshot, newest.counted(told), force=force)
+        except DamagedStorage as damage:
+            way_out = (
+                f"if quorate wal verify says that the node starts without it, use quorate backup {directory} instead"
+            )
+            end(DAMAGED, f"{_described(directory, damage)}; {way_out}")
+    if as_json:
+        click.echo(json.dumps(written.as_object()))
+    else:
+        say(f"{file}: entry {written.snapshot.index:,}, {written.size_bytes:,} bytes")
+
+
+@command.command("import", short_help="Begin a new member from a snapshot.")
+@click.argument("file", type=FILE)
+@click.argument("directory", type=DIRECTORY)
+@click.option("--node", help="The id of the new member.  [default: the name of DIRECTORY]")
+@JSON
+def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> None:
+    """Create the data directory DIRECTORY for a new member that begins with the snapshot FILE instead of an empty log.
+
+    Then add the member to the cluster from which the snapshot was taken, as in LocalCluster.add("n4"). The leader sends
+    it only what came after the snapshot, so a large state need not travel over the network.
+
+    Nothing is overwritten: DIRECTORY must be empty or not exist. No member of the snapshot may have the same id. To
+    replace a member that has lost its directory, and with it its votes and acknowledgements, remove it first and take a
+    new snapshot. To make a new cluster after a majority is lost, use quorate restore.
+
+    Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a snapshot, 2 when this member cannot begin
+    with it, or a file cannot be read or written.
+    """
+    with ended_by_errors(file, directory), progress("importing") as told:
+        check_is_vacant(directory)
+        node = directory.resolve().name if node is None else node
+        snapshot = import_snapshot(file, directory, node, told)
+    if as_json:
+        click.echo(json.dumps({"directory": str(directory), "node": node, "index": snapshot.index}))
+    else:
+        say(f"{directory}: {node!r} begins after entry {snapshot.index:,}")
+
+
+def _names(disk: ReadableDirectory) -> list[str]:
+    return [name for name in disk.names() if snapshots.is_snapshot(name)]
+
+
+def _described(directory: Path, damage: DamagedStorage) -> str:
+    return f"{directory / damage.file} is damaged at offset {damage.offset}: {damage.reason}"
+
+
+def _end(directory: Path, damage: list[DamagedStorage]) -> None:
+    """Print the damage and end the command. A node may start in spite of it, so the message does not say otherwise."""
+    for error in damage:
+        say(f"quorate: {_described(directory, error)}")
+    if damage:
+        end(DAMAGED, f"quorate wal verify {directory} says whether the node can start without it")

@@ -1,0 +1,245 @@
+"""`quorate status`: show each node's role and log, and what is wrong."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+import click
+from click.core import ParameterSource
+from rich.box import SIMPLE
+from rich.console import Group
+from rich.live import Live
+from rich.table import Table
+from rich.text import Text
+
+from actors.text import one_line
+from quorate.client.client import Client
+from quorate.client.client_core import EndpointStatus
+from transport_zmq.errors import NotConnected
+from transport_zmq.sockets.address import is_board
+
+from . import tables
+from .asking import NO, as_cell, asks, pause
+
+EVERY_S = 1.0
+CROWDED = 0.9  # share of the maximum number of sessions from which on they are reported
+_PROBLEMS = {
+    "stuck": "makes no progress",
+    "has_lost": "has lost data that it had acknowledged",
+}
+_COLUMNS = ("node", "endpoint", "role", "term", "commit", "applied", "lag", "contact", "disk")
+
+
+@click.command("status")
+@click.option("--watch", is_flag=True, help="Repeat every second, until Ctrl-C.")
+@click.option("--cluster", is_flag=True, help="Ask all members, not only --endpoints.  [default without --endpoints]")
+@asks
+def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster: bool) -> None:
+    """Show the role and log of each node, and what is wrong.
+
+    \b
+    Columns:
+      lag      entries of the leader that the node has not applied
+      contact  time since the node certainly had everything acknowledged
+      disk     size of its data directory
+
+    Problems follow below the table, one per line. They include problems of members that were not asked, as far as the
+    leader knows them. --watch with --json prints one object per second, each in a line.
+
+    \b
+      quorate status --endpoints db1:7201,db2:7201,db3:7201
+
+    \b
+    Exit codes:
+      0  all asked nodes answer, and one of them leads
+      1  an asked node does not answer, or none of them leads
+      2  wrong command line
+    """
+    source = click.get_current_context().get_parameter_source("endpoints")
+    cluster = cluster or source is ParameterSource.DEFAULT
+    if as_json:
+        while True:
+            found = _ask(client, EVERY_S if watch else timeout, cluster)
+            click.echo(json.dumps(_as_object(found)))
+            if not watch:
+                sys.exit(0 if _is_well(found) else NO)
+            sys.stdout.flush()
+            pause(EVERY_S)
+    console = tables.console()
+    if not watch:
+        found = _ask(client, timeout, cluster)
+        console.print(_report(found, cluster))
+        sys.exit(0 if _is_well(found) else NO)
+    while not console.is_terminal:
+        console.print(_report(_ask(client, EVERY_S, cluster), cluster))
+        pause(EVERY_S)
+    with Live(_report(_ask(client, EVERY_S, cluster), cluster), auto_refresh=False) as live:
+        while True:
+            pause(EVERY_S)
+            live.update(_report(_ask(client, EVERY_S, cluster), cluster), refresh=True)
+
+
+def _ask(client: Client, timeout: float, cluster: bool) -> list[EndpointStatus]:
+    """Return the status of the given endpoints, or of all members in the order of their ids."""
+    found = client.status(timeout, cluster=cluster)
+    if cluster:
+        found.sort(key=lambda each: (each.node is None, each.endpoint if each.node is None else each.node["id"]))
+    return found
+
+
+def _is_well(found: list[EndpointStatus]) -> bool:
+    nodes = [status.node for status in found]
+    return None not in nodes and any(node is not None and node["role"] == "leader" for node in nodes)
+
+
+def _as_object(found: list[EndpointStatus]) -> dict[str, Any]:
+    return {
+        "ok": _is_well(found),
+        "nodes": [{"endpoint": each.endpoint, "problem": each.problem, **(each.node or {})} for each in found],
+    }
+
+
+def _report(found: list[EndpointStatus], cluster: bool) -> Group:
+    """Return a table with a row for each endpoint, and a line for each problem.
+
+    Args:
+        found: the endpoints.
+        cluster: whether to add the members that could not be asked.
+    """
+    nodes = [each.node for each in found if each.node is not None]
+    leading = max((node for node in nodes if node["role"] == "leader"), key=lambda node: node["term"], default=None)
+    table = Table(box=SIMPLE, padding=0, show_edge=False, pad_edge=False)
+    for column in _COLUMNS:
+        table.add_column(column, overflow="fold")
+    for each in found:
+        table.add_row(*_row(each, leading))
+    for row in _others(found, leading, cluster):
+        table.add_row(*row)
+    problems = [
+        Text.assemble((one_line(each.node["id"] if each.node else each.endpoint), "bold"), f": {one_line(problem)}")
+        for each in found
+        for problem in _problems(each, leading)
+    ]
+    if not nodes:
+        problems.append(Text(f"No member answers: {NotConnected.advice}."))
+    elif leading is None and len(nodes) == len(found):
+        unasked = {node["leader"] for node in nodes if node.get("leader")} - {node["id"] for node in nodes}
+        problems += [
+            Text.assemble((one_line(id), "bold"), ": leads, but was not asked; --cluster asks all members")
+            for id in sorted(unasked)
+        ]
+    return Group(table, *([""] if problems else []), *problems)
+
+
+def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
+    node, endpoint = each.node, as_cell(each.endpoint)
+    if node is None:
+        return ["?", endpoint, "[red]not reached[/red]", *"-" * 6]
+    if node["role"] == "down":
+        return [as_cell(node["id"]), endpoint, "[red]down[/red]", *"-" * 6]
+    leads = node is leading
+    return [
+        as_cell(node["id"]),
+        endpoint,
+        "[bold green]leader[/bold green]" if leads else _role(node),
+        *(f"{node[number]:,}" for number in ("term", "commit_index", "applied_index")),
+        "-" if leading is None or leads else f"{max(0, leading['commit_index'] - node['applied_index']):,}",
+        _ago(node.get("staleness_ms")),
+        _bytes(node.get("disk_bytes")),
+    ]
+
+
+def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster: bool) -> Iterator[list[str]]:
+    """Yield a row for each member that cannot be asked, with what the leader knows of it.
+
+    That is a board; or, for a moment after its start, a member whose client address the others have not heard yet.
+    """
+    if leading is None:
+        return
+    configuration = leading["configuration"]
+    asked = {each.node["id"] for each in found if each.node is not None}
+    are_all_known = any(each.node is None for each in found)  # one that is not reached may be any of them
+    for follower in leading["followers"]:
+        id = follower["id"]
+        address = configuration["addresses"].get(id, "")
+        if not is_board(address) and (id in asked or are_all_known or not cluster):
+            continue
+        role = (
+            "witness"
+            if id in configuration["witnesses"]
+            else "learner"
+            if id in configuration["learners"]
+            else "follower"
+        )
+        yield [
+            as_cell(id),
+            as_cell(address) if is_board(address) else "not known yet",
+            "[red]not heard[/red]" if _is_missed(follower, leading) else role,
+            *"---",
+            f"{max(0, leading['commit_index'] - follower['match_index']):,}",
+            _ago(follower["silent_ms"]),
+            "-",
+        ]
+
+
+def _role(node: dict[str, Any]) -> str:
+    if node["learner"]:
+        return "learner"
+    return "witness" if node["witness"] else as_cell(node["role"])
+
+
+def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
+    node = each.node
+    if node is None:
+        return [each.problem or "not reached"]
+    problems = []
+    if node.get("why_not_ready"):
+        problems.append(node["why_not_ready"])
+    if node.get("disk_full"):
+        problems.append("the disk is full")
+    if node.get("snapshot_failure"):
+        problems.append(f"the log grows, because its state machine gives no snapshot: {node['snapshot_failure']}")
+    if node.get("diverged"):
+        problems.append(f"replicas have diverged: the state of {', '.join(node['diverged'])} differs; see the runbook")
+    if node.get("transfer"):
+        problems.append(f"hands over to {node['transfer']}")
+    sessions = node.get("sessions")
+    if node["role"] == "leader" and sessions and sessions["open"] >= CROWDED * sessions["most"]:
+        problems.append(f"{sessions['open']:,} of at most {sessions['most']:,} client sessions are in use")
+    if node.get("witness_mode") == "degraded":
+        problems.append("degraded: witnesses stand in for full voters")
+    followers = [] if leading is None else leading["followers"]
+    if node is leading:
+        problems += [
+            f"does not hear {follower['id']}, for {_ago(follower['silent_ms'])}"
+            for follower in followers
+            if _is_missed(follower, node)
+        ]
+    for follower in followers:
+        if follower["id"] == node["id"]:
+            problems += [problem for name, problem in _PROBLEMS.items() if follower.get(name)]
+    return problems
+
+
+def _is_missed(follower: dict[str, Any], leading: dict[str, Any]) -> bool:
+    """Return whether a member has been silent for longer than an election timeout."""
+    return not follower.get("heard", True) and follower["silent_ms"] > leading.get("election_timeout_ms", 0)
+
+
+def _ago(age_ms: int | None) -> str:
+    if age_ms is None:
+        return "-"
+    return f"{age_ms} ms" if age_ms < 10_000 else f"{age_ms // 1000} s"
+
+
+def _bytes(size: float | None) -> str:
+    if size is None:
+        return "-"
+    for unit in ("B", "KiB", "MiB", "GiB"):
+        if size < 1024:
+            return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
+        size /= 1024
+    return f"{size:.1f} TiB"

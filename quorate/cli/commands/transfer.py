@@ -1,0 +1,33 @@
+"""`quorate transfer`: transfer leadership to another member."""
+
+from __future__ import annotations
+
+import click
+
+from quorate.client.client import Client
+
+from .asking import asks, tell
+
+
+@click.command("transfer")
+@click.argument("target", required=False)
+@asks
+def command(client: Client, timeout: float, as_json: bool, target: str | None) -> None:
+    """Transfer leadership to TARGET, or to the best successor.
+
+    Writes wait meanwhile, for about an election timeout at most. If the cluster uses keys, this needs a key with the
+    role admin.
+
+    \b
+      quorate transfer n2
+
+    \b
+    Exit codes:
+      0  another member leads
+      2  wrong command line
+      3  no leader was found in time
+      4  outcome unknown
+      5  refused, or the target did not take over
+    """
+    leader = client.transfer(target, timeout)
+    tell(as_json, {"leader": leader}, f"{leader} leads")

@@ -1,0 +1,62 @@
+"""`quorate watch`: print each change of a key or a prefix."""
+
+from __future__ import annotations
+
+import json
+import sys
+
+import click
+
+from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
+from quorate.client.client import Client
+from quorate.client.watches import Event
+
+from .asking import as_key, as_line, as_value, asks, with_key
+
+
+@click.command("watch")
+@with_key
+@click.option("--prefix", is_flag=True, help="Watch all keys that begin with KEY; an empty KEY matches every key.")
+@click.option(
+    "--from-revision",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="First revision to print; changes are kept for a limited time.  [default: the next change]",
+)
+@asks
+def command(client: Client, timeout: float, as_json: bool, key: bytes, prefix: bool, from_revision: int | None) -> None:
+    """Print each change of KEY, one per line, until Ctrl-C.
+
+    Lines are "REVISION put KEY VALUE" or "REVISION delete KEY", with unprintable characters escaped. With --json each
+    line is an object; "value" is null for a deletion. The watch survives restarts of nodes and changes of leader, and
+    prints every change exactly once. --timeout limits only the start.
+
+    \b
+      quorate watch color
+      quorate watch --prefix config/
+
+    \b
+    Exit codes:
+      2    wrong command line
+      3    no answer in time
+      4    outcome unknown: the cluster may not have started to count changes
+      5    refused, for instance because changes from revision N on are gone
+      130  ended by Ctrl-C
+      141  the reader of the output has closed it
+    """
+    wanted = {"prefix": key} if prefix else {"key": key}
+    with client.watch(**wanted, from_revision=from_revision, timeout=timeout) as watch:
+        for event in watch:
+            click.echo(_as_json(event) if as_json else _as_text(event))
+            sys.stdout.flush()
+
+
+def _as_json(event: Event) -> str:
+    change = "delete" if event.value is None else "put"
+    return json.dumps({"revision": event.revision, "change": change, **as_key(event.key), **as_value(event.value)})
+
+
+def _as_text(event: Event) -> str:
+    if event.value is None:
+        return f"{event.revision} delete {as_line(event.key)}"
+    return f"{event.revision} put {as_line(event.key)} {as_line(event.value)}"

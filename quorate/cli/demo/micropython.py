@@ -1,0 +1,65 @@
+"""Finds the MicroPython that runs the boards of the demonstration."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+from raft.errors import PortableError
+
+PACKAGES = Path(__file__).resolve().parents[3]  # the folder that has `micro` and `raft`
+FETCHED = PACKAGES / ".micropython"  # what `tests/micropython/fetch` brings to a checkout
+OLDEST = (1, 25)
+ASK_VERSION = "import sys; print(sys.implementation.name, *sys.implementation.version[:2])"
+ANSWERS_WITHIN_S = 20.0
+
+
+class NoMicroPython(PortableError):
+    """There is no MicroPython that can run boards; the text says how to get one."""
+
+
+def find(given: str | None = None, fetched: Path = FETCHED) -> str:
+    """Return the absolute path of an interpreter.
+
+    Args:
+        given: its path, or its name on PATH; None to look for one.
+        fetched: where a checkout has its own.
+
+    Raises:
+        NoMicroPython: it is missing, or cannot run boards.
+    """
+    found = shutil.which(given or "micropython")
+    if found is None and given is None:
+        found = next((str(run) for run in sorted(fetched.glob("*/run"))), None)
+    oldest = ".".join(map(str, OLDEST))
+    if found is None:
+        missing = "there is no MicroPython" if given is None else f"{given} is no program"
+        raise NoMicroPython(
+            f"{missing}; install version {oldest} or newer (on Debian 13: apt install micropython), "
+            "or name one with --micropython PATH"
+        )
+    version = _version(found)
+    if version is None or version < OLDEST:
+        is_what = "not MicroPython" if version is None else f"MicroPython {'.'.join(map(str, version))}"
+        raise NoMicroPython(f"{found} is {is_what}; name version {oldest} or newer with --micropython PATH")
+    return os.path.abspath(found)  # boards start in folders of their own
+
+
+def _version(program: str) -> tuple[int, ...] | None:
+    """Return the version of a MicroPython, None of any other program."""
+    try:
+        ran = subprocess.run(
+            [program, "-c", ASK_VERSION],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=ANSWERS_WITHIN_S,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return None
+    name, *version = ran.stdout.split() or [""]
+    return tuple(map(int, version)) if ran.returncode == 0 and name == "micropython" else None

@@ -1,0 +1,277 @@
+"""The `quorate` command."""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import io
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NoReturn
+
+import click
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
+
+DISTRIBUTION = "quorate-raft"
+PACKAGES = ("quorate", "raft", "micro", "actors", "transport_sim", "transport_zmq")
+OURS = f'DISTRIBUTION = "{DISTRIBUTION}"'
+COMMANDS = {
+    "backup": "Write the data of a cluster, or of one member, to a file.",
+    "bench": "Measure the speed of a cluster.",
+    "boards": "Create the files with which boards form a cluster.",
+    "cas": "Store VALUE under KEY if it holds what you expect.",
+    "config": "Show the settings of a daemon.",
+    "debug": "Look into running daemons, and change how much they log.",
+    "delete": "Delete KEY.",
+    "get": "Print the value of KEY.",
+    "keys": "Create keys, and manage the list of allowed ones.",
+    "member": "Show and change the members of a cluster.",
+    "put": "Store VALUE under KEY.",
+    "recover": "Make a new cluster from one survivor when a majority is lost.",
+    "restore": "Make a new cluster from a backup.",
+    "serve": "Run one member of a cluster.",
+    "snapshot": "Inspect, export and import snapshots.",
+    "status": "Show each node's role and log, and what is wrong.",
+    "transfer": "Transfer leadership to another member.",
+    "wal": "Inspect the write-ahead log of a data directory.",
+    "watch": "Print each change of KEY.",
+}
+SIM_COMMANDS = {
+    "check": "Check whether a history of operations is linearizable.",
+    "convert": "Convert a trace for other tools.",
+    "explain": "Draw a trace as a space-time diagram, in one HTML file.",
+    "explore": "Check every state that a small cluster can reach.",
+    "replay": "Repeat a recorded run and compare it with its trace.",
+    "run": "Simulate clusters under faults and check every promise.",
+    "shrink": "Reduce a failing run to the fewest members and faults.",
+    "soak": "Simulate seed after seed until you stop it.",
+}
+SHELLS = ("bash", "fish", "zsh")
+COMPLETE_VARIABLE = "_QUORATE_COMPLETE"  # set by the completion script of a shell when it asks for suggestions
+INTERRUPTED = 130  # the exit code of shells for Ctrl-C
+
+
+def main() -> None:
+    """Run the command line; the entry point of the installed command."""
+    shadow = _shadowed_package()
+    if shadow is not None:
+        sys.stderr.write(f"quorate: {shadow}\n")
+        sys.exit(2)
+    try:
+        sys.exit(cli.main(standalone_mode=False, complete_var=COMPLETE_VARIABLE))
+    except click.ClickException as error:
+        _show(error)
+        sys.exit(error.exit_code)
+    except (click.Abort, KeyboardInterrupt):
+        sys.stderr.write("quorate: interrupted\n")
+        sys.exit(INTERRUPTED)
+    except OSError as error:
+        _end(error)
+
+
+def _end(error: OSError) -> NoReturn:
+    """End the command, because its output cannot be written."""
+    from quorate.cli import output
+
+    output.end(error)
+
+
+def _show(error: click.ClickException) -> None:
+    """Print an error on stderr. It may quote input or a file, so control characters must not reach the terminal."""
+    shown = io.StringIO()
+    error.show(shown)
+    text = shown.getvalue() + _advice(error)
+    if not text.replace("\n", "").isprintable():
+        from actors.text import lines  # only if needed, since this import is slow
+
+        text = lines(text)
+    sys.stderr.write(text)
+
+
+def _advice(error: click.ClickException) -> str:
+    """Say how a command takes a value that begins with "-", if that may be what an unknown option is."""
+    if not isinstance(error, click.NoSuchOption) or error.possibilities or error.ctx is None:
+        return ""
+    command = error.ctx.command
+    if not any(isinstance(each, click.Argument) for each in command.params):
+        return ""
+    values = " ".join(command.collect_usage_pieces(error.ctx)[1:])
+    return f"If it is a value, write -- before the values: {error.ctx.command_path} -- {values}\n"
+
+
+def _shadowed_package() -> str | None:
+    """Describe the package of ours that another one hides or has overwritten, if any: their names are common."""
+    home = Path(__file__).resolve().parents[2]
+    for name in PACKAGES:
+        spec = importlib.util.find_spec(name)
+        found = Path(spec.origin).resolve() if spec is not None and spec.origin is not None else None
+        if found == home / "quorate" / "__init__.py" and OURS not in found.read_text(encoding="utf-8"):
+            return f"another distribution named quorate has overwritten {found}; uninstall both, then install this one"
+        if found != home / name / "__init__.py" or OURS not in found.read_text(encoding="utf-8"):
+            return (
+                f"the package {name!r} that Python finds is not quorate's: {found} shadows the one in {home}.\n"
+                "Rename or move that file, or take its folder off PYTHONPATH. If another distribution brought it,\n"
+                "install quorate in a virtual environment of its own: python3 -m venv .venv, then from quorate's\n"
+                "sources .venv/bin/pip install ."
+            )
+    return None
+
+
+class _Subcommands(click.Group):
+    """A group of commands, most of which are modules in a package. Only the command that runs is imported."""
+
+    def __init__(self, package: str, summaries: dict[str, str], **settings: Any) -> None:
+        super().__init__(**settings)
+        self._modules = {name: f"{package}.{name}" for name in summaries}
+        self._summaries = summaries
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        """Return the names of all commands."""
+        return sorted([*super().list_commands(ctx), *self._modules])
+
+    def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
+        """Return the command of this name, or None."""
+        if name not in self._modules:
+            return super().get_command(ctx, name)
+        command: click.Command = importlib.import_module(self._modules[name]).command
+        return command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write a line for each command."""
+        with formatter.section("Commands"):
+            formatter.write_dl(self._lines())
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
+        """Return the command that the arguments name; if there is none, suggest the most similar one."""
+        name = args[0]
+        if not name.startswith("-") and not ctx.resilient_parsing and self.get_command(ctx, name) is None:
+            from difflib import get_close_matches
+
+            near = get_close_matches(name, self.list_commands(ctx), n=1)
+            ctx.fail(f"No such command {name!r}.{''.join(f' Did you mean {found!r}?' for found in near)}")
+        return super().resolve_command(ctx, args)
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Run the command that the arguments name."""
+        try:
+            result = super().invoke(ctx)
+            print(end="", flush=True)  # what cannot be written must show here, not at Python's end
+        except BrokenPipeError as error:  # click would end with 1, which means "no"
+            _end(error)
+        return result
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """Return the commands and options that begin with a text."""
+        from click.shell_completion import CompletionItem
+
+        known = [CompletionItem(name, help=text) for name, text in self._lines() if name.startswith(incomplete)]
+        return known + click.Command.shell_complete(self, ctx, incomplete)
+
+    def _lines(self) -> list[tuple[str, str]]:
+        own = {name: command.get_short_help_str(80) for name, command in self.commands.items()}
+        return sorted({**own, **self._summaries}.items())
+
+
+@click.group(
+    cls=_Subcommands,
+    package="quorate.cli.commands",
+    summaries=COMMANDS,
+    context_settings={"help_option_names": ["-h", "--help"]},
+)
+@click.version_option(package_name=DISTRIBUTION, prog_name="quorate")
+def cli() -> None:
+    """A replicated key-value store, and Raft for state machines of your own.
+
+    \b
+    See it work:      quorate demo --processes
+    Run a member:     quorate serve --help
+    Store something:  quorate put color blue
+    Try to break it:  quorate sim run --seeds 100
+    Look at a disk:   quorate wal verify DIR
+    Keep a copy:      quorate backup FILE
+    """
+
+
+@cli.command()
+@click.option(
+    "--processes", is_flag=True, help="Run three real daemons on this machine, and kill the leader with SIGKILL."
+)
+@click.option(
+    "--boards", is_flag=True, help="Run five boards as MicroPython processes, and kill the leader and another one."
+)
+@click.option("--micropython", metavar="PATH", help="The MicroPython for --boards; by default the one on PATH.")
+@click.option("--json", "as_json", is_flag=True, help="Print only one JSON object; needs --processes or --boards.")
+def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) -> None:
+    """Watch a cluster of three lose its leader and no data.
+
+    This starts three nodes in one process, writes, kills the leader, writes to the next one, and restarts the old one.
+    Every step checks that no acknowledged write was lost. It takes about ten seconds.
+
+    With --processes the nodes are daemons, as quorate serve runs them. Each has its own process, ports and temporary
+    data directory. A client keeps writing while the leader is killed with kill -9. This takes about twenty seconds.
+
+    With --boards five MicroPython processes run the program of boards, and reach each other by UDP. All take writes
+    while the leader and another one are killed with kill -9, and return. This takes about fifteen seconds.
+
+    Exit code 0 if every check passed, 1 if one failed, 2 if there is no MicroPython, 130 after Ctrl-C.
+    """
+    from rich.console import Console
+
+    if as_json and not (processes or boards):
+        raise click.UsageError("--json needs --processes or --boards")
+    if processes and boards:
+        raise click.UsageError("choose --processes or --boards")
+    if micropython is not None and not boards:
+        raise click.UsageError("--micropython needs --boards")
+    if processes or boards:
+        console, pace_s = Console(quiet=as_json), 0.0 if as_json else 1.2
+        if boards:
+            from quorate.cli.commands.settings_options import refuse
+            from quorate.cli.demo.boards import run as run_boards
+            from quorate.cli.demo.micropython import NoMicroPython, find
+
+            try:
+                interpreter = find(micropython)
+            except NoMicroPython as error:
+                refuse(error)
+            found = run_boards(console, interpreter, pace_s=pace_s)
+        else:
+            from quorate.cli.demo.play import run as run_processes
+
+            found = run_processes(console, pace_s=pace_s)
+        if as_json:
+            import json
+
+            click.echo(json.dumps(found))
+        sys.exit(0 if found["passed"] else 1)
+
+    from quorate.cli.demo.in_process import run
+
+    sys.exit(0 if run(Console()) else 1)
+
+
+@cli.command()
+@click.argument("shell", type=click.Choice(SHELLS))
+def completion(shell: str) -> None:
+    """Print a script with which a shell completes quorate commands.
+
+    \b
+      bash:  quorate completion bash > ~/.local/share/bash-completion/completions/quorate
+      zsh:   quorate completion zsh > ~/.zfunc/_quorate, with ~/.zfunc in fpath before compinit
+      fish:  quorate completion fish > ~/.config/fish/completions/quorate.fish
+
+    For the current shell only: source <(quorate completion bash). Needs bash 4.4 or newer.
+    """
+    from click.shell_completion import get_completion_class
+
+    made = get_completion_class(shell)
+    assert made is not None, shell
+    found = made(cli, {}, "quorate", COMPLETE_VARIABLE)
+    click.echo(found.source_template % found.source_vars())
+
+
+@cli.group(cls=_Subcommands, package="quorate.cli.sim", summaries=SIM_COMMANDS)
+def sim() -> None:
+    """Run clusters in a deterministic simulator, under faults."""

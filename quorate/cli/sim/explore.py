@@ -1,0 +1,241 @@
+"""`quorate sim explore`: check every order of events within small bounds."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from quorate.cli.path_type import PathType
+
+from .numbers import Positive
+from .refusal import refuse
+
+if TYPE_CHECKING:
+    from transport_sim.explore.bounds import Bounds
+    from transport_sim.explore.walk import Limits, Progress, Walk
+
+VIOLATED = 1
+UNUSABLE = 2
+INTERRUPTED = 130  # by Ctrl-C, as in shells
+TERMINATED = 143  # by SIGTERM, as in shells
+
+
+@click.command("explore")
+@click.option("--nodes", type=click.IntRange(1, 4), default=3, show_default=True, help="Members of the cluster.")
+@click.option("--max-terms", type=click.IntRange(1, 8), default=2, show_default=True, help="Terms that may start.")
+@click.option(
+    "--max-timeouts", type=click.IntRange(0, 16), default=3, show_default=True, help="Election timeouts that may fire."
+)
+@click.option(
+    "--max-heartbeats", type=click.IntRange(0, 16), default=1, show_default=True, help="Heartbeat timeouts of leaders."
+)
+@click.option("--max-commands", type=click.IntRange(0, 8), default=1, show_default=True, help="Commands proposed.")
+@click.option(
+    "--max-crashes",
+    type=click.IntRange(0, 8),
+    default=1,
+    show_default=True,
+    help="Crashes. A crashed node may restart with what was durable.",
+)
+@click.option(
+    "--max-drops",
+    type=click.IntRange(0, 8),
+    default=0,
+    show_default=True,
+    help="Messages removed from the network. With 0, every loss is still covered, as a message that never arrives; "
+    "a higher number only adds states.",
+)
+@click.option(
+    "--max-duplicates", type=click.IntRange(0, 8), default=1, show_default=True, help="Messages delivered twice."
+)
+@click.option(
+    "--past-terms",
+    type=click.IntRange(0, 3),
+    default=0,
+    show_default=True,
+    help="Also start from every disk content that this many earlier terms can leave, not only from empty disks.",
+)
+@click.option(
+    "--append-entries", type=click.IntRange(1, 8), default=2, show_default=True, help="Entries per append, at most."
+)
+@click.option("--max-states", type=click.IntRange(min=1), help="Stop after this many states.  [default: no limit]")
+@click.option("--seconds", type=Positive(), help="Stop after this time.  [default: no limit]")
+@click.option(
+    "--jobs", type=click.IntRange(1, 64), help="Worker processes.  [default: as in the checkpoint, or one per core]"
+)
+@click.option(
+    "--checkpoint",
+    "--resume",
+    "checkpoint",
+    type=PathType(dir_okay=False),
+    help="Save the exploration in this file. If the file exists, resume from it.",
+)
+@click.option(
+    "--output",
+    type=PathType(dir_okay=False),
+    help="The file for the trace of a violation.  [default: violation.ndjson]",
+)
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@click.pass_context
+def command(
+    context: click.Context,
+    /,
+    max_states: int | None,
+    seconds: float | None,
+    jobs: int | None,
+    checkpoint: Path | None,
+    output: Path | None,
+    as_json: bool,
+    **bounds: int,
+) -> None:
+    """Visit every state that the real core can reach, in every order of events, within small bounds.
+
+    Unlike any number of random runs, a complete exploration leaves nothing out: within its bounds, no order of
+    messages, timeouts, disk writes and crashes breaks a promise. A violation comes with the shortest path to it, as a
+    trace. The search is breadth-first: the wider the bounds, the longer it takes until an entry is committed.
+    "elections" and "committed" show how far it came. With narrow bounds it gets deeper.
+
+    \b
+    One minute:                quorate sim explore --max-states 5000000
+    Two members, complete:     quorate sim explore --nodes 2 --max-timeouts 2 --max-heartbeats 0 --max-duplicates 0
+    One election, complete,    quorate sim explore --max-terms 1 --max-timeouts 1 --max-heartbeats 0 --max-crashes 0
+    from logs that diverged:       --max-duplicates 0 --max-commands 0 --past-terms 1
+    Overnight:                 quorate sim explore --max-states 50000000 --checkpoint night.explore
+
+    With --checkpoint, progress is saved every minute and at the end, however it ends; the same command resumes it.
+
+    Exit codes: 0 no violation, 1 a promise was broken, 2 wrong usage or an unusable checkpoint, 130 interrupted.
+    """
+    from transport_sim.explore import checkpoint as checkpoints
+    from transport_sim.explore import trace
+    from transport_sim.explore.bounds import Bounds
+    from transport_sim.explore.walk import Limits, Walk
+    from transport_sim.explore.worker_pool import ShareFailed
+
+    ended_by: list[int] = []
+    trace_file = output or Path("violation.ndjson")
+    try:
+        chosen, shares = _as_kept(context, checkpoint, bounds, jobs)
+        walk = Walk(Bounds.of_object(chosen), shares, file=checkpoint)
+        limits = Limits(max_states, seconds, lambda: bool(ended_by))
+        progress = _run(walk, limits, ended_by)
+        if progress.violations:
+            trace.write(trace_file, walk.bounds, progress.violations[0])
+    except (checkpoints.Unusable, ShareFailed) as error:
+        refuse("explore", error)
+    except OSError as error:
+        refuse("explore", f"{error.filename} cannot be written: {error.strerror}")
+    found = _as_object(walk.bounds, progress, trace_file)
+    _print(found, checkpoint)
+    if as_json:
+        click.echo(json.dumps(found))
+    if progress.violations:
+        sys.exit(VIOLATED)
+    if ended_by:
+        sys.exit(TERMINATED if ended_by[0] == signal.SIGTERM else INTERRUPTED)
+
+
+def _as_kept(
+    context: click.Context, file: Path | None, bounds: dict[str, int], jobs: int | None
+) -> tuple[dict[str, int], int]:
+    """Return the bounds and the number of processes; options that were not given come from the checkpoint."""
+    from transport_sim.explore import checkpoint as checkpoints
+
+    if file is None or not file.exists():
+        return bounds, jobs or os.cpu_count() or 1
+    kept = checkpoints.read(file)
+    by_default = click.core.ParameterSource.DEFAULT
+    there = kept.bounds.as_object()
+    chosen = {
+        name: there[name] if context.get_parameter_source(name) == by_default else value
+        for name, value in bounds.items()
+    }
+    return chosen, jobs or kept.jobs
+
+
+def _run(walk: Walk, limits: Limits, ended_by: list[int]) -> Progress:
+    """Explore with a progress bar; Ctrl-C or SIGTERM stops after the current round."""
+    from rich.console import Console
+    from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
+    from rich.progress import Progress as Bar
+
+    def end(number: int, frame: object) -> None:
+        if ended_by:
+            raise KeyboardInterrupt  # the second signal: do not wait for the round
+        ended_by.append(number)
+
+    before = {number: signal.signal(number, end) for number in (signal.SIGINT, signal.SIGTERM)}
+    columns = (TextColumn("exploring"), BarColumn(bar_width=20), TextColumn("{task.fields[seen]}"), TimeElapsedColumn())
+    try:
+        with Bar(*columns, console=Console(stderr=True), transient=True) as bar:
+            task = bar.add_task("", total=limits.states, seen="")
+
+            def show(progress: Progress) -> None:
+                seen = (
+                    f"{progress.states:,} states  {progress.frontier:,} in the queue  depth {progress.depth}  "
+                    f"{_per_second(progress):,}/s"
+                )
+                bar.update(task, completed=progress.states, seen=seen)
+
+            return walk.run(limits, show)
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+def _per_second(progress: Progress) -> int:
+    return int(progress.states / progress.seconds) if progress.seconds else 0
+
+
+def _as_object(bounds: Bounds, progress: Progress, trace_file: Path) -> dict[str, Any]:
+    violations = [
+        {"promise": one.promise, "message": one.message, "steps": len(one.path) - 1} for one in progress.violations
+    ]
+    for one in violations[:1]:
+        one["trace"] = str(trace_file)
+    return {
+        "states": progress.states,
+        "transitions": progress.transitions,
+        "depth": progress.depth,
+        "frontier": progress.frontier,
+        "elections": progress.elections,
+        "committed": progress.committed,
+        "complete": progress.complete,
+        "violations": violations,
+        "seconds": round(progress.seconds, 3),
+        "states_per_second": _per_second(progress),
+        "bounds": bounds.as_object(),
+    }
+
+
+def _print(found: dict[str, Any], checkpoint: Path | None) -> None:
+    from rich.console import Console
+    from rich.table import Table
+
+    from actors.text import lines
+
+    console = Console(stderr=True, highlight=False)
+    table = Table(title="exploration", min_width=46)
+    table.add_column("")
+    table.add_column("total", justify="right")
+    for name in ("states", "transitions", "depth", "frontier", "elections", "committed", "states_per_second"):
+        table.add_row(name.replace("_", " "), f"{found[name]:,}")
+    table.add_row("complete", "yes" if found["complete"] else "no")
+    console.print(table)
+    for one in found["violations"]:
+        console.print(f"{one['promise']} is broken", style="red", end=" ")
+        console.print(f"after {one['steps']} steps: {lines(one['message'])}", markup=False, soft_wrap=True)
+        if "trace" in one:
+            console.print(f"path to it: {one['trace']}", soft_wrap=True)
+    if not found["complete"] and not found["violations"] and checkpoint is not None:
+        console.print(f"saved in {checkpoint}; run the same command to resume", soft_wrap=True)
+
+
+if __name__ == "__main__":
+    command()

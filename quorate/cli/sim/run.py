@@ -1,0 +1,154 @@
+"""`quorate sim run`: simulate clusters under faults."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import sys
+from pathlib import Path
+
+import click
+from rich.console import Console
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+
+from quorate.cli.path_type import PathType
+from transport_sim.faults.kinds import parse_kinds
+from transport_sim.soaking.runner import Plan, Summary, UnwritableHistory, run_seeds
+from transport_sim.traces.writing import UnwritableTrace
+
+from .numbers import Positive
+from .refusal import refuse
+from .storage import storage_option
+from .summary import as_object, print_summary
+
+TERMINATED = 143  # the exit code after SIGTERM, as in shells
+WIDE_ENOUGH = 100  # columns from which the progress bar shows totals, too
+
+
+@click.command("run")
+@click.option("--seed", type=click.IntRange(min=0), help="Run only this seed.")
+@click.option("--seeds", type=click.IntRange(min=1), help="Number of seeds to run.  [default: 100]")
+@click.option("--first-seed", type=click.IntRange(min=0), help="The first seed.  [default: 0]")
+@click.option("--nodes", type=click.IntRange(1, 9), default=5, show_default=True, help="Members of the cluster.")
+@click.option(
+    "--faults",
+    default="all",
+    show_default=True,
+    help="Faults to inject: all, none, or a comma-separated list of latency, drop, duplicate, reorder, partition, "
+    "one-way, bridge, ring, crash, rolling-restart, busy, pause, worst-moment, drift, clock-jump, slow-disk, "
+    "disk-error, disk-full, torn-write, bit-rot, lasting, membership, transfer, usurper.",
+)
+@click.option(
+    "--climate",
+    type=click.Choice(["calm", "lan", "wan", "flaky", "hostile"]),
+    help="Fault profile: how frequent and severe the faults are, from almost none to worse than in any real cluster.  "
+    "[default: drawn for each seed]",
+)
+@storage_option
+@click.option(
+    "--seconds",
+    type=Positive(600),
+    default=20,
+    show_default=True,
+    help="Simulated seconds with faults. After them all faults are healed, and the cluster must recover.",
+)
+@click.option("--jobs", type=click.IntRange(1, 256), help="Worker processes.  [default: one per core]")
+@click.option(
+    "--trace",
+    type=PathType(dir_okay=False),
+    help="With --seed: record every event in this file, for `replay`, `shrink` and `explain`.",
+)
+@click.option(
+    "--history",
+    type=PathType(dir_okay=False),
+    help="With --seed: record the operations of the clients in this file, for `check`.",
+)
+@click.option("--profile", is_flag=True, help="Measure the cost of each check. The runs are the same, but slower.")
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+def command(
+    seed: int | None,
+    seeds: int | None,
+    first_seed: int | None,
+    nodes: int,
+    faults: str,
+    climate: str | None,
+    storage: str | None,
+    seconds: float,
+    jobs: int | None,
+    trace: Path | None,
+    history: Path | None,
+    profile: bool,
+    as_json: bool,
+) -> None:
+    """Simulate clusters under faults and check every promise after every event.
+
+    The seed and these options determine a run completely: a seed that fails once fails again, on any machine.
+
+    Exit codes: 0 every promise held, 1 a promise was broken, 2 wrong usage, 130 interrupted.
+    """
+    try:
+        kinds = parse_kinds(faults)
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--faults") from None
+    if seed is not None and (seeds is not None or first_seed is not None):
+        raise click.UsageError("--seed runs one seed; leave out --seeds and --first-seed, or use them without --seed")
+    if trace is not None and seed is None:
+        raise click.UsageError("--trace records one run; choose it with --seed")
+    if history is not None and seed is None:
+        raise click.UsageError("--history records one run; choose it with --seed")
+    first = first_seed or 0
+    chosen = [seed] if seed is not None else list(range(first, first + (seeds or 100)))
+    plan = Plan(nodes, kinds, seconds, climate, profile, storage)
+    # SIGTERM ends the run like Ctrl-C, so that the worker processes end, too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(TERMINATED))
+    with _Progress(len(chosen)) as progress:
+        try:
+            summary = run_seeds(chosen, plan, jobs or os.cpu_count() or 1, progress.show, trace, history)
+        except (UnwritableTrace, UnwritableHistory) as error:
+            refuse("run", error)
+    given = "".join(f" --{name} {value}" for name, value in (("climate", climate), ("storage", storage)) if value)
+    replays = [
+        f"quorate sim run --seed {violation.seed} --nodes {nodes} --faults {','.join(kinds) or 'none'} "
+        f"--seconds {seconds!r}{given}"
+        for violation in summary.violations
+    ]
+    print_summary(summary, plan, replays)
+    if history is not None:
+        click.echo(f"check it: quorate sim check {history} --model {' '.join(summary.models)}", err=True)
+    if as_json:
+        click.echo(json.dumps(as_object(summary, replays)))
+    sys.exit(1 if summary.violations else 0)
+
+
+class _Progress:
+    """A progress bar on stderr, drawn only on a terminal."""
+
+    def __init__(self, total: int) -> None:
+        console = Console(stderr=True)
+        sums = [TextColumn("{task.fields[seen]}")] if console.width >= WIDE_ENOUGH else []
+        self._bar = Progress(
+            TextColumn("simulating"),
+            BarColumn(bar_width=20),
+            MofNCompleteColumn(),
+            *sums,
+            TimeRemainingColumn(),
+            console=console,
+            transient=True,
+        )
+        self._task = self._bar.add_task("", total=total, seen="")
+
+    def __enter__(self) -> _Progress:
+        self._bar.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._bar.stop()
+
+    def show(self, summary: Summary) -> None:
+        """Show the totals so far."""
+        seen = (
+            f"{sum(summary.faults.values()):,} faults  {summary.elections:,} elections  {summary.commits:,} commits  "
+            f"{len(summary.violations)} violations"
+        )
+        self._bar.update(self._task, completed=summary.runs, seen=seen)

@@ -1,0 +1,61 @@
+"""Backs up a running cluster: one member copies its state, and the client fetches the copy piece by piece."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from actors.client.deadline import Deadline
+from actors.client.requester import Requester
+from actors.errors import NodeStopped
+from actors.runtime.loop import Loop
+from actors.storage.backup_file import BackupFile, BackupWriter, check_is_free
+from raft.driver.requests import Backup
+from raft.errors import ReadFailed
+from raft.membership import Configuration
+from raft.snapshot import Snapshot
+from transport_zmq.errors import BackupCutOff, NotUnderstood, PortOverloaded
+
+from .cluster_connections import ClusterConnections
+from .node_connection import ReadPiece, Reply
+
+
+async def back_up(
+    file: Path, deadline: Deadline, requester: Requester, links: ClusterConnections, loop: Loop, *, force: bool
+) -> BackupFile:
+    """See `Client.backup`."""
+    check_is_free(file, force)
+    await links.about(deadline)
+    # The leader has most to do, so it is asked last.
+    member, index, term, stamp_ms, configuration = await requester.read(_Ask(links), deadline, leader_last=True)
+    snapshot = Snapshot(index, term, stamp_ms, Configuration.decode(configuration))
+    with BackupWriter(file, snapshot, force=force) as writer:
+        await loop.in_thread(writer.begin)
+        end = None
+        while end is None:
+            try:
+                data, end = await loop.outcome(links.submit(member, ReadPiece), None)
+            except (ReadFailed, NodeStopped) as error:
+                raise BackupCutOff(member, error) from None
+            await loop.in_thread(writer.add, data)
+        if end != writer.fingerprint:
+            raise BackupCutOff(member, "what has arrived is not what was sent; try again")
+        return await loop.in_thread(writer.finish)
+
+
+class _Ask:
+    """Makes the request for a copy. If one member refuses where others may not, it is as if its read had failed."""
+
+    def __init__(self, links: ClusterConnections) -> None:
+        self._links = links
+        self._older: set[str] = set()  # the refusals of members that run an older program
+
+    def __call__(self, reply: Reply) -> Backup:
+        return Backup(lambda error, result: reply(self._judged(error), result))
+
+    def _judged(self, error: Exception | None) -> Exception | None:
+        if isinstance(error, NotUnderstood):
+            self._older.add(str(error))
+            others_may_help = len(self._older) < len(self._links.members())
+        else:
+            others_may_help = isinstance(error, PortOverloaded)
+        return ReadFailed(str(error)) if others_may_help else error

@@ -1,0 +1,378 @@
+"""The calls of a client as coroutines. `Client` runs them by gevent, `AsyncClient` by asyncio."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from actors.client.blocking_query import Waiter
+from actors.client.deadline import SOON_S, Deadline, Pause
+from actors.client.requester import Requester, patience_s
+from actors.client.session_client import SessionClient, Startable
+from actors.client.stale_read import StaleRead
+from actors.errors import NodeStopped, NotKeyValue, ResultNotKept, UnknownNode
+from actors.lists import parts
+from actors.machine import declared_name
+from actors.runtime.loop import Loop, TimedOut
+from actors.tracing.client import ClientTracing
+from raft.changes import Change
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
+from raft.errors import InvalidCommand, InvalidConfig, RaftError, ReadFailed, TransferRefused
+from raft.machines import result_codec, session_commands
+from raft.machines.kv import KeyValue
+from raft.machines.session_table import UNSUPPORTED, Reply, SessionLimits
+from transport_zmq.errors import ClientClosed, WrongMachine, doubt_when_closed, in_doubt_when_closed
+from transport_zmq.security.allow_list import AllowList
+from transport_zmq.security.keys import KeyPair, is_key
+from transport_zmq.sockets.address import Address, Resolve
+from transport_zmq.sockets.network import Network
+from transport_zmq.sockets.security import Security
+from transport_zmq.wire.client_codec import STATUS
+
+from .cluster_connections import ClusterConnections
+
+if TYPE_CHECKING:
+    from actors.storage.backup_file import BackupFile
+
+TARGET_S = 2.0  # time in which a new leader may not know yet which voters could take over
+
+
+@dataclass(frozen=True)
+class EndpointAnswer:
+    """What the node at one endpoint has answered.
+
+    Attributes:
+        endpoint: its client address.
+        value: the answer; None if it could not be asked, or has refused.
+        problem: the reason for that; None if it has answered.
+    """
+
+    endpoint: str
+    value: Any
+    problem: str | None
+
+
+@dataclass(frozen=True)
+class EndpointStatus:
+    """The status of the node at one endpoint.
+
+    Attributes:
+        endpoint: its client address.
+        node: the status that the node reports, see `node_info.report`, with more facts; None if it could not be asked.
+        problem: the reason why it could not be asked; None if it could.
+    """
+
+    endpoint: str
+    node: dict[str, Any] | None
+    problem: str | None
+
+
+class ClientCore:
+    """The calls of one client. The caller must make them in the thread of the loop.
+
+    Args:
+        endpoints, machine, keys, server_keys: as for `Client`.
+        loop: the event loop.
+        resolve: resolves host names.
+        tracing: traces commands; None for no traces.
+
+    Raises:
+        InvalidConfig: an argument is out of its bounds.
+        InvalidAddress: an endpoint is not a valid address.
+
+    Attributes:
+        links: the connections to the nodes.
+        keys: the client's own keys, or None.
+        closed: whether `leave` was called.
+        is_key_value: whether the client was created for the built-in key-value store.
+        decode: decodes a result of the state machine from bytes.
+    """
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str],
+        machine: Callable[[], Any] | None,
+        keys: KeyPair | None,
+        server_keys: str | Sequence[str],
+        loop: Loop,
+        resolve: Resolve,
+        tracing: ClientTracing | None = None,
+    ) -> None:
+        addresses = _addresses(endpoints)
+        ways = list(zip(addresses, _keys_for(addresses, keys, server_keys), strict=True))
+        self.keys = keys
+        self.closed = False
+        self._loop = loop
+        self._tracing = tracing
+        self._machine = None if machine is None else machine()
+        self.is_key_value = isinstance(self._machine, KeyValue)
+        self.decode: Callable[[bytes], Any] = getattr(self._machine, "decode_result", result_codec.decode)
+        security = None if keys is None else Security(keys, AllowList(None))
+        self._network = Network(security, resolve=resolve, loop=loop)
+        self.links = ClusterConnections(self._network, ways)
+        self._client = Requester(self.links.members, self.links.submit, self.links)
+        self._session: SessionClient | None = None
+        self._is_checked = False  # whether the cluster is known to have the client's state machine
+
+    def leave(self) -> None:
+        """Close the session and all connections, and release the loop.
+
+        Pending commands end with an unknown outcome. This does not wait until the session is closed: if the cluster
+        does not receive the message, the session expires.
+        """
+        session = None if self._session is None else self._session.leave()
+        if session is not None:
+            self.links.leave(session)
+        self.closed = True
+        self.links.close()
+        self._network.leave()
+
+    def end(self) -> None:
+        """Release what remains after `leave`. This may take a moment, and may be called in any thread."""
+        self._network.end()
+
+    def check_open(self) -> None:
+        """Raise `ClientClosed` after `leave`."""
+        if self.closed:
+            raise ClientClosed
+
+    def check_key_value(self) -> None:
+        """Raise `NotKeyValue` if the client was created for another state machine."""
+        if self.closed:
+            raise ClientClosed
+        if not self.is_key_value:
+            raise NotKeyValue(type(self._machine).__name__)
+
+    # Data
+
+    def propose(self, command: bytes, deadline: Deadline, session: bool) -> Coroutine[Any, Any, Any]:
+        """See `Client.propose`."""
+        call = self._propose(command, deadline, session)
+        return call if self._tracing is None else self._tracing.follow(call)
+
+    async def _propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
+        if type(command) is not bytes:
+            raise InvalidCommand(command)
+        try:
+            if session:
+                client = self._session or await self._open_session(deadline)
+                return self.decode(await client.ask_encoded(command, deadline))
+            await self._check_machine(deadline)
+            reply: Reply = await self._client.ask(partial(Propose, session_commands.plain(command)), deadline)
+        except ClientClosed:
+            raise doubt_when_closed() from None
+        if reply.outcome == UNSUPPORTED:
+            raise ResultNotKept(str(reply.value))
+        assert type(reply.value) is bytes, reply
+        return self.decode(reply.value)
+
+    async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
+        """See `Client.read`."""
+        if consistency not in (LINEARIZABLE, LEASE):
+            raise InvalidConfig("consistency", consistency, f'"{LINEARIZABLE}" or "{LEASE}"; see read_stale')
+        if node is not None or not self._is_checked:
+            return self.decode(await self._read(query, deadline, consistency, node))
+        outcome = self._loop.future()
+        was_sent = self.links.start([Read(query, consistency, outcome.answer)])
+        if was_sent:
+            with suppress(TimedOut, ReadFailed, NodeStopped):
+                return self.decode(await self._loop.outcome(outcome, patience_s(deadline)))
+        return self.decode(await self._read(query, deadline, consistency, None, leader_last=was_sent))
+
+    async def read_stale(self, query: Any, deadline: Deadline, node: str | int | None) -> StaleRead[Any]:
+        """See `Client.read_stale`."""
+        value, staleness_ms = result_codec.decode(await self._read(query, deadline, STALE, node))
+        return StaleRead(self.decode(value), None if staleness_ms is None else staleness_ms / 1000)
+
+    async def waiter(self, deadline: Deadline) -> Waiter:
+        """See `Client.waiter`."""
+        await self._check_machine(deadline)
+        return self.new_waiter()
+
+    def new_waiter(self) -> Waiter:
+        """Do what `waiter` does for a client whose state machine is known to be the right one."""
+        return Waiter(self.links.members, self.links.submit, self.links, self.decode)
+
+    # For pipelines: these calls need no waiting coroutine unless something goes wrong
+
+    def start_proposals(self, commands: Sequence[Startable]) -> None:
+        """Start `propose` with a session for several commands; the `done` of each is called with its outcome.
+
+        Args:
+            commands: each with a timeout of at least `ANSWER_S`, the time that a node has for an answer.
+        """
+        begun_s = time.monotonic()
+        session = None if self.closed else self._session
+        sent = 0 if session is None else session.start_all(commands)
+        for each in commands[sent:]:
+            self._go_on(self._propose_encoded, each, begun_s)
+
+    def start_reads(self, queries: Sequence[Startable]) -> None:
+        """Start linearizable reads, in the same way as `start_proposals` starts commands."""
+        begun_s = time.monotonic()
+
+        def answered(each: Startable, error: Exception | None, result: Any) -> None:
+            if error is None:
+                each.done(None, result)
+            else:
+                self._go_on(self._read_encoded, each, begun_s)
+
+        messages = [Read(each.command, LINEARIZABLE, partial(answered, each)) for each in queries]
+        if self.closed or not self._is_checked or not self.links.start(messages):
+            for each in queries:
+                self._go_on(self._read_encoded, each, begun_s)
+
+    def _go_on(
+        self, ask: Callable[[bytes, Deadline], Coroutine[Any, Any, bytes]], each: Startable, begun_s: float
+    ) -> None:
+        """Continue in a coroutine of its own with a request that could not be sent, or was not served."""
+        if self.closed:
+            each.done(ClientClosed(), None)
+            return
+
+        async def go_on() -> None:
+            try:
+                result = await ask(each.command, Deadline(each.timeout, begun_s))
+            except Exception as problem:
+                each.done(problem, None)
+            else:
+                each.done(None, result)
+
+        self._loop.spawn(go_on)
+
+    # The cluster itself
+
+    async def status(self, deadline: Deadline, cluster: bool) -> list[EndpointStatus]:
+        """See `Client.status`."""
+        found = await self.ask_each(STATUS, None, deadline, cluster)
+        return [EndpointStatus(each.endpoint, each.value, each.problem) for each in found]
+
+    async def ask_each(
+        self, kind: int, argument: str | None, deadline: Deadline, cluster: bool
+    ) -> list[EndpointAnswer]:
+        """Ask the node at each endpoint, or all members, for something that concerns only itself.
+
+        Args:
+            kind: `STATUS`, `LOG_LEVEL` or `DUMP` of `client_codec`.
+            argument: see there.
+            deadline: when to give up.
+            cluster: whether to ask all members.
+        """
+        if cluster:
+            with suppress(RaftError):  # then the status of each endpoint shows the reason
+                await self.links.find_others(Deadline(deadline.left_s / 2))
+        await self.links.settle(deadline)
+        found = []
+        for connection, future in self.links.ask_each(kind, argument, cluster):
+            try:
+                value = await self._loop.outcome(future, deadline.left_s)
+                found.append(EndpointAnswer(str(connection.address), value, None))
+            except (RaftError, TimedOut) as error:
+                problem = connection.problem or ("no answer" if isinstance(error, TimedOut) else str(error))
+                found.append(EndpointAnswer(str(connection.address), None, problem))
+        return found
+
+    async def backup(self, file: str | Path, deadline: Deadline, force: bool) -> BackupFile:
+        """See `Client.backup`."""
+        from .backup import back_up  # few clients need it
+
+        return await back_up(Path(file), deadline, self._client, self.links, self._loop, force=force)
+
+    async def change(self, changes: Sequence[Change], deadline: Deadline) -> None:
+        """See `Client.change`."""
+        with in_doubt_when_closed():
+            await self._client.ask(partial(ChangeMembership, list(changes)), deadline, once=True)
+
+    async def transfer(self, target: str | None, deadline: Deadline) -> str:
+        """See `Client.transfer`."""
+        soon = Deadline(min(TARGET_S, deadline.left_s))
+        moment = Pause(soon, SOON_S)
+        while True:
+            try:
+                with in_doubt_when_closed():
+                    leader: str = await self._client.ask(partial(TransferLeadership, target), deadline)
+                return leader
+            except TransferRefused:
+                # A new leader may choose only a voter from which it has heard since its election.
+                if target is not None or not soon.left_s:
+                    raise
+            await self._loop.sleep(moment.take_s())
+
+    # Internals
+
+    async def _propose_encoded(self, command: bytes, deadline: Deadline) -> bytes:
+        """Apply a command once, and return its encoded result."""
+        try:
+            return await (self._session or await self._open_session(deadline)).ask_encoded(command, deadline)
+        except ClientClosed:
+            raise doubt_when_closed() from None
+
+    async def _open_session(self, deadline: Deadline) -> SessionClient:
+        about = await self._check_machine(deadline)
+        if self._session is None:
+            limits = SessionLimits(window=about.window, timeout_ms=about.timeout_ms)
+            self._session = SessionClient(self._client, limits, self.decode, _in_doubt, self.links.start)
+        return self._session
+
+    async def _read_encoded(self, query: Any, deadline: Deadline) -> Any:
+        return await self._read(query, deadline, LINEARIZABLE, None)
+
+    async def _read(
+        self, query: Any, deadline: Deadline, consistency: str, node: str | int | None, *, leader_last: bool = False
+    ) -> Any:
+        result_codec.encode(query)
+        await self._check_machine(deadline)
+        member = None if node is None else await self._member(node, deadline)
+        return await self._client.read(partial(Read, query, consistency), deadline, member, leader_last=leader_last)
+
+    async def _member(self, node: str | int, deadline: Deadline) -> str:
+        if node not in self.links.members():
+            await self.links.settle(deadline)
+        members = self.links.members()
+        if type(node) is int and 0 <= node < len(members):
+            return members[node]
+        if isinstance(node, str) and node in members:
+            return node
+        raise UnknownNode(node, members)
+
+    async def _check_machine(self, deadline: Deadline) -> Any:
+        about = await self.links.about(deadline)
+        is_namesake = about.machine_name and about.machine_name == declared_name(self._machine)
+        if self._machine is not None and not is_namesake and about.machine != type(self._machine).__name__:
+            raise WrongMachine(str(about.machine), type(self._machine).__name__)
+        self._is_checked = True
+        return about
+
+
+def _in_doubt(error: Exception) -> Exception:
+    """Convert an error of a command: if the client was closed meanwhile, the command's outcome is unknown (C2)."""
+    return doubt_when_closed() if isinstance(error, ClientClosed) else error
+
+
+def _addresses(endpoints: str | Sequence[str]) -> list[Address]:
+    texts = (parts(endpoints) or [""]) if isinstance(endpoints, str) else list(endpoints)
+    addresses = [Address.parse(text.strip()) for text in texts]
+    if not addresses:
+        raise InvalidConfig("endpoints", endpoints, "at least one host:port")
+    return addresses
+
+
+def _keys_for(addresses: list[Address], keys: KeyPair | None, server_keys: str | Sequence[str]) -> list[list[str]]:
+    given = [server_keys] if isinstance(server_keys, str) else list(server_keys)
+    if keys is None and not given:
+        return [[] for _ in addresses]
+    if keys is None or len(given) not in (1, len(addresses)):
+        raise InvalidConfig(
+            "server_keys",
+            given,
+            f"one public key for each of {len(addresses)} endpoints or one for all, given together with `keys`",
+        )
+    for key in given:
+        if not is_key(key):
+            raise InvalidConfig("server_keys", key, "public keys of nodes, each with 40 characters of Z85")
+    return [[key] for key in (given * len(addresses) if len(given) == 1 else given)]

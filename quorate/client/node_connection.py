@@ -1,0 +1,480 @@
+"""The connection of a client to one node."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from itertools import repeat
+from operator import attrgetter
+from typing import Any
+
+from actors.runtime.loop import Stop
+from actors.tracing.context import CURRENT
+from raft.driver.blocking_queries import StopWaiting, WaitFor
+from raft.driver.requests import LEASE, LINEARIZABLE, STALE, Backup, ChangeMembership, Propose, Read, TransferLeadership
+from raft.errors import EntryTooLarge, OutcomeUnknown, RaftError, ReadFailed
+from raft.features import BASE_LEVEL
+from raft.machines import result_codec
+from raft.machines.session_commands import CLOSING_LEVEL, plain
+from transport_zmq.errors import AnotherCluster, NotAdmitted, NotConnected
+from transport_zmq.refusal import Refusal
+from transport_zmq.sockets.address import Address, unknown_names
+from transport_zmq.sockets.alarm import Alarm
+from transport_zmq.sockets.channel import Channel
+from transport_zmq.sockets.client_connection import ANSWER_BYTES, ClientConnection
+from transport_zmq.sockets.connection import Connection, Route
+from transport_zmq.sockets.network import Network
+from transport_zmq.wire.client_answers import encode_changes, error_in, reply_in, value_in
+from transport_zmq.wire.client_codec import (
+    ANSWERS,
+    BACKUP,
+    CHANGE,
+    CONTEXT,
+    DUMP,
+    HELLO,
+    LEAVE,
+    LOG_LEVEL,
+    PIECE,
+    PROPOSE,
+    READ,
+    READ_LEASE,
+    READ_STALE,
+    REQUESTS,
+    STATUS,
+    TRANSFER,
+    UNWATCH,
+    WATCH,
+    RowPacker,
+    RowReader,
+    frame_of,
+    split,
+)
+from transport_zmq.wire.rows import BATCH_ITEMS, FULL_BYTES, OVERHEAD_BYTES
+
+ANSWER_S = 3.0  # time for an answer that needs no waiting; after that, the client avoids the node for a while
+LONG_S = 3600.0  # time for requests that may take long
+BACKUP_S = 60.0  # time to copy a large state, and for each piece of it on a slow connection
+WAIT_S = 60.0  # time of a blocking query; if there is no change by then, the node says so, and the client asks again
+SLACK_S = 10.0  # extra time for that answer to arrive
+FAREWELL_MS = 100  # time for the last message to leave after `close`
+PASSED_OVER_S = 1.0  # time for which a node is avoided, unless it sends something
+LOOK_S = 0.25  # interval of checks for late answers
+
+Reply = Callable[[Exception | None, Any], None]
+Argument = bytes | str | None
+
+_KINDS = {LINEARIZABLE: READ, LEASE: READ_LEASE, STALE: READ_STALE}
+_READS = (READ, READ_LEASE, READ_STALE, WATCH)
+_OF_NODE = (HELLO, STATUS, LOG_LEVEL, DUMP)  # an answer does not show that the node serves its cluster
+_DATA, _REPLY = attrgetter("data"), attrgetter("reply")
+_PLAIN = plain(b"")  # first byte of a command without a session; it is sent only once, so its answer may take long
+
+
+@dataclass(frozen=True)
+class About:
+    """The facts that a node reports when a client connects.
+
+    Attributes:
+        member: its id.
+        machine: the class name of its state machine; None if it has none, or is down.
+        window, timeout_ms: those of `SessionLimits`.
+        frame_bytes: the size of the largest frame that it accepts.
+        leader: the id of the leader, as far as it knows, or None.
+        addresses: the client addresses of members, by id, as far as it knows.
+        keys: the public keys that each member may have, by id; empty without CURVE.
+        feature_level: the feature level of the cluster, as far as it knows. Old nodes do not report it; theirs is the
+            first.
+        traces: whether it wants to know to which trace a command belongs.
+        machine_name: the name that all versions of its state machine share; empty if there is none.
+    """
+
+    member: str
+    machine: str | None
+    window: int
+    timeout_ms: int
+    frame_bytes: int
+    leader: str | None
+    addresses: dict[str, str]
+    keys: dict[str, list[str]]
+    feature_level: int = BASE_LEVEL
+    traces: bool = False
+    machine_name: str = ""
+
+
+class ReadPiece:
+    """Ask a node for the next piece of the backup that it has begun on this connection.
+
+    Args:
+        reply: called once, as reply(error, result), see `server/backups.py`.
+    """
+
+    __slots__ = ("reply",)
+
+    def __init__(self, reply: Reply) -> None:
+        self.reply = reply
+
+
+_Pending = tuple[int, Reply, float]
+"""A pending request: its kind, the function to call with the answer, and the time by which it is due."""
+
+
+class NodeConnection:
+    """Keeps a connection to one node, sends requests and receives the answers.
+
+    Requests from the same iteration of the loop travel in one frame, unless they are large or many. But after an
+    answer that came alone, the next request leaves at once: its caller probably waits for each.
+
+    Args:
+        network: the client's network.
+        address: the node's client address.
+        server_keys: the public keys that the node may have; empty without CURVE.
+        cluster: called with the cluster that a node names, 0 for none, and whether this node has served the client or
+            follows a leader. Returns the cluster that the client uses; raises `AnotherCluster` if they differ.
+        on_change: called when the node can be asked, or was lost.
+
+    Attributes:
+        address: the node's client address.
+        endpoint: the address as text.
+        about: the facts that the node has reported; None while it cannot be asked.
+        member: its id; None while that is not known.
+        refusal: the error if the node refuses this client; None otherwise, or if that is not known.
+        is_elsewhere: whether the node has reported, on the current connection, that it belongs to another cluster.
+    """
+
+    def __init__(
+        self,
+        network: Network,
+        address: Address,
+        server_keys: list[str],
+        cluster: Callable[[int, bool], int],
+        on_change: Callable[[], None],
+    ) -> None:
+        self.address = address
+        self.endpoint = str(address)
+        self.about: About | None = None
+        self.member: str | None = None
+        self.refusal: NotAdmitted | None = None
+        self.is_elsewhere = False
+        self._network = network
+        self._cluster = cluster
+        self._on_change = on_change
+        self._packer = RowPacker()
+        self._reader = RowReader(ANSWER_BYTES)
+        self._pending: dict[int, _Pending] = {}
+        self._last = 0  # number of the last request
+        self._pieces: list[bytes] = []  # encoded requests that were not sent yet
+        self._pieces_bytes = 0
+        self._flush_soon: Stop | None = None
+        self._is_alone = False  # whether the last frame had only one answer, as for a caller who waits for each
+        self._greeted = False  # whether a hello is pending
+        self._candidate = 0  # the cluster that the node names, while the client has not chosen one
+        self._linger_ms = 0
+        self._problem = "no connection"
+        self._passed_over_until_s = 0.0
+        self._bulk_s = 0.0  # when large frames were last on their way
+        self._alarm = Alarm(LOOK_S, self._check_pending, network.loop)
+        self._late_alarm = Alarm(WAIT_S, self._check_pending, network.loop)
+        self._keys: list[str | None] = [*server_keys] if server_keys else [None]
+        self._channel = Channel(address, network.resolve, lambda: self._keys, self._connect, network.loop)
+
+    @property
+    def name(self) -> str:
+        """The id of the node, or its address while the id is not known."""
+        return self.endpoint if self.member is None else self.member
+
+    @property
+    def problem(self) -> str | None:
+        """The reason why the node cannot be asked at present; None if it can."""
+        if self.about is None:
+            return unknown_names(self._channel.unresolved) or self._problem
+        until_s = self._passed_over_until_s
+        return "it does not answer" if until_s and time.monotonic() < until_s else None
+
+    def ask(self, message: Any) -> None:
+        """Send a message of `raft.driver.requests` to the node. Its `reply` gets the error or result, once.
+
+        The result of a read is bytes.
+        """
+        if isinstance(message, StopWaiting):
+            self._stop_waiting(message)
+        elif self._can_be_asked:
+            self._request([message])
+            self._flush_later()
+        else:
+            message.reply(NotConnected(self.name, self.problem or "the connection was just lost"), None)
+
+    def start(self, messages: Sequence[Any]) -> bool:
+        """Send messages if the node can be asked, and return True; otherwise do nothing, and return False.
+
+        Several messages leave at once, and a single one if no others are likely to join it.
+
+        Args:
+            messages: of `raft.driver.requests`, at least one: either commands in a session, or reads of the same
+                consistency.
+        """
+        if not self._can_be_asked:
+            return False
+        self._request(messages)
+        if len(messages) > 1 or (self._is_alone and len(self._pending) == 1):
+            self._send_pieces()
+        else:
+            self._flush_later()
+        return True
+
+    def ask_itself(self, kind: int, argument: str | None, reply: Reply) -> None:
+        """Ask the node for something that concerns only itself: `STATUS`, `LOG_LEVEL` or `DUMP`."""
+        problem = self.problem
+        if problem is not None:
+            reply(NotConnected(self.name, problem), None)
+        else:
+            self._ask(kind, [argument], ANSWER_S, [reply])
+            self._flush_later()
+
+    def greet(self) -> None:
+        """Ask the node to report its facts again. When they arrive, `about` is updated and `on_change` is called."""
+        if self._channel.connected and not self._greeted:
+            self._greeted = True
+            self._ask(HELLO, [None], ANSWER_S, [self._on_hello])
+            self._flush_later()
+
+    def take_keys(self, keys: list[str]) -> None:
+        """Replace the public keys that the node may have, as another node reports them."""
+        if keys and keys != self._keys and self._keys != [None]:
+            self._keys = [*keys]
+            self._channel.reconsider()
+
+    def leave(self, session: int) -> None:
+        """Tell the node, if it understands this, that a session will not be used again. Only `close` may follow."""
+        if self.about is not None and self.about.feature_level >= CLOSING_LEVEL:
+            self._add([self._pack(LEAVE, ANSWER_S, session)])
+            self._send_pieces()
+            self._linger_ms = FAREWELL_MS
+
+    def close(self) -> None:
+        """Close the connection. Pending commands end with an unknown outcome."""
+        self._alarm.cancel()
+        self._late_alarm.cancel()
+        self._channel.close(self._linger_ms)
+        if self._flush_soon is not None:
+            self._flush_soon()
+            self._flush_soon = None
+        self._lose("the client was closed")
+
+    # Requests
+
+    @property
+    def _can_be_asked(self) -> bool:
+        return self.about is not None and not (self._passed_over_until_s and self.problem is not None)
+
+    def _request(self, messages: Sequence[Any]) -> None:
+        """Ask for what these messages want, all of them the same kind of thing."""
+        assert self.about is not None
+        kind, arguments, patience_s = _requests(messages)
+        largest = self.about.frame_bytes - OVERHEAD_BYTES
+        if max(map(len, filter(None, arguments)), default=0) <= largest:
+            self._ask(kind, arguments, patience_s, map(_REPLY, messages))
+        elif len(messages) > 1:
+            for message in messages:
+                self._request([message])
+        else:
+            messages[0].reply(EntryTooLarge(len(arguments[0] or b""), largest), None)
+
+    def _ask(self, kind: int, arguments: Sequence[Argument], patience_s: float, replies: Iterable[Reply]) -> None:
+        until_s = time.monotonic() + patience_s
+        if kind == WATCH:
+            until_s += SLACK_S  # the node itself ends the wait when the time is up
+            self._late_alarm.set()
+        else:
+            self._alarm.set()
+        numbers = range(self._last + 1, self._last + 1 + len(arguments))
+        self._last = numbers[-1]
+        self._pending.update(zip(numbers, zip(repeat(kind), replies, repeat(until_s)), strict=True))
+        rows = zip(repeat(kind), numbers, repeat(int(patience_s * 1000)), arguments)
+        pieces = list(map(self._packer.pack, rows))
+        if kind == PROPOSE and (context := CURRENT.get()) is not None and self.about is not None and self.about.traces:
+            # A number of its own: whoever does not know this kind answers that, and nobody waits for the answer.
+            pieces[0] = self._pack(CONTEXT, 0.001, context.encode()) + pieces[0]
+        self._add(pieces)
+
+    def _pack(self, kind: int, patience_s: float, argument: bytes | int) -> bytes:
+        """Encode a request to which no answer is expected."""
+        self._last += 1
+        return self._packer.pack((kind, self._last, int(patience_s * 1000), argument))
+
+    def _stop_waiting(self, stop: StopWaiting) -> None:
+        """Tell the node, if it has the blocking query, that no one waits for the answer."""
+        for number, (_, reply, _) in list(self._pending.items()):
+            if reply == stop.wait.reply:
+                del self._pending[number]
+                self._add([self._pack(UNWATCH, ANSWER_S, number)])
+                self._flush_later()
+        stop.reply(None, None)
+
+    def _add(self, pieces: list[bytes]) -> None:
+        """Put encoded requests into the next frame; send it first if it is full."""
+        size = sum(map(len, pieces))
+        if len(pieces) > 1 and (len(pieces) > BATCH_ITEMS or size > FULL_BYTES):
+            middle = len(pieces) // 2
+            self._add(pieces[:middle])
+            self._add(pieces[middle:])
+            return
+        if len(self._pieces) + len(pieces) > BATCH_ITEMS or self._pieces_bytes + size > FULL_BYTES:
+            self._send_pieces()
+        self._pieces += pieces
+        self._pieces_bytes += size
+
+    def _flush_later(self) -> None:
+        """Send the next frame in the next iteration of the loop, with all that is added until then."""
+        if self._flush_soon is None:
+            self._flush_soon = self._network.loop.call_soon(self._flush)
+
+    def _flush(self) -> None:
+        self._flush_soon = None
+        self._send_pieces()
+
+    def _send_pieces(self) -> None:
+        pieces, self._pieces, self._pieces_bytes = self._pieces, [], 0
+        if pieces:
+            self._channel.send(frame_of(REQUESTS, self._cluster(0, False), pieces))
+
+    # Answers
+
+    def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
+        def changed() -> None:
+            on_change()
+            self._on_connection()
+
+        return ClientConnection(self._network, route, changed, self._receive, self._on_close, self._refuse)
+
+    def _refuse(self, refusal: NotAdmitted) -> None:
+        self.refusal = refusal
+        self._problem = str(refusal).partition(": ")[2]
+        self._on_change()
+
+    def _on_connection(self) -> None:
+        self.is_elsewhere = False
+        if self._channel.connected:
+            self.refusal = None
+        self._lose("it has not reported its id yet" if self._channel.connected else "the connection was lost")
+        self.greet()
+
+    def _on_close(self) -> None:
+        self._lose("no connection")
+
+    def _receive(self, frame: bytes) -> None:
+        try:
+            cluster, body = split(frame, ANSWERS)
+            self._candidate = 0 if self._cluster(cluster, False) else cluster
+            answers = self._reader.answers(body)
+        except Refusal as refusal:
+            self._network.statistics.refuse(refusal.reason, refusal.detail, str(self.address))
+            return
+        except RaftError as error:
+            self._lose_because(error)
+            return
+        self._passed_over_until_s = 0.0
+        self._is_alone = len(answers) == 1
+        for answer in answers:
+            if answer.number == 0:
+                self._lose_because(error_in(answer))
+                break
+            asked = self._pending.pop(answer.number, None)
+            if asked is None:
+                continue
+            kind, reply, _ = asked
+            try:
+                if kind == PROPOSE:
+                    result: Any = reply_in(answer)
+                else:
+                    result = value_in(answer)
+                    if kind not in _READS:
+                        result = result_codec.decode(result)
+            except RaftError as error:
+                reply(error, None)
+            except (ValueError, TypeError):
+                reply(_doubt(kind, f"{self.name} sent an answer that cannot be read"), None)
+            else:
+                if self._candidate and kind not in _OF_NODE:
+                    self._cluster(self._candidate, True)
+                reply(None, result)
+
+    def _on_hello(self, error: Exception | None, told: Any) -> None:
+        self._greeted = False
+        if error is None:
+            try:
+                self.about = About(**{name: told[name] for name in About.__dataclass_fields__ if name in told})
+                self.member = self.about.member
+                self.is_elsewhere = False
+                if self.about.leader is not None:
+                    self._cluster(self._candidate, True)
+            except TypeError:
+                self._problem = "it uses another version of the protocol"
+            self._on_change()
+
+    # Timeouts and lost connections
+
+    def _check_pending(self) -> None:
+        """Give up requests that were not answered in time, and avoid the node for a while.
+
+        While large frames are on their way, requests and answers wait behind them, and no time counts.
+        """
+        now_s = time.monotonic()
+        if self._channel.carries_bulk:
+            self._bulk_s = now_s
+        for number, (kind, reply, due_s) in list(self._pending.items()):
+            until_s = max(due_s, self._bulk_s + ANSWER_S)
+            if until_s < now_s:
+                del self._pending[number]
+                self._passed_over_until_s = now_s + PASSED_OVER_S
+                reply(_doubt(kind, f"{self.name} did not answer in time"), None)
+        if self.about is None:
+            self.greet()
+        if any(kind != WATCH for kind, _, _ in self._pending.values()):
+            self._alarm.set()
+        elif self._pending:
+            self._late_alarm.set()  # only blocking queries are pending, so it is enough to check rarely
+
+    def _lose_because(self, error: Exception) -> None:
+        is_news = not self.is_elsewhere
+        self.is_elsewhere = isinstance(error, AnotherCluster)
+        self._lose(str(error))
+        if self.is_elsewhere and is_news:
+            self._on_change()
+
+    def _lose(self, why: str) -> None:
+        """Give up all pending requests, because they will not be answered."""
+        self._problem = why
+        self._pieces, self._pieces_bytes = [], 0
+        asked, self._pending = self._pending, {}
+        self._greeted = False
+        if self.about is not None:
+            self.about = None
+            self._on_change()
+        for kind, reply, _ in asked.values():
+            if kind != HELLO:
+                reply(_doubt(kind, f"{self.name}: {why}"), None)
+
+
+def _doubt(kind: int, reason: str) -> RaftError:
+    return OutcomeUnknown(reason) if kind in (PROPOSE, CHANGE, TRANSFER) else ReadFailed(reason)
+
+
+def _requests(messages: Sequence[Any]) -> tuple[int, Sequence[Argument], float]:
+    """Return the kind and the arguments of requests, and the seconds that an answer may take."""
+    message = messages[0]
+    if isinstance(message, Propose):
+        patience_s = LONG_S if message.data[:1] == _PLAIN else ANSWER_S
+        return PROPOSE, list(map(_DATA, messages)), patience_s
+    if isinstance(message, Read):
+        return _KINDS[message.consistency], [result_codec.encode(message.query) for message in messages], ANSWER_S
+    if isinstance(message, WaitFor):
+        return WATCH, [result_codec.encode(message.query)], WAIT_S
+    if isinstance(message, ChangeMembership):
+        return CHANGE, [encode_changes(message.changes)], LONG_S
+    if isinstance(message, Backup):
+        return BACKUP, [None], BACKUP_S
+    if isinstance(message, ReadPiece):
+        return PIECE, [None], BACKUP_S
+    assert isinstance(message, TransferLeadership)
+    return TRANSFER, [message.target], LONG_S

@@ -1,0 +1,309 @@
+"""Pipelines: many pending calls at once, without a greenlet for each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Self
+
+from gevent import get_hub, getcurrent, sleep
+from gevent._hub_local import get_hub_if_exists
+from gevent.event import Event
+from gevent.pool import Pool
+
+from actors.arguments import as_bytes, checked_timeout
+from actors.errors import WrongThread
+from actors.runtime import background
+from actors.runtime.affinity import this_process
+from actors.runtime.gevent_actor import GeventFuture
+from actors.runtime.loop import GEVENT
+from quorate.client.kv_access import checked
+from quorate.client.leases import Lease
+from raft.errors import InvalidCommand, InvalidConfig, RaftError
+from raft.machines import kv_commands
+from raft.machines.kv import DONE, Result
+from raft.machines.kv_commands import OutOfBounds
+from transport_zmq.wire.rows import BATCH_ITEMS
+
+from .node_connection import ANSWER_S
+from .sides import Sides
+
+if TYPE_CHECKING:
+    from .client import Client
+
+UNDER_WAY = 1024  # the most pending commands of a session, by default
+
+Convert = Callable[[Any], Any]
+
+
+class Pipeline:
+    """Sends requests without waiting for the answers, which arrive in futures.
+
+        with client.pipeline() as pipeline:
+            stored = [pipeline.put(key, value) for key, value in pairs]
+        for future in stored:
+            future.get()
+
+    The calls may take effect in any order. The end of the `with` statement waits for all of them, but does not raise
+    their errors; `get` of each future does.
+
+    Commands and reads go to the leader at once, and need no greenlet unless something goes wrong. So they are much
+    cheaper than calls of the client in greenlets of your own, with the same results. That holds in the thread that
+    created both the client and the pipeline. Other threads may use the pipeline, too, but each call costs more there.
+
+    Args:
+        client: the client.
+        sides: its connections.
+    """
+
+    def __init__(self, client: Client, sides: Sides) -> None:
+        self._client = client
+        self._sides = sides
+        self._side = sides.here()
+        self._calls = self._side.core
+        self._process = this_process()
+        self._hub: Any = get_hub() if self._side.is_direct else self  # only where it runs may calls be direct
+        self._commands = _Batch(client.propose, self._calls.start_proposals)
+        self._queries = _Batch(client.read, self._calls.start_reads)
+        self._under_way = 0  # the number of pending commands and queries without a greenlet
+        self._one_ended: Event | None = None  # set when one of them ends; None if nobody waits for that
+        self._pool = Pool(UNDER_WAY)
+        self._pool_of_others: Pool | None = None  # lives in the background thread
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.wait()
+
+    def call(self, method: Callable[..., Any], *arguments: Any, **settings: Any) -> GeventFuture[Any]:
+        """Start any call of the client. This waits only while too many calls are pending.
+
+            future = pipeline.call(client.range, "a", "b")
+
+        Args:
+            method: a method of the client.
+            *arguments: its arguments.
+            **settings: its keyword arguments.
+
+        Returns:
+            A future. Its `get` returns the result of the call, or raises its error.
+        """
+        is_direct = self._is_direct()
+        future: GeventFuture[Any] = GeventFuture() if is_direct else _FutureOfThreads()
+
+        def run() -> None:
+            try:
+                future.set(method(*arguments, **settings))
+            except Exception as error:
+                future.answer(error, None)
+
+        if is_direct:
+            self._pool.spawn(run)
+        else:
+            background.call(lambda: self._spawn_for_others(run))
+        return future
+
+    def put(
+        self,
+        key: bytes | str,
+        value: bytes | str,
+        timeout: float = 5.0,
+        *,
+        lease: int | Lease = 0,
+        ttl: float | None = None,
+    ) -> GeventFuture[None]:
+        """Start `Client.put`, and return a future."""
+        if lease or ttl is not None:
+            return self.call(self._client.put, key, value, timeout, lease=lease, ttl=ttl)
+        try:
+            self._calls.check_key_value()
+            command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
+        except (RaftError, OutOfBounds) as error:
+            return _failed(error)
+        return self._start(self._commands, command, timeout, _nothing)
+
+    def get(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bytes | None]:
+        """Start `Client.get`, and return a future with the value."""
+        try:
+            self._calls.check_key_value()
+            query = kv_commands.get(as_bytes("key", key))
+        except (RaftError, OutOfBounds) as error:
+            return _failed(error)
+        return self._start(self._queries, query, timeout, _value)
+
+    def delete(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bool]:
+        """Start `Client.delete`, and return a future with its result."""
+        try:
+            self._calls.check_key_value()
+            command = kv_commands.delete(as_bytes("key", key))
+        except (RaftError, OutOfBounds) as error:
+            return _failed(error)
+        return self._start(self._commands, command, timeout, _was_there)
+
+    def cas(
+        self, key: bytes | str, expected: bytes | str | None, value: bytes | str, timeout: float = 5.0
+    ) -> GeventFuture[bool]:
+        """Start `Client.cas`, and return a future with its result."""
+        try:
+            self._calls.check_key_value()
+            known = None if expected is None else as_bytes("expected", expected)
+            command = kv_commands.cas(as_bytes("key", key), known, as_bytes("value", value))
+        except (RaftError, OutOfBounds) as error:
+            return _failed(error)
+        return self._start(self._commands, command, timeout, _is_done)
+
+    def propose(self, command: bytes, timeout: float = 5.0) -> GeventFuture[Any]:
+        """Start `Client.propose` with a session, and return a future with its result."""
+        if type(command) is not bytes:
+            return _failed(InvalidCommand(command))
+        return self._start(self._commands, command, timeout, _as_it_is)
+
+    def wait(self) -> None:
+        """Wait until all calls have ended. Other threads than the client's wait only for calls from such threads."""
+        if self._is_direct():
+            while self._under_way or len(self._pool):
+                self._wait_for_one()
+                self._pool.join()
+        if self._pool_of_others is not None:
+            background.call(self._pool_of_others.join)
+
+    # Internals
+
+    def _is_direct(self) -> bool:
+        """Whether this thread has the connections and the loop for which this was made.
+
+        Raises:
+            WrongThread: this is a fork of the process that made it, where nothing under way is ever answered.
+        """
+        if self._process is not this_process():
+            raise WrongThread(None, "pipeline")
+        return self._side.is_direct and self._sides.here() is self._side
+
+    def _spawn_for_others(self, run: Callable[[], None]) -> None:
+        if self._pool_of_others is None:
+            self._pool_of_others = Pool(UNDER_WAY)
+        self._pool_of_others.spawn(run)
+
+    def _start(self, batch: _Batch, request: bytes, timeout: float, convert: Convert) -> GeventFuture[Any]:
+        """Let a request leave with others, and return its future. This waits only while too many are pending."""
+        try:
+            checked_timeout(timeout)
+        except InvalidConfig as error:
+            return _failed(error)
+        # Without a greenlet, a short timeout would not be noticed.
+        if get_hub_if_exists() is not self._hub or timeout < ANSWER_S:
+            return self.call(lambda: convert(batch.ask(request, timeout)))
+        while self._under_way >= UNDER_WAY and getcurrent() is not self._hub:
+            self._wait_for_one()
+        call = _Call(request, timeout, convert, self._end)
+        calls = batch.calls
+        if not calls:
+            GEVENT.call_soon(batch.send)
+        self._under_way += 1
+        calls.append(call)
+        if len(calls) >= BATCH_ITEMS:  # the nodes can begin while the caller goes on
+            if getcurrent() is self._hub:
+                batch.send()
+            else:
+                sleep(0)  # the loop sends them, where Ctrl-C cannot leave that half done
+        return call
+
+    def _wait_for_one(self) -> None:
+        """Wait until a request without a greenlet has ended, if there is one."""
+        if self._under_way:
+            if self._one_ended is None:
+                self._one_ended = Event()
+            self._one_ended.wait()
+
+    def _end(self, call: _Call, error: Exception | None, encoded: Any) -> None:
+        self._under_way -= 1
+        if self._one_ended is not None:
+            self._one_ended.set()
+            self._one_ended = None
+        value = None
+        if error is None:
+            try:
+                value = call.convert(self._calls.decode(encoded))
+            except Exception as problem:  # a user's `decode_result` may raise any error
+                error = problem
+        call.answer(error, value)
+
+
+class _Batch:
+    """Requests of one kind that leave together.
+
+    Args:
+        ask: sends one such request in the usual way, and waits for the answer.
+        start: sends many without waiting.
+
+    Attributes:
+        ask: see above.
+        calls: those that have not left yet.
+    """
+
+    def __init__(self, ask: Callable[[bytes, float], Any], start: Callable[[list[_Call]], None]) -> None:
+        self.ask = ask
+        self.calls: list[_Call] = []
+        self._start = start
+
+    def send(self) -> None:
+        """Send them."""
+        calls, self.calls = self.calls, []
+        if calls:
+            self._start(calls)
+
+
+class _Call(GeventFuture[Any]):
+    """A request without a greenlet, and the future for its result.
+
+    Attributes:
+        command, timeout: see `session_client.Startable`.
+        convert: makes the result of the call from that of the state machine.
+    """
+
+    def __init__(self, command: bytes, timeout: float, convert: Convert, end: Callable[..., None]) -> None:
+        self.command = command
+        self.timeout = timeout
+        self.convert = convert
+        self._end = end
+
+    def done(self, error: Exception | None, encoded: Any) -> None:
+        """Set the result."""
+        self._end(self, error, encoded)
+
+
+class _FutureOfThreads(GeventFuture[Any]):
+    """A value that comes in the background thread, and for which any thread may wait."""
+
+    def get(self, *, timeout: float | None = None) -> Any:
+        """See `GeventFuture`."""
+        get = partial(super().get, timeout=timeout)
+        return get() if self._is_set else background.call(get)
+
+
+def _failed(error: Exception) -> GeventFuture[Any]:
+    future: GeventFuture[Any] = GeventFuture()
+    future.answer(error, None)
+    return future
+
+
+def _as_it_is(result: Any) -> Any:
+    return result
+
+
+def _nothing(result: Result) -> None:
+    checked(result)
+
+
+def _value(result: Result) -> bytes | None:
+    value: bytes | None = checked(result).value
+    return value
+
+
+def _was_there(result: Result) -> bool:
+    return checked(result).value is not None
+
+
+def _is_done(result: Result) -> bool:
+    return checked(result).outcome == DONE

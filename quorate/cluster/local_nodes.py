@@ -1,0 +1,324 @@
+"""The nodes of a local cluster, which are created and removed while the cluster runs."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from typing import Any
+
+import gevent
+from pykka import Future
+
+from actors.errors import AlreadyRunning, NodeStopped, NoMoreNodes, UnknownNode
+from actors.machine import make_machine
+from actors.metrics.metrics import Metrics
+from actors.metrics.node import NodeMetrics
+from actors.ports import Storage
+from actors.runtime.gevent_actor import GeventFuture
+from actors.runtime.timers import ClusterClock, MonotonicClock
+from actors.storage.directory import DirectoryStorage
+from actors.storage.factories import StorageFactory
+from actors.supervision.leadership import Leadership
+from actors.supervision.node import NodeActor
+from actors.supervision.supervisor import MemberStatus, Request, Supervisor
+from raft.config import Config
+from raft.errors import InvalidConfig
+from raft.events.observer import DEBUG, ESSENTIAL
+from raft.machines.protocols import StateMachine
+from raft.machines.session_table import SessionLimits
+from raft.membership import Configuration
+
+from .local_transport import LocalNetwork, LocalTransport
+
+MAX_NODES = 9  # more would not make a cluster safer, only slower
+
+
+class LocalNode:
+    """One node, running or down.
+
+    Attributes:
+        id: its id.
+        witness: whether it votes without a state machine (contract M8).
+        configuration: the members of a new cluster; None if others add the node later, or its storage was erased.
+        storage: survives crashes of the node.
+        config: its own settings; None for those of the cluster.
+        machine: the state machine of its last run; None for a witness.
+        supervisor: starts and stops it.
+        has_run: whether this cluster has started it before.
+    """
+
+    def __init__(self, id: str, witness: bool, configuration: Configuration | None, storage: Storage) -> None:
+        self.id = id
+        self.witness = witness
+        self.configuration = configuration
+        self.storage = storage
+        self.config: Config | None = None
+        self.machine: StateMachine | None = None
+        self.has_run = False
+        self.supervisor: Supervisor
+
+
+class LocalNodes:
+    """All nodes of a cluster, and what they share: network, clock and settings.
+
+    Args:
+        make_machine: makes a fresh state machine.
+        config: timeouts and limits.
+        limits: limits of client sessions that apply until the log sets others.
+        wanted_limits: limits of client sessions that a leader writes to the log.
+        seed: decides in which order election timeouts expire; random when None.
+        watch: called with every event of every node except messages, or None.
+        factory: makes the nodes' storages.
+        metrics: what to measure; nothing when None.
+
+    Attributes:
+        network: delivers their messages.
+        leadership: knows the leader.
+        clock: their common clock.
+    """
+
+    def __init__(
+        self,
+        make_machine: Callable[[], StateMachine],
+        config: Config,
+        limits: SessionLimits,
+        wanted_limits: SessionLimits,
+        seed: int | None,
+        watch: Callable[[object], None] | None,
+        factory: StorageFactory,
+        metrics: Metrics | None = None,
+    ) -> None:
+        self.network = LocalNetwork()
+        self.leadership = Leadership()
+        # Half a heartbeat: a standstill of the program brings no node nearer to its election timeout than that.
+        self.clock = ClusterClock(max(1, config.heartbeat_interval_ms // 2), MonotonicClock())
+        self._make_machine = make_machine
+        self._config = config
+        self._limits = limits
+        self._wanted_limits = wanted_limits
+        self._watch = watch
+        self._factory = factory
+        self._metrics = metrics
+        self._next_seed = secrets.randbits(30) if seed is None else seed
+        self._nodes: dict[str, LocalNode] = {}
+        self._settles = False  # whether `join` may still begin to sync their storages
+        self._named = 0  # the number in the last id that was chosen here
+
+    # Which nodes there are
+
+    @property
+    def ids(self) -> tuple[str, ...]:
+        """The ids of all nodes, in the order in which they were created."""
+        return tuple(self._nodes)
+
+    def __getitem__(self, id: str) -> LocalNode:
+        return self._nodes[id]
+
+    def __contains__(self, id: str) -> bool:
+        return id in self._nodes
+
+    def named(self, node: object) -> str:
+        """Return the id of a node that is given by id or by position.
+
+        Raises:
+            UnknownNode: there is no such node.
+        """
+        ids = self.ids
+        if type(node) is int and 0 <= node < len(ids):
+            return ids[node]
+        if isinstance(node, str) and node in self._nodes:
+            return node
+        raise UnknownNode(node, ids)
+
+    def new_id(self) -> str:
+        """Return a free id that was not returned before."""
+        while True:
+            self._named += 1
+            id = f"n{self._named}"
+            if id not in self._nodes:
+                return id
+
+    def create(self, id: str, *, witness: bool, configuration: Configuration | None) -> None:
+        """Create a node with its storage, which may hold data of an earlier run. The node is not started.
+
+        Raises:
+            NoMoreNodes: there are `MAX_NODES` already.
+        """
+        if len(self._nodes) >= MAX_NODES:
+            raise NoMoreNodes(MAX_NODES)
+        storage = self._factory.make(id, witness, configuration, self._limits, self._cluster_ids())
+        node = LocalNode(id, witness, configuration, storage)
+
+        def spawn(on_down: Callable[[BaseException | None], None]) -> NodeActor:
+            return self._spawn(node, on_down)
+
+        node.supervisor = Supervisor(id, spawn, self.leadership.forget)
+        self._nodes[id] = node
+
+    def drop(self, id: str) -> None:
+        """Stop a node if it runs, and delete it with its stored data."""
+        self._factory.discard(id, self._take_out(id).storage)
+
+    def undo_create(self, id: str) -> None:
+        """Stop and delete a node that did not become a member; data that `create` found in its storage stays."""
+        self._factory.undo_make(id, self._take_out(id).storage)
+
+    def erase(self, id: str) -> None:
+        """Give a node that is down an empty storage.
+
+        Raises:
+            AlreadyRunning: the node runs.
+        """
+        node = self._nodes[id]
+        if node.supervisor.running:
+            raise AlreadyRunning(id)
+        self._factory.discard(id, node.storage)
+        node.storage = self._factory.make(id, node.witness, None, self._limits)
+        node.configuration = None
+
+    def configure(self, id: str, config: Config) -> None:
+        """Give a node that is down settings of its own.
+
+        Raises:
+            InvalidConfig: `config` is not a `Config`.
+            AlreadyRunning: the node runs.
+        """
+        if not isinstance(config, Config):
+            raise InvalidConfig("config", config, "a Config or None")
+        if self._nodes[id].supervisor.running:
+            raise AlreadyRunning(id)
+        self._nodes[id].config = config
+
+    # What the nodes do
+
+    def start(self, id: str) -> None:
+        """Start a node from its storage; raises like `Supervisor.start`.
+
+        If nothing is ever synced, the storage is empty after the node's first run, and the node waits to be added
+        again (contract D6).
+        """
+        node = self._nodes[id]
+        if node.has_run and self._factory.forgets:
+            self.erase(id)
+        node.has_run = True
+        node.supervisor.start()
+
+    def ask(self, id: str, request: Request) -> Future[Any]:
+        """Send a request to a node; the future receives the reply, or `NodeStopped`."""
+        node = self._nodes.get(id)
+        if node is not None:
+            return node.supervisor.ask(request)
+        future: GeventFuture[Any] = GeventFuture()
+        future.answer(NodeStopped(id, "it was removed"), None)
+        return future
+
+    def statuses(self) -> list[MemberStatus]:
+        """Return the status of each node."""
+        return [node.supervisor.status() for node in self._nodes.values()]
+
+    @property
+    def machine(self) -> StateMachine:
+        """The state machine of some node; at least one node always has one."""
+        return next(node.machine for node in self._nodes.values() if node.machine is not None)
+
+    def close(self) -> None:
+        """Stop every node. May be called again, for example after Ctrl-C has interrupted it."""
+        self.clock.close()
+        supervisors = [node.supervisor for node in self._nodes.values()]
+        for supervisor in supervisors:
+            if supervisor.running:
+                supervisor.crash()
+
+    def join(self, patience_s: float) -> None:
+        """Wait until the greenlets of all stopped nodes have ended, and release their storages.
+
+        Args:
+            patience_s: for how many seconds this may begin to sync stored data, so that the next start need not write
+                the end of each log again; 0 to sync nothing.
+        """
+        self._settles = patience_s > 0  # also limits syncs that an earlier call has begun
+        alarm = gevent.spawn_later(patience_s, self._stop_settling)
+        try:
+            nodes = list(self._nodes.values())
+            for node in nodes:
+                node.supervisor.join()
+                if self._settles and node.supervisor.status().failure is None:
+                    self._factory.begin_settling(node.storage, lambda: self._settles)
+            for node in nodes:
+                self._factory.release(node.storage)
+        finally:
+            alarm.kill(block=False)
+
+    # Internals
+
+    def _take_out(self, id: str) -> LocalNode:
+        """Stop a node if it runs, and remove it from the nodes."""
+        supervisor = self._nodes[id].supervisor
+        if supervisor.running:
+            supervisor.crash()
+        node = self._nodes.pop(id)
+        supervisor.join()
+        if self._metrics is not None:
+            self._metrics.forget(id)
+        return node
+
+    def _cluster_ids(self) -> set[int]:
+        """Return the cluster ids that the running nodes know: several until they have agreed on one."""
+        return {status.raft.configuration.cluster for status in self.statuses() if status.raft is not None} - {0}
+
+    def _stop_settling(self) -> None:
+        self._settles = False
+
+    def _spawn(self, node: LocalNode, on_down: Callable[[BaseException | None], None]) -> NodeActor:
+        machine = None if node.witness else make_machine(self._make_machine)
+        config = self._config if node.config is None else node.config
+        if self._factory.may_lose_acknowledged:
+            config = config.replaced(may_lose_acknowledged=1)
+        metrics = None if self._metrics is None else self._metrics.of_node(node.id)
+        if self._metrics is not None and isinstance(node.storage, DirectoryStorage) and node.storage.fsyncs is None:
+            node.storage.fsyncs = self._metrics.of_disk(node.id, node.storage.directory)
+        actor = NodeActor.spawn(
+            node.id,
+            node.configuration,
+            config,
+            self._next_seed,
+            clock=self.clock,
+            storage=node.storage,
+            transport=LocalTransport(self.network, node.id),
+            machine=machine,
+            limits=self._limits,
+            wanted_limits=self._wanted_limits,
+            observer=Watcher(node.supervisor, self.leadership, self._watch, metrics),
+            on_down=on_down,
+            metrics=metrics,
+        )
+        self._next_seed += 1
+        self.leadership.begin(node.id, actor.status().configuration)
+        node.machine = machine
+        return actor
+
+
+class Watcher:
+    """Passes the events of one node to everything that observes it; the port `Observer` of `actors.ports`."""
+
+    def __init__(
+        self,
+        supervisor: Supervisor,
+        leadership: Leadership,
+        watch: Callable[[object], None] | None,
+        metrics: NodeMetrics | None = None,
+    ) -> None:
+        self._supervisor = supervisor
+        self._leadership = leadership
+        self._watch = watch
+        self._metrics = metrics
+        self.level = DEBUG if watch is not None else ESSENTIAL if metrics is None else metrics.level
+
+    def observe(self, event: object) -> None:
+        """Pass an event on."""
+        self._supervisor.observe(event)
+        self._leadership.observe(event)
+        if self._metrics is not None:
+            self._metrics.observe(event)
+        if self._watch is not None:
+            self._watch(event)

@@ -1,0 +1,228 @@
+"""Old import paths, so that programs written for an earlier release keep working. Nothing else uses them.
+
+When `import` cannot find a module, it is looked up in `MOVED` and replaced by an empty module that forwards to the new
+one. Importing `quorate`, `actors`, `storage` or a transport installs that lookup; `raft` cannot, as it imports nothing.
+"""
+
+import sys
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import ModuleType
+
+MOVED = {
+    ("", "raft"): "storage",
+    ("actors", "actors.client"): "session_client stale_read waiter=blocking_query",
+    ("actors", "actors.runtime"): "interrupts=sigint loop references threads=affinity timers",
+    ("actors", "actors.supervision"): "handing_over=supervisor leadership node restorer supervisor",
+    ("actors", "quorate"): "recipes",
+    ("actors", "quorate.cli"): "commands",
+    ("actors", "quorate.cli.demo"): "demo=in_process",
+    ("actors", "quorate.client"): "kv_access kv_calls leases ranges transactions watches",
+    (
+        "actors",
+        "quorate.cluster",
+    ): "cluster=local_cluster fault_calls=local_cluster local_nodes local_transport member_calls=local_cluster",
+    ("actors", "raft.machines"): (
+        "chunks=snapshot_reader kv kv_commands kv_contents=kv_snapshot kv_history kv_leases kv_order=kv_ranges "
+        "kv_transactions results=result_codec session_commands session_table sessions"
+    ),
+    (
+        "actors.client",
+        "quorate.client",
+    ): "async_kv async_kv_calls awaited kv_access kv_calls leases ranges transactions watches",
+    ("actors.cluster", "actors.supervision"): "leadership node restorer supervisor",
+    ("actors.cluster", "quorate.cli.demo"): "demo=in_process",
+    ("actors.cluster", "quorate.cluster"): "background_cluster local_cluster local_nodes local_transport",
+    ("actors.commands", "quorate.cli"): "number_range output path_type",
+    (
+        "actors.commands",
+        "quorate.cli.commands",
+    ): "backup common=offline founding=offline opened=offline recover restore snapshot wal",
+    ("actors.recipes", "quorate.recipes"): (
+        "barrier clients counter election errors front_waiter holders keeper=lease_keepalive lease_keepalive "
+        "line=wait_queue lock prefix_cache turn=holders view=prefix_cache wait_queue=holders"
+    ),
+    ("actors.runtime", "actors.runtime"): "home=affinity",
+    ("actors.storage", "actors.storage"): (
+        "content=transfers entries=address_file findings=recovery_log founding=bootstrap numbers=bootstrap "
+        "pace=disk_latency places=factories reading=real_disk upkeep=background_sync"
+    ),
+    ("quorate", "quorate.cli"): "command_line=main standard_error",
+    ("raft", "raft"): (
+        "election_messages=messages log_messages=messages losses=leader message=messages news=commit_notice "
+        "room=disk_space round_messages=messages succession=leadership_transfer transfer=leadership_transfer "
+        "upgrade=features"
+    ),
+    ("raft", "raft.driver"): (
+        "actor blocking_queries due=log_timer log_timer machine_reads ports requests restoring "
+        "routine=deferred_responses saving=snapshot_schedule waiting=blocking_queries"
+    ),
+    (
+        "raft",
+        "raft.events",
+    ): "debug_events=observer event=observer info_events=observer null_tracer observer tracer watch=tracer",
+    ("raft", "raft.members"): (
+        "eligibility founder=bootstrap identity lost=leader_loss machine_versions recovery removal "
+        "restraint=eligibility state_comparison witness"
+    ),
+    ("storage", "raft.storage"): (
+        "ballot closing codec disk errors files fingerprint identity log recovery renewal scan segment snapshots store "
+        "walk"
+    ),
+    ("transport_sim", "quorate.cli"): "commands=sim",
+    ("transport_sim", "transport_sim"): "heirs=neighbour stage=scenario trial=user_test",
+    ("transport_sim", "transport_sim.checks"): (
+        "ages audit chains committed conditions cost durability health invariants levels liveness "
+        "mandates=membership_requests parts quorums session_model situations spotter=coverage standing=removals "
+        "transfers"
+    ),
+    ("transport_sim", "transport_sim.faults"): (
+        "aim=targeted_faults climate=fault_profile injector lasting lull=idle_period operator partitions replacement "
+        "rolling usurper=lease_attack"
+    ),
+    ("transport_sim", "transport_sim.soaking"): "journal runner soak",
+    ("transport_sim", "transport_sim.workloads"): "caller links processes requests",
+    ("transport_sim", "transport_sim.world"): (
+        "accidents agreement alarms application byte_disk chance=rng clock delays disk disk_worker faulty_disk host "
+        "ledger=decision_log loop machine network outcomes past=initial_state places programs restorer roll=membership "
+        "runtime scheduler shadow=checker_state space stored_disk stored_space traffic"
+    ),
+    (
+        "transport_sim.commands",
+        "quorate.cli.sim",
+    ): "check convert explain explore numbers refusal replay run shrink soak storage summary",
+    (
+        "transport_sim.explore",
+        "transport_sim.explore",
+    ): "crew=worker_pool lanes=symmetry_hash pasts=initial_states together=cross_member_checks",
+    ("transport_sim.histories", "transport_sim.histories"): "prospects=pruning",
+    ("transport_sim.traces", "transport_sim.replay"): "replaying shrinking",
+    ("transport_sim.workloads", "transport_sim.workloads"): "asker=product_client",
+    ("transport_sim.world", "transport_sim.world"): "roll=membership",
+    ("transport_zmq", "quorate"): "daemon",
+    ("transport_zmq", "quorate.cli"): "bench commands demo",
+    ("transport_zmq", "quorate.client"): (
+        "admin_calls async_admin_calls async_client async_kv async_kv_calls asyncio_loop client "
+        "client_calls=client_core link=node_connection links=cluster_connections pipeline"
+    ),
+    ("transport_zmq", "quorate.daemon"): "local_daemons maelstrom",
+    ("transport_zmq", "transport_zmq.peers"): "peer",
+    ("transport_zmq", "transport_zmq.security"): "allow_list allow_list_file keys",
+    (
+        "transport_zmq",
+        "transport_zmq.server",
+    ): "caller=client_session client_port client_room=admission report=node_info translation watches",
+    ("transport_zmq", "transport_zmq.sockets"): (
+        "address alarm allocated client_connection client_listener connection inbound lane=channel listener monitor "
+        "network watcher"
+    ),
+    ("transport_zmq", "transport_zmq.wire"): "client_answers client_codec codec frame framing limits versions",
+    ("transport_zmq.bench", "quorate.cli.bench"): "histogram load run",
+    ("transport_zmq.client", "quorate.client"): (
+        "admin_calls async_admin_calls async_client async_kv async_kv_calls asyncio_loop background_client backup "
+        "client client_core cluster_connections moving_waiter node_connection pipeline sides thread_sides"
+    ),
+    ("transport_zmq.commands", "quorate.cli.commands"): (
+        "asking backup bench boards cas config debug delete get keys member put serve settings_options status tables "
+        "transfer watch"
+    ),
+    ("transport_zmq.daemon", "quorate.daemon"): (
+        "advice client_addresses crash_file disk_watch errors event_history host_names http http_connections "
+        "local_daemons logs machines member member_addresses metrics options page process server_sent_events service "
+        "settings settings_file signals state streams=server_sent_events systemd ticker=event_history "
+        "whereabouts=member_addresses"
+    ),
+    ("transport_zmq.demo", "quorate.cli.demo"): "board_process boards micropython play report",
+    (
+        "transport_zmq.maelstrom",
+        "quorate.daemon.maelstrom",
+    ): "desk=request_handler envelope lin_kv lines member request_handler service settings transport",
+}
+"""The modules that moved from one package to another: `name`, or `old=new` if the name changed too."""
+
+EXPORTED = {
+    "actors": (
+        "AlreadyRunning BackupFile Batch Change ChangeRefused ClientTracing ClusterClosed CommandRefused Compacted "
+        "Config DamagedBackup DirectoryInTheWay EntryTooLarge Event FileIsThere GeventActor GeventFuture InvalidChange "
+        "InvalidCommand InvalidConfig InvalidGroups Item KeyValue LEARNER LastVoter Lease LeaseExpired LocalCluster "
+        "MachineNeeded MemberStatus Metrics NoMoreNodes NoSpace NodeStopped NotCaughtUp NotImportable NotKeyValue "
+        "NotLeader NotReadable NotRunning NotWatchable NothingToBackUp OutOfBounds Outcome OutcomeUnknown Overloaded "
+        "Page ProposalRefused REMOVED RaftError ResultNotKept SessionExpired SessionLimits StaleRead StateMachine "
+        "TakesNoSnapshots TooManyLeases Transaction TransferFailed TransferRefused Unavailable UnknownNode "
+        "UnsupportedResult VOTER Watch WitnessMajority WrongThread backup_directory import_snapshot recover restore"
+    ),
+    "transport_sim": "Result SimClient Simulation SimulationFailed Violation shrink",
+    "transport_zmq": (
+        "ADMIN Address AllowList AnotherCluster AsyncClient BackupCutOff CLIENT CannotListen Client ClientClosed "
+        "ClientLimits ClientPort EndpointStatus Grant InsecureBind InvalidAddress InvalidAllowList KeyFileError "
+        "KeyFileExposed KeyPair Limits Network NotAdmitted NotAnswerable NotConnected NotUnderstood PEER PeerTransport "
+        "Pipeline PortOverloaded REASONS Refusal RoutingObserver Security Statistics TransportError Unauthorized "
+        "WrongLoop WrongMachine"
+    ),
+}
+"""The names of `quorate` that these packages export too."""
+
+
+def moved_modules() -> dict[str, str]:
+    """Return the current name of every module that moved, by its old name."""
+    return {
+        f"{old_package}.{name.partition('=')[0]}".lstrip("."): f"{new_package}.{name.rpartition('=')[2]}"
+        for (old_package, new_package), names in MOVED.items()
+        for name in names.split()
+    }
+
+
+def forward_module(old: str) -> "Callable[[str], object]":
+    """Return the `__getattr__` of a module that moved."""
+    module = import_module(moved_modules()[old])
+
+    def find(name: str) -> object:
+        if name == "__all__" and not hasattr(module, name):
+            return [name for name in vars(module) if not name.startswith("_")]
+        if (name.startswith("__") and name != "__all__") or not hasattr(module, name):
+            raise AttributeError(f"module {old!r} has no attribute {name!r}")
+        return getattr(module, name)
+
+    return find
+
+
+def forward_exports(package: str) -> "Callable[[str], object]":
+    """Return the `__getattr__` of a package in `EXPORTED`."""
+    names = EXPORTED[package].split()
+
+    def find(name: str) -> object:
+        if name == "__all__":
+            return ["DISTRIBUTION", *names]
+        if name in names:
+            return getattr(import_module("quorate"), name)
+        from importlib.util import find_spec
+
+        if name.startswith("_") or find_spec(f"{package}.{name}") is None:
+            raise AttributeError(f"module {package!r} has no attribute {name!r}")
+        return import_module(f"{package}.{name}")
+
+    return find
+
+
+class _Finder:
+    """The last finder that `import` asks, and the loader of what it finds."""
+
+    _PACKAGES = frozenset(package for package, _ in MOVED if package)
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> "ModuleSpec | None":
+        if name.rpartition(".")[0] not in self._PACKAGES or name not in moved_modules():
+            return None
+        return ModuleSpec(name, self, is_package=name in self._PACKAGES)  # type: ignore[arg-type]  # duck-typed loader
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: "ModuleType") -> None:
+        vars(module)["__getattr__"] = forward_module(module.__name__)
+
+
+sys.meta_path.append(_Finder())

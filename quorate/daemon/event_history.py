@@ -1,0 +1,67 @@
+"""The recent events of a node, for live pages that connect later."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from raft.events.observer import INFO
+from raft.membership import Configuration
+
+MOST_EVENTS = 200  # a healthy cluster has few, so these may cover days
+MOST_CHARACTERS = 300  # of a text in an event
+STARTED = "Started"
+ENDING = "Ending"
+
+
+class EventHistory:
+    """Keeps the newest events of one node; an `Observer`.
+
+    Args:
+        on_event: called after each event; must neither wait nor raise.
+
+    Attributes:
+        level: of the events that it wants.
+        run: random; event numbers can only be compared if this is equal.
+        newest: number of the newest event, 0 if there is none.
+    """
+
+    level = INFO
+
+    def __init__(self, on_event: Callable[[], object]) -> None:
+        self.run = secrets.token_hex(6)
+        self.newest = 0
+        self._on_event = on_event
+        self._events: deque[dict[str, Any]] = deque(maxlen=MOST_EVENTS)
+
+    def observe(self, event: object) -> None:
+        """Add an event of the node."""
+        names = getattr(type(event), "FIELDS", ())
+        self._add(type(event).__name__, {name: _plain(getattr(event, name)) for name in names if name != "node"})
+
+    def note(self, what: str) -> None:
+        """Add something that is not an event of the node: that the daemon starts or ends."""
+        self._add(what, {})
+
+    def after(self, number: int) -> list[dict[str, Any]]:
+        """Return the kept events with higher numbers, oldest first, as JSON objects.
+
+        Each has its `number`, the wall-clock time (`at_ms`), its name (`event`), and the fields of the event.
+        """
+        return [event for event in self._events if event["number"] > number]
+
+    def _add(self, what: str, fields: dict[str, Any]) -> None:
+        self.newest += 1
+        self._events.append({"number": self.newest, "at_ms": time.time_ns() // 1_000_000, "event": what, **fields})
+        self._on_event()
+
+
+def _plain(value: object) -> Any:
+    if isinstance(value, Configuration):
+        return {part: list(getattr(value, part)) for part in ("voters", "outgoing", "learners", "witnesses")}
+    if isinstance(value, tuple):
+        return [_plain(part) for part in value]
+    return value if isinstance(value, (int, type(None))) else str(value)[:MOST_CHARACTERS]

@@ -1,0 +1,140 @@
+"""Daemons on this machine, each a process that runs `quorate serve`.
+
+They are started with the standard library: gevent's `subprocess` would take the exit codes of all children of this
+program.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from types import FrameType
+
+import gevent
+
+from actors.runtime.affinity import main_greenlet
+
+IDS = ("n1", "n2", "n3")
+PORTS_EACH = 3  # for members, clients and HTTP
+LOCALHOST = "127.0.0.1"
+LOOKED_EVERY_S = 0.001  # interval of checks whether a process has ended
+SIGNALLED = 128  # a shell reports a signal as this plus its number
+
+
+class DaemonProcess:
+    """One member. Its data directory outlives its processes.
+
+    Args:
+        id: of the member.
+        folder: for its data directory and its log.
+        ports: to listen on: for members, for clients, for HTTP.
+        peers, http_peers: the values of the options `--peers` and `--http-peers`.
+
+    Attributes:
+        id: see above.
+        client_address, http_address: on which it listens.
+        log: the file with its log.
+    """
+
+    def __init__(self, id: str, folder: Path, ports: list[int], peers: str, http_peers: str) -> None:
+        self.id = id
+        address, self.client_address, self.http_address = (f"{LOCALHOST}:{port}" for port in ports)
+        self.log = folder / f"{id}.log"
+        self.arguments = [
+            *("serve", "--name", id, "--data-dir", str(folder / id), "--listen", address),
+            *("--client-listen", self.client_address, "--http", self.http_address, "--peers", peers),
+            *("--http-peers", http_peers),
+        ]
+        self._process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def pid(self) -> int:
+        """The id of its process; 0 if it was never started."""
+        return 0 if self._process is None else self._process.pid
+
+    @property
+    def runs(self) -> bool:
+        """Whether its process runs."""
+        return self._process is not None and self._process.poll() is None
+
+    def start(self) -> None:
+        """Start a process, without the signals of this terminal and the settings of this environment."""
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
+        with open(self.log, "ab") as log:
+            self._process = subprocess.Popen(
+                [sys.executable, "-P", "-m", "quorate", *self.arguments],
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    def kill(self) -> None:
+        """End the process with SIGKILL, if it runs, and wait for its end."""
+        if self._process is not None and self.runs:
+            self._process.kill()
+            self._process.wait()
+
+    def stop(self, timeout_s: float) -> int | None:
+        """Send SIGTERM and return the exit code, or None if the process has not ended in time."""
+        if self._process is None:
+            return None
+        if self.runs:
+            self._process.send_signal(signal.SIGTERM)
+        until_s = time.monotonic() + timeout_s
+        while self.runs and time.monotonic() < until_s:
+            gevent.sleep(LOOKED_EVERY_S)
+        return self._process.returncode
+
+
+def three(folder: Path) -> list[DaemonProcess]:
+    """Return three members of one cluster, on free ports, not started."""
+    ports = free_ports(PORTS_EACH * len(IDS))
+    each = [ports[PORTS_EACH * i : PORTS_EACH * (i + 1)] for i in range(len(IDS))]
+    members = list(zip(IDS, each, strict=True))
+    peers, http_peers = (",".join(f"{id}={LOCALHOST}:{own[use]}" for id, own in members) for use in (0, 2))
+    return [DaemonProcess(id, folder, own, peers, http_peers) for id, own in members]
+
+
+@contextmanager
+def signals_as_exceptions() -> Iterator[None]:
+    """Let a signal end this program as an error would, so that it ends its daemons; also a decorator.
+
+    SIGINT raises `KeyboardInterrupt`; SIGTERM and SIGHUP raise `SystemExit`. An ignored signal stays ignored, as under
+    `nohup`. The main greenlet gets the exception when it waits next: raised at once, that could come between the start
+    of a process and the moment when it is recorded. Only the first signal counts: a terminal that closes sends two, and
+    the second would interrupt the cleanup.
+    """
+    loop, main = gevent.get_hub().loop, main_greenlet()  # a handler might interrupt the creation of the hub
+    earlier = itertools.count()
+
+    def end(number: int, frame: FrameType | None) -> None:
+        if next(earlier) == 0:
+            error = KeyboardInterrupt() if number == signal.SIGINT else SystemExit(SIGNALLED + number)
+            loop.run_callback_threadsafe(main.throw, error)
+
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+    before = {number: signal.signal(number, end) for number in numbers if signal.getsignal(number) != signal.SIG_IGN}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+def free_ports(count: int) -> list[int]:
+    """Return this many free ports of this machine."""
+    held = [socket.create_server((LOCALHOST, 0)) for _ in range(count)]
+    ports = [each.getsockname()[1] for each in held]
+    for each in held:
+        each.close()
+    return ports

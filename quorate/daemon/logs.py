@@ -1,0 +1,160 @@
+"""The log of a daemon: what goes into it, and in which form."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from collections.abc import Callable
+
+from actors.debugging.redaction import redacted
+from actors.log import logger
+from actors.logging.line import as_colored, as_human, as_json, as_text
+from actors.logging.process_log import ProcessLog
+from raft.events.observer import (
+    DEBUG,
+    ESSENTIAL,
+    INFO,
+    TRACE,
+    AcknowledgedLost,
+    CampaignBegun,
+    CampaignLost,
+    ConfigurationChanged,
+    FollowerHealth,
+    RefusalEnded,
+    Refused,
+    Removed,
+    RoleChanged,
+    SnapshotFailed,
+    SpaceChanged,
+    StorageFault,
+)
+from raft.membership import Configuration
+from raft.messages import Message
+
+from .advice import ADD_AGAIN, ONE_AWAY, REMOVED, SLOW, on_refusal
+
+_OBSERVED = {"debug": DEBUG, "trace": TRACE, "info": INFO}
+_WORDS = re.compile(r"(?<!^)(?=[A-Z])")
+
+
+def set_up(node: str, level: str, form: str) -> ProcessLog:
+    """Send the log to stderr; the caller closes it at the end.
+
+    Args:
+        node: the id of the member, which every line has.
+        level: one of `options.LOG_LEVELS`.
+        form: one of `options.LOG_FORMATS`.
+    """
+    human = as_colored if sys.stderr.isatty() and "NO_COLOR" not in os.environ else as_human
+    return ProcessLog(node, level.upper(), {"json": as_json, "text": as_text}.get(form, human))
+
+
+class EventLog:
+    """Logs the events of a node; an `Observer`.
+
+    Args:
+        level: one of `options.LOG_LEVELS`.
+        problem: returns why a member cannot be found; empty if it can.
+        directory: the data directory of the node.
+
+    Attributes:
+        level: of the events that it wants.
+    """
+
+    def __init__(self, level: str, problem: Callable[[str], str] = lambda id: "", directory: object = "") -> None:
+        self._directory = directory
+        self._problem = problem
+        self._members = ""  # as last logged
+        self._in_vain: set[object] = set()  # what has been logged of campaigns since a leader was known
+        self.set_level(level)
+
+    def set_level(self, level: str) -> None:
+        """Want the events for another level of the log."""
+        self.level = _OBSERVED.get(level, ESSENTIAL)
+
+    def observe(self, event: object, trace_id: str = "") -> None:
+        """Log an event: as a sentence if an operator may have to act, else as its name and fields.
+
+        Args:
+            event: of the node.
+            trace_id: of the trace to which it belongs; empty for none.
+        """
+        kind = type(event)
+        if kind is SnapshotFailed:
+            return  # the supervisor has logged it, with the place in the state machine's code
+        fields = {name: getattr(event, name) for name in getattr(kind, "FIELDS", ()) if name != "node"}
+        extra = {name: value if isinstance(value, int) else _shown(value) for name, value in fields.items()}
+        if trace_id:
+            extra["trace_id"] = trace_id
+        severity, text = self._for_operators(event) or (_severity(event), _named(kind, fields))
+        if severity == "INFO" and not self._is_news(event):
+            severity = "DEBUG"
+        logger.bind(event=kind.__name__, **extra).log(severity, "{}", text)
+
+    def _for_operators(self, event: object) -> tuple[str, str] | None:
+        """Return the severity and meaning of an event that operators should know; None for all others."""
+        match event:
+            case StorageFault():
+                which = f" of {self._directory}" if self._directory else ""
+                return "ERROR", f"the storage{which} has failed, and the node stops: {event.reason}"
+            case Refused():
+                return "ERROR", on_refusal(event)
+            case RefusalEnded():
+                return "INFO", "no longer refused; it takes part in founding the cluster"
+            case Removed():
+                return "WARNING", f"{event.by} says: {REMOVED}"
+            case AcknowledgedLost(replace=True):
+                return "ERROR", f"{event.follower} has lost entries that it had acknowledged; {ADD_AGAIN}"
+            case AcknowledgedLost():
+                return "WARNING", f"{event.follower} has lost entries that it had acknowledged; they are sent again"
+            case FollowerHealth(stuck=True):
+                away = self._problem(event.follower)
+                return "WARNING", f"{event.follower} {away or 'makes no progress'}; {ONE_AWAY if away else SLOW}"
+            case FollowerHealth():
+                return "INFO", f"{event.follower} makes progress again"
+            case SpaceChanged(full=True):
+                where = f" for {self._directory}" if self._directory else ""
+                return "WARNING", f"the disk is full; free some space{where}, or this member will soon refuse commands"
+            case SpaceChanged():
+                return "INFO", "the disk has space again"
+        return None
+
+    def _is_news(self, event: object) -> bool:
+        """Return whether an ordinary event says something new. A member without a leader campaigns again and again."""
+        match event:
+            case ConfigurationChanged():
+                earlier, self._members = self._members, _shown(event.configuration)
+                return self._members != earlier  # else the cluster has learned more about them, as when it begins
+            case RoleChanged(leader=None):
+                return False  # the campaign, or the lost leadership, is logged
+            case RoleChanged():
+                self._in_vain.clear()
+            case CampaignBegun(kind=what) | CampaignLost(reason=what):
+                is_news = what not in self._in_vain
+                self._in_vain.add(what)
+                return is_news
+        return True
+
+
+def _severity(event: object) -> str:
+    level = getattr(event, "level", ESSENTIAL)
+    return "INFO" if level <= INFO else "DEBUG" if level == DEBUG else "TRACE"
+
+
+def _named(kind: type, fields: dict[str, object]) -> str:
+    """Return the name of an event in words, and its fields except for the node, which every line has."""
+    what = _WORDS.sub(" ", kind.__name__).lower()
+    return f"{what}: {', '.join(f'{name} {_shown(value)}' for name, value in fields.items() if value != '')}"
+
+
+def _shown(value: object) -> str:
+    if isinstance(value, Configuration):
+        parts = [(part, getattr(value, part)) for part in ("voters", "outgoing", "learners", "witnesses")]
+        return ", ".join(f"{part} {' '.join(ids)}" for part, ids in parts if ids)
+    if isinstance(value, tuple):
+        return " ".join(str(part) for part in value) or "none"
+    if isinstance(value, Message):
+        parts = redacted(value)
+        return " ".join((str(parts.pop("kind")), *(f"{name}={part}" for name, part in parts.items())))
+    return "none" if value is None else str(redacted(value))

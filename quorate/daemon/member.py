@@ -1,0 +1,516 @@
+"""The parts of a daemon: one node, its storage, and its ports for members, clients and HTTP, on one gevent loop."""
+
+from __future__ import annotations
+
+import json
+import secrets
+import socket
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING
+
+from actors.client.deadline import Deadline
+from actors.debugging import insides
+from actors.debugging.flight_recorder import FlightRecorder
+from actors.debugging.loop_watch import LoopWatch
+from actors.debugging.redaction import without_passwords
+from actors.log import logger
+from actors.logging.process_log import ProcessLog
+from actors.metrics.metrics import Metrics
+from actors.metrics.node import NodeMetrics
+from actors.metrics.prometheus import exposition
+from actors.runtime.timers import MonotonicClock
+from actors.storage import first_limits
+from actors.storage.directory import DirectoryStorage
+from actors.storage.ownership import check_may_begin, identity_of
+from actors.storage.policy import NEVER
+from actors.supervision.node import NodeActor
+from actors.supervision.supervisor import Supervisor, hand_over
+from raft.events.observer import ESSENTIAL, SnapshotFailed
+from raft.machines.protocols import StateMachine
+from raft.machines.session_table import SessionLimits
+from raft.membership import Configuration
+from raft.storage.identity import Identity
+from transport_zmq.errors import KeyFileError, NotAnswerable
+from transport_zmq.peers.boards import Boards
+from transport_zmq.peers.transport import PeerTransport, RoutingObserver
+from transport_zmq.security.allow_list import PEER, AllowList
+from transport_zmq.security.board_keys import BoardKeys
+from transport_zmq.security.keys import KeyPair
+from transport_zmq.server.client_port import ClientPort
+from transport_zmq.sockets.address import Address, is_board
+from transport_zmq.sockets.network import Network
+from transport_zmq.sockets.security import Security
+from transport_zmq.wire.limits import ClientLimits, Limits
+
+from .client_addresses import ClientAddresses, reachable
+from .disk_watch import DiskWatch
+from .errors import MOST_SHOWN, ConflictingSettings, MissingLibrary, MissingSetting
+from .event_history import ENDING, STARTED, EventHistory
+from .host_names import HostNames
+from .http import HttpServer
+from .logs import EventLog
+from .machines import MachineFactory
+from .member_addresses import LOOKS, MemberAddresses
+from .metrics import DaemonMetrics
+from .options import LOG_LEVELS
+from .server_sent_events import Streams
+from .settings import Settings
+from .state import State
+
+if TYPE_CHECKING:
+    from actors.tracing.member import MemberTracing
+    from actors.tracing.spans import Spans
+
+SEED_BITS = 30
+ANSWER_TIMEOUTS = 2  # election timeouts within which a connected board answers
+LIMITS = SessionLimits()  # in force until the log sets others, so not an option
+_DERIVED = ("config", "machine_source", "files")  # settings that repeat others
+
+
+class Member:
+    """One member of a cluster with everything that it needs.
+
+    Args:
+        settings: of the daemon.
+        on_down: called when the node has stopped, with the error that stopped it, or None.
+        log: of this process; None if it belongs to somebody else.
+
+    Raises:
+        SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the library
+            for traces is missing.
+        KeyFileError: the keys cannot be used.
+        DirectoryInTheWay: the data directory has other files than those of a member.
+        StorageError, OSError: the identity in the data directory cannot be read.
+
+    Attributes:
+        settings: see above.
+        supervisor: runs the node.
+        state: whether the member is alive and ready, and figures about it.
+        loop_watch: knows when the event loop was blocked; None if nobody watches it.
+    """
+
+    def __init__(
+        self, settings: Settings, on_down: Callable[[BaseException | None], None], log: ProcessLog | None = None
+    ) -> None:
+        self.settings = settings
+        self.loop_watch: LoopWatch | None = None
+        self._log = log
+        self._log_level = settings.log_level
+        self._on_down = on_down
+        self._machines = MachineFactory(settings.machine, settings.machine_source)
+        stored = identity_of(settings.data_dir)
+        if stored is None:
+            check_may_begin(settings.data_dir, besides=settings.files)
+        self._configuration = _beginning(settings, stored)
+        self._is_witness = _is_witness(settings, stored)
+        self._spans = _spans(settings)
+        self._security = _security(settings)
+        self._network = Network(self._security, insecure_bind=settings.insecure_bind)
+        limits = Limits.of(settings.config)
+        self._addresses = MemberAddresses(settings, self._configuration, reachable(settings.listen))
+        self._board_keys = _board_keys(settings)
+        self._reloads = 0
+        self._boards = _boards(settings, self._network, self._board_keys)
+        self._transport = PeerTransport(
+            self._network,
+            settings.name,
+            str(settings.listen),
+            limits,
+            book=self._addresses.book,
+            boards=self._boards,
+        )
+        self._client_addresses = ClientAddresses(
+            settings.name, settings.client_listen, settings.client_peers, self._transport
+        )
+        self.clients = ClientPort(
+            self._network,
+            settings.name,
+            str(settings.client_listen),
+            ClientLimits.of(settings.config),
+            LIMITS,
+            self._client_addresses,
+        )
+        first = self._configuration
+        self._storage = DirectoryStorage(
+            settings.data_dir,
+            settings.name,
+            is_witness=self._is_witness,
+            policy=settings.sync,
+            first=first,
+            may_wait=True,
+            limits=LIMITS,
+        )
+        self._look_s = 0.0  # when to look after the others and the disk again
+        self._disk_watch = DiskWatch(settings.data_dir, lambda: self._storage.hangs_s)
+        self._actor: NodeActor | None = None
+        self.supervisor = Supervisor(settings.name, self._spawn, lambda id: None)
+        missing = self._addresses.missing
+        self.state = State(settings, self._network.statistics, self._transport, missing, self._is_witness)
+        self.clients.facts = self.state.facts
+        self.clients.set_log_level = self.set_log_level
+        self.clients.dump = self.dump
+        self._streams = Streams(self.clients.status)
+        log_of_events = EventLog(settings.log_level, self._addresses.problem, settings.data_dir)
+        self._observers = _Observers(self.supervisor, log_of_events, self._streams.history)
+        self._metrics = _metrics(settings)
+        if self._metrics is not None:
+            self._storage.fsyncs = self._metrics.of_disk(settings.name, settings.data_dir)
+            figures = DaemonMetrics(self.state, self._network.statistics, self._transport, self.clients)
+            self._metrics.registry.add(settings.name, figures)
+        self._http = None
+        if settings.http is not None:
+            self._http = HttpServer(
+                settings.http,
+                self.state,
+                self.clients.status,
+                self._streams,
+                settings.http_peers.values(),
+                HostNames(names_of(settings)),
+                self._network.statistics,
+                None if self._metrics is None else partial(exposition, self._metrics.registry),
+            )
+
+    def listen(self) -> None:
+        """Open all ports.
+
+        Raises:
+            InsecureBind: there are no keys, and other machines could reach a port.
+            CannotListen: a port is in use.
+        """
+        self._transport.listen()
+        self.clients.listen()
+        self._client_addresses.announce(self.clients.address)
+        if self._http is not None:
+            self._http.listen()
+
+    def start(self) -> None:
+        """Start the node from its directory.
+
+        Raises:
+            DirectoryInUse, StorageError, OSError: the directory cannot be used.
+            RaftError: the data in it is contradictory.
+        """
+        self.supervisor.start()
+        if self._metrics is not None:
+            self._metrics.begin()
+        http = "off" if self._http is None else str(self._http.address)
+        logger.info(
+            "listening for members at {}, for clients at {}, HTTP {}",
+            self._transport.address,
+            self.clients.address,
+            http,
+        )
+        if self._boards is not None:
+            logger.info("listening for boards at {}, by UDP", self._boards.address)
+
+    def end(self, timeout_s: float) -> bool:
+        """Transfer leadership, answer pending requests, and stop the node; the ports stay open.
+
+        Args:
+            timeout_s: seconds for the transfer and the answers, 0 or more; the node is stopped in any case.
+
+        Returns:
+            Whether all requests were answered.
+        """
+        deadline = Deadline(timeout_s)
+        self.state.ending = "it is shutting down"
+        self._streams.history.note(ENDING)
+        hand_over(self.supervisor, deadline)
+        all_answered = self.clients.drain(deadline.left_s)
+        if self.supervisor.running:
+            self.supervisor.stop()
+        return all_answered
+
+    def reload_keys(self) -> None:
+        """Read the allow-list and the keys of boards again. What cannot be read stays in force as it was."""
+        if self._security is None and self._board_keys is None:
+            logger.warning("there is no allow-list to read again: this member has no keys")
+            return
+        self._reloads += 1
+        which = f"(reload {self._reloads})"  # the log holds back equal lines, and the operator waits for this one
+        boards, security = self._board_keys, self._security
+        if boards is not None and _reloaded(boards, f"the previous keys of boards stay in force {which}"):
+            self._transport.keys_changed()
+            logger.info("the keys of boards were read again {}", which)
+        if security is not None and _reloaded(security.allow_list, f"the previous list stays in force {which}"):
+            _report_exposure(security.allow_list)
+            self._transport.keys_changed()
+            self.clients.keys_changed()
+            logger.info("the allow-list was read again {}", which)
+
+    def set_log_level(self, level: str | None) -> str:
+        """Log from a level on, until the next start; return the level in force. None changes nothing.
+
+        Raises:
+            NotAnswerable: there is no such level.
+        """
+        if level is None:
+            return self._log_level
+        if level not in LOG_LEVELS:
+            raise NotAnswerable(f"there is no log level {level[:MOST_SHOWN]!r}; use one of {', '.join(LOG_LEVELS)}")
+        if level != self._log_level:
+            logger.info("the log level changes from {} to {}", self._log_level, level)
+            self._log_level = level
+            self._observers.log.set_level(level)
+            if self._actor is not None:
+                self._actor.listen(self._observers.level)
+            if self._log is not None:
+                self._log.set_level(level.upper())
+        return level
+
+    def dump(self) -> bytes:
+        """Return what helps to find out why the member does what it does, as JSON, without what users have stored."""
+        given = vars(self.settings).items()
+        settings = {name: without_passwords(str(value)) for name, value in given if name not in _DERIVED}
+        found = {
+            "at_ms": time.time_ns() // 1_000_000,
+            "python": sys.version,
+            "settings": {**settings, "log_level": self._log_level},
+            "status": self.clients.status(),
+            "raft": None if self._actor is None else self._actor.insides(),
+            "actors": insides.of_actors(),
+            "clients": self.clients.load(),
+            "blocks": [] if self.loop_watch is None else self.loop_watch.blocks(),
+            "threads": insides.of_threads(),
+            "events": self._observers.recorder.events(),
+        }
+        return json.dumps(found, default=str).encode()
+
+    def release(self) -> None:
+        """Make everything durable, close all ports and release the directory."""
+        if self._metrics is not None:
+            self._metrics.end()
+        if self._http is not None:
+            self._http.close()
+        self.clients.close()
+        self.clients.release()
+        self._transport.release()
+        self._addresses.close()
+        try:
+            self._storage.settle()
+        finally:
+            self._storage.release()
+            self._network.close()
+            if self._spans is not None:
+                self._spans.close()
+
+    def _spawn(self, on_down: Callable[[BaseException | None], None]) -> NodeActor:
+        def down(error: BaseException | None) -> None:
+            on_down(error)
+            self._on_down(error)
+
+        machine: StateMachine | None = None if self._is_witness else self._machines.make()
+        metrics = None if self._metrics is None else self._metrics.of_node(self.settings.name)
+        self._observers.metrics = metrics
+        tracing = self._observers.tracing = self._tracing()
+        actor = NodeActor.spawn(
+            self.settings.name,
+            self._configuration,
+            self.settings.config,
+            secrets.randbits(SEED_BITS),
+            clock=MonotonicClock(),
+            storage=self._storage,
+            transport=self._transport,
+            machine=machine,
+            limits=first_limits.read(self.settings.data_dir) or LIMITS,
+            wanted_limits=self.settings.session_limits,
+            observer=RoutingObserver(self._transport, self._observers),
+            on_down=down,
+            metrics=metrics,
+            tracing=tracing,
+        )
+        actor.on_turn = self._after_turn
+        self._actor = actor
+        if self._log is not None:
+            self._log.position = lambda: actor.position
+        self._addresses.begin(actor, self._transport, lambda: self.state.is_outside)
+        self._transport.feature_level = lambda: actor.feature_level
+        self._transport.tracing = self.clients.tracing = tracing
+        self.clients.open(actor, machine)
+        self.state.begin(actor, self.supervisor)
+        self._streams.history.note(STARTED)
+        return actor
+
+    def _tracing(self) -> MemberTracing | None:
+        if self._spans is None:
+            return None
+        from actors.tracing.member import MemberTracing
+
+        return MemberTracing(self._spans, self.settings.trace_sampling)
+
+    def _after_turn(self) -> None:
+        self._streams.notify()
+        now_s = time.monotonic()
+        if now_s >= self._look_s:
+            self._look_s = now_s + self.settings.election_timeout_ms / 1000 / LOOKS
+            self._addresses.look()
+            self._disk_watch.look()
+
+
+def names_of(settings: Settings) -> set[str]:
+    """Return the host names under which the HTTP port answers: those in the settings, and that of this machine."""
+    lists = (settings.peers, settings.client_peers, settings.http_peers)
+    known = [address for addresses in lists for address in addresses.values() if not is_board(address)]
+    hosts = [Address.parse(address).host for address in known]
+    if settings.advertise:
+        hosts.append(Address.parse(settings.advertise).host)
+    own = [address.host for address in (settings.listen, settings.client_listen, settings.http) if address is not None]
+    return {*settings.http_hosts, *hosts, *own, socket.gethostname()}
+
+
+class _Observers:
+    """Passes the events of a node to the log, the supervisor, the live pages, the dump, the metrics and the traces.
+
+    Attributes:
+        log: one of them.
+        recorder: the one for the dump, which takes all there are.
+        metrics: of the node; None if nobody could read them.
+        tracing: of the node; None if nothing is traced.
+    """
+
+    def __init__(self, supervisor: Supervisor, log: EventLog, history: EventHistory) -> None:
+        self.log = log
+        self.recorder = FlightRecorder()
+        self.metrics: NodeMetrics | None = None
+        self.tracing: MemberTracing | None = None
+        self._supervisor = supervisor
+        self._history = history
+
+    @property
+    def level(self) -> int:
+        """The highest level that one of them wants. Those of metrics and traces are not above that of the pages."""
+        return max(self.log.level, self._history.level, self.recorder.level)
+
+    def observe(self, event: object) -> None:
+        level = getattr(event, "level", ESSENTIAL)
+        self._supervisor.observe(event)
+        if type(event) is SnapshotFailed:  # the error's text may quote users' data, so only the log has it
+            event = SnapshotFailed(event.node, event.reason.partition(":")[0], event.retry_ms)
+        self.recorder.observe(event)
+        trace_id = ""
+        if self.tracing is not None and level <= self.tracing.level:
+            trace_id = self.tracing.trace_id(event)  # of a trace that the event may end
+            self.tracing.observe(event)
+            trace_id = trace_id or self.tracing.trace_id(event)  # of one that it has begun
+        if level <= self.log.level:
+            self.log.observe(event, trace_id)
+        if level <= self._history.level:
+            self._history.observe(event)
+            if self.metrics is not None:
+                self.metrics.observe(event)
+
+
+def _metrics(settings: Settings) -> Metrics | None:
+    """Return what measures the member; None if nobody could read it."""
+    if settings.http is None and settings.statsd is None:
+        return None
+    return Metrics(
+        settings.statsd,
+        statsd_tags=settings.statsd_tags,
+        statsd_metrics=settings.statsd_metrics,
+        node=settings.name,
+    )
+
+
+def _spans(settings: Settings) -> Spans | None:
+    """Return what makes the spans of this member; None without traces.
+
+    Raises:
+        MissingLibrary: OpenTelemetry is not installed.
+    """
+    if settings.otlp is None:
+        return None
+    try:
+        from actors.tracing.sender import Sender
+        from actors.tracing.spans import Spans
+    except ModuleNotFoundError as error:
+        raise MissingLibrary("otlp", "tracing", error.name or "OpenTelemetry") from error
+    return Spans(settings.name, Sender(settings.otlp))
+
+
+def _security(settings: Settings) -> Security | None:
+    if settings.key_file is None or settings.allow_list is None:
+        return None
+    keys, allow_list = KeyPair.load(settings.key_file), AllowList(settings.allow_list)
+    if keys.public not in allow_list.keys_of(settings.name, PEER):
+        logger.warning(
+            "{} does not allow {} as a peer with the key of {}, so the other members will refuse this one",
+            settings.allow_list,
+            settings.name,
+            settings.key_file,
+        )
+    _report_exposure(allow_list)
+    return Security(keys, allow_list)
+
+
+def _board_keys(settings: Settings) -> BoardKeys | None:
+    """Return the keys of boards; None without any.
+
+    Raises:
+        KeyFileError: the file cannot be used, or a board in the settings has no key.
+    """
+    if settings.board_keys is None:
+        return None
+    keys = BoardKeys(settings.board_keys)
+    for id, address in settings.peers.items():
+        if is_board(address):
+            keys.key_of(id)
+    return keys
+
+
+def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boards | None:
+    if settings.listen_udp is None or keys is None:
+        return None
+    patience_ms = ANSWER_TIMEOUTS * settings.election_timeout_ms
+    return Boards(network, settings.name, settings.listen_udp, keys, patience_ms)
+
+
+def _reloaded(file: AllowList | BoardKeys, otherwise: str) -> bool:
+    """Read a file again; return whether that has worked."""
+    try:
+        file.reload()
+    except KeyFileError as error:
+        logger.error("{}; {}", error, otherwise)
+        return False
+    return True
+
+
+def _report_exposure(allow_list: AllowList) -> None:
+    if allow_list.is_shared:
+        logger.warning("a group can write to {}, and so decide who gets access; chmod 644 it", allow_list.path)
+
+
+def _beginning(settings: Settings, stored: Identity | None) -> Configuration | None:
+    """Return the member's first configuration, from its data directory or else from --peers; None if it joins.
+
+    Raises:
+        MissingSetting: neither has one.
+        ConflictingSettings: a board is not a witness.
+    """
+    if stored is not None and settings.sync is NEVER:
+        return None  # it has forgotten its promises as a founding member (contract D6)
+    if stored is not None:
+        return Configuration.decode(stored.first) if stored.first else None
+    if settings.join:
+        return None
+    if not settings.peers:
+        raise MissingSetting(
+            "peers", f"{settings.data_dir} is new, so name all members of the new cluster, or --join a running one"
+        )
+    full = [id for id, address in settings.peers.items() if is_board(address) and id not in settings.witnesses]
+    if full:
+        raise ConflictingSettings(
+            ("peers", "witnesses"),
+            f"{full[0]} in peers is a board, which lacks the state machine of servers; name it in witnesses, too",
+        )
+    return Configuration(tuple(sorted(settings.peers)), witnesses=settings.witnesses, addresses=settings.peers)
+
+
+def _is_witness(settings: Settings, stored: Identity | None) -> bool:
+    """Return whether the member has no state machine, by its data directory or else by the settings."""
+    if stored is not None and not settings.witness:
+        return stored.is_witness
+    return settings.witness or settings.name in settings.witnesses

@@ -1,0 +1,204 @@
+"""The addresses of the other members: a daemon remembers them, has the cluster agree on them, and logs who is missing.
+
+`actors.address_book` keeps the hints and proofs. This module acts on that after turns of the node, but only now and
+then; in an idle cluster only heartbeats cause turns.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from gevent import get_hub
+from gevent.event import AsyncResult
+
+from actors.address_book import AddressBook
+from actors.log import logger
+from actors.storage import address_file
+from actors.supervision.node import NodeActor
+from raft.driver.requests import ChangeMembership
+from raft.errors import InvalidChange
+from raft.membership import Configuration
+from transport_zmq.peers.transport import PeerTransport
+from transport_zmq.sockets.address import unknown_names
+
+from .advice import AWAY, LOST, NO_LEADER, REPLACED
+from .settings import Settings
+
+LOOKS = 4  # per election timeout, at most
+PATIENCE_TIMEOUTS = 5  # election timeouts without a leader until missing members are logged
+SILENCE_TIMEOUTS = 3  # without a leader, each member asks the others for votes at least every two
+TELL_AGAIN_S = 60.0  # until they are logged again; this interval doubles each time
+MOST_TELL_AGAIN_S = 3600.0
+SAVED_WITHIN_S = 5.0
+
+
+class MemberAddresses:
+    """Keeps the address book of one member up to date.
+
+    Args:
+        settings: of the daemon.
+        founders: the configuration with which the cluster was founded, if this member was a founder.
+        listens: the listening address, for others to connect to if no other is given; empty if unknown.
+
+    Attributes:
+        book: the addresses of the members.
+    """
+
+    def __init__(self, settings: Settings, founders: Configuration | None, listens: str) -> None:
+        self._directory: Path = settings.data_dir
+        self._timeout_s = settings.election_timeout_ms / 1000
+        founding = {} if founders is None else founders.addresses
+        self._remembered = address_file.read(settings.data_dir)
+        self.book = AddressBook(settings.name, settings.peers, self._remembered, founding, settings.advertise)
+        self.book.listens = listens
+        self._founded_with = dict(AddressBook(settings.name, founding=founding).entries)
+        self._actor: NodeActor | None = None
+        self._transport: PeerTransport | None = None
+        self._is_outside: Callable[[], bool] = lambda: False
+        self._saving: AsyncResult[None] | None = None
+        self._asks = False  # whether a change of addresses is in flight
+        self._disputes: dict[tuple[str, str, str], float] = {}  # when each began; 0 once it was logged
+        self._alone_since_s: float | None = None
+        self._missing = ""  # the missing members, and since when it is just these
+        self._missing_since_s = 0.0
+        self._told = ""  # the missing members, as last logged
+        self._told_s = 0.0
+        self._tell_again_s = 0.0
+
+    def begin(self, actor: NodeActor, transport: PeerTransport, is_outside: Callable[[], bool] = lambda: False) -> None:
+        """Decide on the addresses of the others, and save them, before the node sends anything.
+
+        Args:
+            actor: the node.
+            transport: to the others.
+            is_outside: returns whether the cluster has not added this member, or no longer wants it.
+        """
+        self._actor, self._transport, self._is_outside = actor, transport, is_outside
+        self.book.incarnation = actor.incarnation
+        self.book.begin(actor.configuration, actor.status().last_index)
+        if self.book.entries != (self._remembered or self._founded_with):
+            self._save()
+        transport.probe_s = self._timeout_s
+        transport.signature = lambda: (actor.cluster, actor.incarnation)
+        transport.follow(actor.configuration)
+
+    def look(self) -> None:
+        """Do what is due; call it now and then, after turns of the node."""
+        if self._actor is None or self._transport is None:
+            return
+        if self.book.settle(*self._actor.committed_on_disk):
+            self._saving = get_hub().threadpool.spawn(self._save)
+        leader = self._actor.leader
+        if leader is None:
+            if not self._is_outside():
+                self._miss_leader(time.monotonic())
+            return
+        self._alone_since_s = None
+        if leader == self.book.member and not self._asks:
+            self._bring_up_to_date(self._actor, self._transport)
+
+    def close(self) -> None:
+        """Wait until everything is saved."""
+        if self._saving is not None:
+            self._saving.wait(SAVED_WITHIN_S)
+
+    def missing(self) -> str:
+        """Return the voters that this member cannot find, with addresses and the way out; empty if there are none."""
+        if self._actor is None or self._transport is None:
+            return ""
+        configuration = self._actor.configuration
+        voters = [id for id in configuration.members if id != self.book.member and configuration.votes(id)]
+        missing = [f"{id} {problem}" for id in voters if (problem := self.problem(id))]
+        if not missing:
+            return ""
+        advice = LOST if any(map(self.book.is_replaced, configuration.members)) else AWAY
+        advice = REPLACED if self._transport.elsewhere else advice
+        return f"{', '.join(missing)}; {advice}"
+
+    def problem(self, id: str) -> str:
+        """Return why another member cannot be found, with its addresses; empty if it can."""
+        if self._transport is None:
+            return ""
+        where = " or ".join(self.book.addresses(id))
+        if id in self._transport.elsewhere:
+            return "belongs to another cluster"
+        if self.book.is_replaced(id):
+            return "runs with another data directory than before"
+        if not where:
+            return "has no known address"
+        if not self._transport.connected.get(id):
+            unknown = unknown_names(self._transport.unresolved(id))
+            return f"cannot be reached at {where}{unknown and f' ({unknown})'}"
+        return "" if self.book.has_heard(id) and not self._is_silent(id) else f"does not answer at {where}"
+
+    def _is_silent(self, id: str) -> bool:
+        """Return whether a connected member should have said something: to its leader, or to one who campaigns."""
+        if self._actor is None or self._transport is None:
+            return False
+        silent_s = self._transport.silence_s(id)
+        if self._actor.leader == self.book.member:
+            return silent_s > self._timeout_s / 2
+        alone_s = 0.0 if self._alone_since_s is None else time.monotonic() - self._alone_since_s
+        return min(silent_s, alone_s) > SILENCE_TIMEOUTS * self._timeout_s
+
+    def _save(self) -> None:
+        """Save all entries. A full disk is harmless: --peers gives them again at the next start."""
+        try:
+            address_file.write(self._directory, self.book.entries)
+        except OSError as error:
+            logger.warning("cannot save the addresses of --peers in {}: {}", self._directory, error)
+
+    def _bring_up_to_date(self, actor: NodeActor, transport: PeerTransport) -> None:
+        """Have the cluster agree on the addresses of members that have moved."""
+        configuration = actor.configuration
+        if configuration.joint or configuration != actor.committed[1]:
+            return
+        moved = self.book.moved(transport.reached)
+        self._tell_disputes(moved.disputes)
+        if not moved.changes:
+            return
+
+        def done(error: Exception | None, _: object) -> None:
+            self._asks = False
+            if isinstance(error, InvalidChange):
+                logger.error("the cluster refuses the new addresses of its members: {}", error)
+            elif error is None:
+                for change in moved.changes:
+                    logger.info("{} has moved to {}", change.member, change.address)
+
+        self._asks = True
+        actor.actor_ref.tell(ChangeMembership(moved.changes, done))
+
+    def _tell_disputes(self, disputes: list[tuple[str, str, str]]) -> None:
+        """Log once which members claim the same address. Two members that swap places do so for a moment."""
+        now_s = time.monotonic()
+        self._disputes = {dispute: self._disputes.get(dispute, now_s) for dispute in disputes}
+        for (member, address, other), since_s in self._disputes.items():
+            if since_s and now_s - since_s >= PATIENCE_TIMEOUTS * self._timeout_s:
+                self._disputes[member, address, other] = 0.0
+                logger.error(
+                    "{} claims the address {}, and so does {}: restart each with its own address in --peers or "
+                    "--advertise, or remove the one that is gone",
+                    member,
+                    address,
+                    other,
+                )
+
+    def _miss_leader(self, now_s: float) -> None:
+        """Log the missing members: first after some patience, then when they have changed, or less and less often."""
+        patience_s = PATIENCE_TIMEOUTS * self._timeout_s
+        if self._alone_since_s is None:
+            self._alone_since_s = self._told_s = now_s
+            self._tell_again_s = patience_s
+            self._told = ""
+        missing = self.missing() or NO_LEADER
+        if missing != self._missing:
+            self._missing, self._missing_since_s = missing, now_s
+        has_changed = self._told not in ("", missing) and now_s >= self._missing_since_s + patience_s
+        if not has_changed and now_s < self._told_s + self._tell_again_s:
+            return
+        logger.warning("no leader for {:.0f} s: {}", now_s - self._alone_since_s, missing)
+        self._tell_again_s = min(2 * max(self._tell_again_s, TELL_AGAIN_S / 2), MOST_TELL_AGAIN_S)
+        self._told, self._told_s = missing, now_s

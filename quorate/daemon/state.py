@@ -1,0 +1,164 @@
+"""The state of a daemon: whether it is alive and ready, and figures about it."""
+
+from __future__ import annotations
+
+import importlib.metadata
+import os
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from actors.runtime.gevent_actor import describe
+from actors.supervision.node import NodeActor
+from actors.supervision.supervisor import Supervisor
+from transport_zmq.peers.transport import PeerTransport
+from transport_zmq.statistics import Statistics
+
+from .advice import REMOVED, on_refusal
+from .settings import Settings
+
+BLOCK_BYTES = 512  # unit of st_blocks on every file system
+VERSION = importlib.metadata.version("quorate-raft")
+
+
+class State:
+    """Reports the state of a daemon.
+
+    Args:
+        settings: of the daemon.
+        statistics: of its network.
+        transport: to its peers.
+        missing: returns which members cannot be found, and the way out; empty if there are none.
+        is_witness: whether the member has no state machine.
+
+    Attributes:
+        ending: why the daemon is shutting down, in a few words; empty while it is not.
+    """
+
+    def __init__(
+        self,
+        settings: Settings,
+        statistics: Statistics,
+        transport: PeerTransport,
+        missing: Callable[[], str],
+        is_witness: bool = False,
+    ) -> None:
+        self.ending = ""
+        self._settings = settings
+        self._statistics = statistics
+        self._transport = transport
+        self._missing = missing
+        self._is_witness = is_witness
+        self._actor: NodeActor | None = None
+        self._supervisor: Supervisor | None = None
+        self._began_s = time.monotonic()
+
+    def begin(self, actor: NodeActor, supervisor: Supervisor) -> None:
+        """Set the node, once it has started."""
+        self._actor = actor
+        self._supervisor = supervisor
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether the node runs. If anyone can ask, the loop runs too."""
+        return self._supervisor is not None and (self._supervisor.running or bool(self.ending))
+
+    def why_not_ready(self) -> str:
+        """Return why clients should not be sent here, in a few words; empty if they should."""
+        if self.ending:
+            return self.ending
+        if self._actor is None or self._supervisor is None or not self._supervisor.running:
+            return "the node is down"
+        member = self._supervisor.status()
+        if member.refused is not None:
+            return on_refusal(member.refused)
+        status = self._actor.status()
+        if not status.configuration.members:
+            return "it waits to be added to a cluster"
+        if status.removed:
+            return REMOVED
+        if status.restoring is not None:
+            taken_bytes, size_bytes = status.restoring
+            return f"its state machine is being restored: {100 * taken_bytes // size_bytes} % of {size_bytes:,} bytes"
+        if status.leader is None:
+            missing = self._missing()
+            return f"no leader is known: {missing}" if missing else "no leader is known"
+        if self._is_witness:
+            return ""  # it serves only other members
+        staleness_ms = self._actor.staleness_ms()
+        if staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms:
+            return f"it has not caught up with {status.leader}"
+        return ""
+
+    @property
+    def waits_to_be_added(self) -> bool:
+        """Whether the node is not a member of a cluster, or was removed."""
+        if self._actor is None:
+            return False
+        status = self._actor.status()
+        return status.removed or not status.configuration.members
+
+    @property
+    def is_outside(self) -> bool:
+        """Whether the node waits to be added to a cluster, was removed, or is refused by the others."""
+        is_refused = self._supervisor is not None and self._supervisor.status().refused is not None
+        return is_refused or self.waits_to_be_added
+
+    def facts(self) -> dict[str, Any]:
+        """Return what the status shows beside that of the node, as a JSON object."""
+        refused = None if self._supervisor is None else self._supervisor.status().refused
+        statistics = self._statistics
+        why_not = self.why_not_ready()
+        return {
+            "version": VERSION,
+            "uptime_s": round(time.monotonic() - self._began_s, 3),
+            "ready": not why_not,
+            "why_not_ready": why_not or None,
+            "address": self._transport.book.own or None,
+            "http_peers": self._settings.http_peers,
+            "election_timeout_ms": self._settings.election_timeout_ms,
+            "made_as_witness": self._is_witness,
+            "disk_full": self._actor is not None and self._actor.status().disk_full,
+            "snapshot_failure": self._snapshot_failure(),
+            "diverged": [] if self._actor is None else list(self._actor.diverged),
+            "disk_bytes": _bytes_in(self._settings.data_dir),
+            "refused_by": None if refused is None else refused.by,
+            "sessions": self.sessions(),
+            "staleness_ms": None if self._actor is None else self._actor.staleness_ms(),
+            "sync": self._settings.sync.text,
+            "encrypted": self._settings.key_file is not None,
+            "transport": {
+                "wire_version": self._transport.wire_version,
+                "connected": dict(self._transport.connected),
+                "frames_sent": statistics.frames_sent,
+                "bytes_sent": statistics.bytes_sent,
+                "messages_sent": statistics.messages_sent,
+                "frames_received": statistics.frames_received,
+                "bytes_received": statistics.bytes_received,
+                "messages_received": statistics.messages_received,
+                "connections": statistics.connections,
+                "handshakes": statistics.handshakes,
+                "dropped": dict(statistics.dropped),
+                "refused": dict(statistics.refused),
+            },
+        }
+
+    def _snapshot_failure(self) -> str | None:
+        failure = None if self._actor is None else self._actor.snapshot_failure
+        return None if failure is None else describe(failure, with_text=False)
+
+    def sessions(self) -> dict[str, int] | None:
+        """Return the number of client sessions and its limit; None without a state machine."""
+        limits = None if self._actor is None else self._actor.session_limits
+        if self._actor is None or limits is None:
+            return None
+        return {"open": self._actor.sessions or 0, "most": limits.sessions}
+
+
+def _bytes_in(directory: Path) -> int | None:
+    """Return the disk space of the files in a directory; None if that is unknown."""
+    try:
+        return sum(entry.stat().st_blocks * BLOCK_BYTES for entry in os.scandir(directory))
+    except OSError:  # the directory does not exist yet, or a file was deleted meanwhile
+        return None

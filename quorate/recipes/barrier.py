@@ -1,0 +1,167 @@
+"""A barrier, at which a fixed number of clients wait for each other."""
+
+from __future__ import annotations
+
+import secrets
+
+from actors.arguments import as_bytes
+from actors.client.deadline import Deadline
+from quorate.client.async_kv_calls import AsyncKeyValueCalls
+from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.ranges import Item
+from raft.errors import InvalidConfig
+
+from .clients import awaitable, awaited
+from .errors import AlreadyHeld, NotHeld, PlaceLost
+from .lease_keepalive import LeaseKeepalive
+from .prefix_cache import PrefixCache, seconds_of
+from .wait_queue import TTL_S
+
+MAX_PARTIES = 1000
+
+
+class Barrier:
+    """A double barrier: `enter` returns when all parties have entered, and `leave` when all have left.
+
+        barrier = Barrier(client, "round", 3)
+        barrier.enter()  # waits for the two others
+        compute()
+        barrier.leave()  # waits until the two others are done
+
+    It may be used again. A party that dies counts as having left.
+
+    Args:
+        client: a `LocalCluster` or a `transport_zmq.Client`.
+        name: the name of the barrier, 1 to 1000 bytes; its keys begin with the name and a slash.
+        parties: the number of parties, 1 to 1000; every party must give the same number.
+        ttl: seconds after which a party that has died counts as having left, 0.1 or more.
+
+    Raises:
+        InvalidConfig: `parties` is out of bounds.
+    """
+
+    def __init__(self, client: KeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
+        self._calls = awaited(client)
+        self._barrier = AsyncBarrier(self._calls, name, parties, ttl=ttl)
+
+    def __repr__(self) -> str:
+        return repr(self._barrier).removeprefix("Async")
+
+    def enter(self, timeout: float | None = None) -> bool:
+        """Enter, and wait until all parties have entered.
+
+        Args:
+            timeout: seconds to wait, 0 or more; without a limit when None.
+
+        Returns:
+            True if all have entered; False if the time was up first. Then this party has left again.
+
+        Raises:
+            AlreadyHeld: this party has entered already.
+            PlaceLost: its lease has expired while it waited; it has left.
+            Unavailable, OutcomeUnknown: the cluster did not answer in time. This party has left, at the latest after
+                its ttl.
+            OutOfBounds, InvalidConfig, TooManyLeases, NotKeyValue: nothing was done.
+        """
+        return self._calls.run(self._barrier.enter(timeout))
+
+    def leave(self, timeout: float | None = None) -> bool:
+        """Leave, and wait until all parties that had entered have left.
+
+        Args:
+            timeout: seconds to wait, 0 or more; without a limit when None.
+
+        Returns:
+            Whether all have left. This party has left in any case.
+
+        Raises:
+            NotHeld: this party has not entered.
+            Unavailable, OutcomeUnknown: the cluster did not answer in time. This party has left, at the latest after
+                its ttl.
+        """
+        return self._calls.run(self._barrier.leave(timeout))
+
+
+class AsyncBarrier:
+    """A `Barrier` for asyncio.
+
+    Args:
+        client: an `AsyncClient`.
+        name, parties, ttl: as for `Barrier`.
+
+    Raises:
+        InvalidConfig: `parties` is out of bounds.
+    """
+
+    # Each party has a key with a lease, and follows the other keys change by change, from before it writes its own. So
+    # it notices when all were there, even if some have left by the time it looks.
+
+    def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
+        if type(parties) is not int or not 1 <= parties <= MAX_PARTIES:
+            raise InvalidConfig("parties", parties, f"1 to {MAX_PARTIES}")
+        self._client = awaitable(client)
+        self._name = as_bytes("name", name)
+        self._prefix = self._name + b"/"
+        self._parties = parties
+        self._ttl = ttl
+        # Always the same key: if a failed `enter` has left it behind, this party must not count twice.
+        self._key = self._prefix + secrets.token_hex(8).encode()
+        self._keepalive: LeaseKeepalive | None = None
+        self._taken = False  # whether this party enters or has entered
+
+    def __repr__(self) -> str:
+        return f"AsyncBarrier({self._name!r}, {self._parties})"
+
+    async def enter(self, timeout: float | None = None) -> bool:
+        """Enter, and wait until all parties have entered. See `Barrier.enter`."""
+        if self._taken:
+            raise AlreadyHeld(self._name)
+        deadline = None if timeout is None else Deadline(timeout)
+        self._taken = True
+        entered = False
+        try:
+            keepalive = self._keepalive = await LeaseKeepalive.begin(self._client, self._ttl, seconds_of(deadline))
+            async with await PrefixCache(self._client, self._prefix, _is_party).open(deadline) as cache:
+                await self._client.txn().put(self._key, b"", lease=keepalive.lease).commit(seconds_of(deadline))
+                while not await self._are_all_there(cache, deadline):
+                    if not await cache.next(deadline):
+                        return False
+                    if keepalive.lost:
+                        raise PlaceLost(self._name)
+                entered = True
+                return True
+        finally:
+            if not entered:
+                self._taken = False
+                await self._end(0.0)
+
+    async def leave(self, timeout: float | None = None) -> bool:
+        """Leave, and wait until all parties that had entered have left. See `Barrier.leave`."""
+        if self._keepalive is None:
+            raise NotHeld(self._name)
+        deadline = None if timeout is None else Deadline(timeout)
+        try:
+            left = (await self._client.txn().delete(self._key).commit(seconds_of(deadline))).revision
+        finally:
+            self._taken = False
+            await self._end(seconds_of(deadline))
+        async with await PrefixCache(self._client, self._prefix, _is_party).open(deadline) as cache:
+            # A party enters again only after all had left, so its new key has a higher revision than this departure.
+            while any(revision < left for revision in cache.revisions.values()):
+                if not await cache.next(deadline):
+                    return False
+        return True
+
+    async def _are_all_there(self, cache: PrefixCache, deadline: Deadline | None) -> bool:
+        if len(cache.revisions) >= self._parties:
+            await cache.confirm(deadline)
+        return len(cache.revisions) >= self._parties
+
+    async def _end(self, timeout: float) -> None:
+        keepalive, self._keepalive = self._keepalive, None
+        if keepalive is not None:
+            await keepalive.stop(timeout)
+
+
+def _is_party(item: Item) -> bool:
+    return item.lease != 0

@@ -1,0 +1,25 @@
+"""Checks that a recipe gets a client of the right kind: the blocking ones and those for asyncio look alike."""
+
+from __future__ import annotations
+
+from quorate.client.async_kv_calls import AsyncKeyValueCalls
+from quorate.client.awaited import Awaited
+from quorate.client.kv_calls import KeyValueCalls
+from raft.errors import InvalidConfig
+
+
+def awaited(client: KeyValueCalls) -> Awaited:
+    """Return the calls of a blocking client as coroutines; raise `InvalidConfig` if it is one for asyncio."""
+    _check(client, AsyncKeyValueCalls, "one that blocks; for this one use the recipe with Async in its name")
+    return Awaited(client)
+
+
+def awaitable(client: AsyncKeyValueCalls) -> AsyncKeyValueCalls:
+    """Return the client; raise `InvalidConfig` if it blocks."""
+    _check(client, KeyValueCalls, "an AsyncClient; for this one use the recipe without Async in its name")
+    return client
+
+
+def _check(client: object, other: type, wanted: str) -> None:
+    if isinstance(client, other):
+        raise InvalidConfig("client", client, wanted)

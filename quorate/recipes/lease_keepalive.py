@@ -1,0 +1,160 @@
+"""Renews a lease in the background, and knows until when the lease is certainly alive."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from actors.client.deadline import Deadline
+from actors.errors import Unavailable
+from actors.runtime import background
+from actors.runtime.affinity import this_process
+from actors.runtime.loop import GEVENT, Loop, Stop, run
+from actors.runtime.timers import MonotonicClock
+from quorate.client.async_kv_calls import AsyncKeyValueCalls
+from quorate.client.awaited import Awaited
+from quorate.client.leases import Granted
+from raft.errors import OutcomeUnknown, RaftError
+
+RETRY_S = 0.05  # the pause after a failed renewal
+CERTAIN_PART = 0.95  # of the lease's time to live: this clock and the leader's may differ by a percent or two
+SHORT_S = 3.0  # new connections may take longer than the last third of a shorter lease
+
+_CLOCK = MonotonicClock()
+
+
+class LeaseKeepalive:
+    """Renews a lease until `stop`, whatever the thread of its holder does.
+
+    A task of that thread does so after a third of its time to live. While the thread does something that blocks, the
+    task is late. Then the background thread renews the lease in its last third, on connections of its own. It does so
+    from the beginning if the time to live is short. So those that only wait for a lock need no second connection.
+
+    Each renewal extends the lease by its time to live. This object counts that time by its own clock, from just before
+    it sent the request, and log time hardly runs faster. So `lost` becomes true a little before the lease can expire,
+    and until then its keys exist. If no renewal succeeds for so long, the lease counts as lost, although the cluster
+    may still have it.
+
+    Args:
+        calls: the client of the cluster.
+        lease: the lease.
+        asked_s: when it was requested, by `now_s`.
+
+    Attributes:
+        lease: the lease.
+    """
+
+    def __init__(self, calls: AsyncKeyValueCalls, lease: Granted, asked_s: float) -> None:
+        self.lease = lease
+        self._calls = calls
+        self._until_s = asked_s + CERTAIN_PART * lease.ttl
+        self._is_lost = False
+        self._waiting: list[Callable[[], object]] = []  # wake those who wait until it is lost, in their threads
+        self._process = this_process()
+        self._stops: list[Stop] = []
+        connect = calls.in_background()
+        is_short = lease.ttl < SHORT_S
+        if connect is None or not is_short:
+            stop = calls.loop.spawn(partial(self._keep, calls.loop, lambda: calls, 2 / 3, 2 / 3))
+            self._stops.append(partial(calls.loop.from_threads(), stop))
+        if connect is not None:
+            parts = (1.0, 2 / 3) if is_short else (1 / 3, 1 / 2)
+            keep = partial(self._keep, GEVENT, lambda: Awaited(connect()), *parts)
+            self._stops.append(background.spawn(lambda: run(keep())))
+
+    @classmethod
+    async def begin(cls, calls: AsyncKeyValueCalls, ttl: float, timeout: float) -> LeaseKeepalive:
+        """Take a new lease, and renew it from then on.
+
+        Args:
+            calls: the client of the cluster.
+            ttl: the time to live of the lease, in seconds.
+            timeout: seconds to wait for the lease.
+
+        Raises:
+            OutOfBounds, TooManyLeases, InvalidConfig, Unavailable, OutcomeUnknown, NotKeyValue: as for `grant`.
+        """
+        asked_s = now_s()
+        return cls(calls, await calls.grant(ttl, timeout), asked_s)
+
+    def stop_renewing(self) -> None:
+        """End the renewals, from any thread. The lease expires when its time to live is over."""
+        for stop in self._stops:
+            stop()
+
+    @property
+    def lost(self) -> bool:
+        """Whether the lease may have expired. Once true, this stays true.
+
+        A forked process has lost it: otherwise two processes would believe that they hold the same lock.
+        """
+        if now_s() >= self._until_s or self._is_forked:
+            self._is_lost = True  # a renewal in another thread may succeed at this very moment
+        return self._is_lost
+
+    async def wait_lost(self, timeout: float | None) -> bool:
+        """Wait until the lease is lost, for at most `timeout` seconds; return whether it is."""
+        deadline = None if timeout is None else Deadline(timeout)
+        loop = self._calls.loop
+        ended = loop.event()
+        wake = partial(loop.from_threads(), ended.set)
+        self._waiting.append(wake)
+        try:
+            while not self.lost and (deadline is None or deadline.left_s):
+                left_s = max(0.0, self._until_s - now_s())
+                await loop.wait(ended, left_s if deadline is None else min(left_s, deadline.left_s))
+        finally:
+            self._waiting.remove(wake)
+        return self.lost
+
+    async def stop(self, timeout: float) -> None:
+        """Stop renewing the lease, and revoke it; if that takes longer than `timeout`, it expires by itself."""
+        if self._is_forked:
+            return  # the lease is the parent's
+        self.stop_renewing()
+        self._end()
+        with suppress(RaftError):
+            await self._calls.revoke(self.lease, timeout)
+
+    @property
+    def _is_forked(self) -> bool:
+        return self._process is not this_process()
+
+    def _end(self) -> None:
+        self._is_lost = True
+        for wake in self._waiting.copy():
+            wake()
+
+    async def _keep(
+        self, loop: Loop, connect: Callable[[], AsyncKeyValueCalls], first_part: float, part: float
+    ) -> None:
+        """Renew the lease whenever too little of its time is left.
+
+        Args:
+            loop: the event loop on which this runs.
+            connect: returns the calls for this loop.
+            first_part: when less than this part of its time to live is left, it is renewed for the first time.
+            part: the same from then on.
+        """
+        too_little_s = first_part * self.lease.ttl
+        while not self.lost:
+            asked_s = now_s()
+            spare_s = self._until_s - asked_s - too_little_s
+            if spare_s > 0:
+                await loop.sleep(spare_s)
+                continue
+            try:
+                await connect().keep_alive(self.lease, max(0.0, self._until_s - asked_s))
+            except (OutcomeUnknown, Unavailable):
+                await loop.sleep(RETRY_S)  # it does not count, but another attempt may
+            except RaftError:
+                self._end()  # the lease has expired, or the client is closed
+            else:
+                self._until_s = max(self._until_s, asked_s + CERTAIN_PART * self.lease.ttl)
+                too_little_s = part * self.lease.ttl
+
+
+def now_s() -> float:
+    """Return the time in seconds. The clock includes suspended time, like that of the leaders."""
+    return _CLOCK.now_ms() / 1000

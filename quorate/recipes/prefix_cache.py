@@ -1,0 +1,137 @@
+"""The keys of a recipe under a prefix: how to tell them from others, and a local copy, kept up to date by a watch."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Self
+
+from actors.client.deadline import Deadline
+from actors.errors import Compacted, Unavailable
+from quorate.client.async_kv_calls import AsyncKeyValueCalls
+from quorate.client.ranges import Item
+from raft.machines.kv_ranges import after_prefix
+
+CALL_S = 5.0  # the timeout of a single call when the caller waits without a limit
+
+_NAME = re.compile(rb"[0-9a-f]{16}")  # what the keys of all recipes have after the prefix
+
+
+class PrefixCache:
+    """Reads the keys of a recipe once, then follows every change in order.
+
+    Users may store keys of their own under the same prefix. These have no lease, or another one; but a change does not
+    tell the lease of its key. So a new key with a fitting name counts until `confirm` has looked at it.
+
+    Args:
+        calls: the client of the cluster.
+        prefix: the beginning of the keys.
+        is_own: returns whether the recipe has made an item with a fitting name.
+
+    Attributes:
+        revisions: the revision of the last change of each key.
+        values: the value of each key.
+    """
+
+    def __init__(self, calls: AsyncKeyValueCalls, prefix: bytes, is_own: Callable[[Item], bool]) -> None:
+        self.revisions: dict[bytes, int] = {}
+        self.values: dict[bytes, bytes] = {}
+        self._calls = calls
+        self._prefix = prefix
+        self._is_own = is_own
+        self._unconfirmed: set[bytes] = set()
+
+    async def open(self, deadline: Deadline | None) -> Self:
+        """Read all keys, and begin to follow their changes.
+
+        Args:
+            deadline: None allows `CALL_S` for each call.
+
+        Raises:
+            Unavailable, NotKeyValue: as for `range`.
+        """
+        items, revision = await items_under(self._calls, self._prefix, deadline)
+        own = [item for item in items if self._fits(item.key) and self._is_own(item)]
+        self.revisions = {item.key: item.revision for item in own}
+        self.values = {item.key: item.value for item in own}
+        self._unconfirmed.clear()
+        self._watch = await self._calls.watch(
+            prefix=self._prefix, from_revision=revision + 1, timeout=seconds_of(deadline)
+        )
+        return self
+
+    async def next(self, deadline: Deadline | None) -> bool:
+        """Wait for the next change and apply it; return False if none came in time.
+
+        If the cluster has already compacted the changes since the last one, all keys are read again. That may take
+        longer than the deadline.
+        """
+        try:
+            event = await self._watch.next(None if deadline is None else deadline.left_s)
+        except Compacted:
+            self.close()
+            await self.open(None)
+            return True
+        if event is None:
+            return False
+        if event.value is None:
+            self._forget(event.key)
+        elif self._fits(event.key):
+            self.revisions[event.key] = event.revision
+            self.values[event.key] = event.value
+            self._unconfirmed.add(event.key)
+        return True
+
+    async def confirm(self, deadline: Deadline | None) -> None:
+        """Forget the keys that users have made. A key that is gone already counts as the recipe's.
+
+        Args:
+            deadline: None waits without a limit, even while the cluster is unavailable.
+
+        Raises:
+            Unavailable, NotKeyValue: as for `range`.
+        """
+        while self._unconfirmed:
+            try:
+                items, _ = await items_under(self._calls, self._prefix, deadline)
+            except Unavailable:
+                if deadline is not None:
+                    raise
+                continue
+            for item in items:
+                if item.key in self._unconfirmed and not self._is_own(item):
+                    self._forget(item.key)
+            self._unconfirmed.clear()
+
+    def close(self) -> None:
+        """Stop following the changes."""
+        self._watch.close()
+
+    def _fits(self, key: bytes) -> bool:
+        return _NAME.fullmatch(key, len(self._prefix)) is not None
+
+    def _forget(self, key: bytes) -> None:
+        self.revisions.pop(key, None)
+        self.values.pop(key, None)
+        self._unconfirmed.discard(key)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        self.close()
+
+
+async def items_under(calls: AsyncKeyValueCalls, prefix: bytes, deadline: Deadline | None) -> tuple[list[Item], int]:
+    """Return all keys with a prefix, and a revision; a watch from the next revision on reports every later change."""
+    page = await calls.prefix(prefix, timeout=seconds_of(deadline))
+    items, revision = page.items, page.revision
+    while page.next_key is not None:
+        page = await calls.range(page.next_key, after_prefix(prefix), timeout=seconds_of(deadline))
+        items += page.items
+    return items, revision
+
+
+def seconds_of(deadline: Deadline | None) -> float:
+    """Return the timeout of a single call, in seconds."""
+    return CALL_S if deadline is None else deadline.left_s

@@ -1,0 +1,463 @@
+"""A Raft node as an actor over ports, the same under every runtime.
+
+A runtime passes each message of the mailbox to `on_receive`, and calls `on_drained` when the mailbox is empty. What
+happens in between is one *turn*: the clock is read once, all messages are handled, and then there is at most one write,
+one batch of messages and one run of applications. So draining the mailbox is batching. If the write is durable at once,
+the same turn also does what it has made possible.
+"""
+
+from ..entries import COMMAND
+from ..errors import OutcomeUnknown, ProposalRefused, ReadFailed, StorageFailed, TransferRefused
+from ..messages import MESSAGES
+from ..node import Node
+from ..ready import Answer, Ready
+from ..snapshot import ChunkRequest, Snapshot
+from .machine_reads import RESTORING, MachineReads
+from .requests import LEASE, STALE, Backup, ChangeMembership, Propose, ProposeAll, Read, ReadAll, TransferLeadership
+from .requests import LINEARIZABLE as LINEARIZABLE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from .blocking_queries import BlockingQueries
+    from .log_timer import LogTimer
+    from .restoring import MachineRestored, Restoration
+    from .snapshot_schedule import Saving
+
+
+class Persisted:
+    """From the storage: the write of this number is durable."""
+
+    __slots__ = ("number",)
+
+    def __init__(self, number: int) -> None:
+        self.number = number
+
+
+class StorageBroke:
+    """From the storage: a write has failed, and no later one will be attempted."""
+
+    __slots__ = ("reason",)
+
+    def __init__(self, reason: str) -> None:
+        self.reason = reason
+
+
+class RoomLeft:
+    """From the storage: how much it can certainly take (contract D2).
+
+    Args:
+        limit_bytes: the total size of entries (see `Entry.size_bytes`) that it can take, counted from its start.
+        is_full: whether the disk is full, so that the limit will not rise soon.
+    """
+
+    __slots__ = ("is_full", "limit_bytes")
+
+    def __init__(self, limit_bytes: int, is_full: bool) -> None:
+        self.limit_bytes = limit_bytes
+        self.is_full = is_full
+
+
+class SnapshotSaved:
+    """From the storage: this snapshot is durable."""
+
+    __slots__ = ("snapshot",)
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self.snapshot = snapshot
+
+
+class ChunkRead:
+    """From the storage: the requested chunk of a snapshot.
+
+    Args:
+        request: the `ChunkRequest`.
+        fingerprint: of the whole content of the snapshot, see `Storage.receive_chunk`.
+        data: the chunk, or None if the snapshot has been deleted.
+        last: whether it is the last chunk.
+    """
+
+    __slots__ = ("data", "fingerprint", "last", "request")
+
+    def __init__(self, request: ChunkRequest, fingerprint: int, data: "bytes | None", last: bool) -> None:
+        self.request = request
+        self.fingerprint = fingerprint
+        self.data = data
+        self.last = last
+
+
+class DownloadChecked:
+    """From the storage: the download of a leader's snapshot is complete, or has failed.
+
+    Args:
+        snapshot: which one.
+        fits: whether the content matches the fingerprint in its chunks. If not, or if the disk had no space for a
+            chunk, the storage has dropped the download.
+    """
+
+    __slots__ = ("fits", "snapshot")
+
+    def __init__(self, snapshot: Snapshot, fits: bool) -> None:
+        self.snapshot = snapshot
+        self.fits = fits
+
+
+class Tick:
+    """From the timer: the deadline has come."""
+
+    __slots__ = ()
+
+
+class RaftActor:
+    """Runs one `Node`: passes it the messages of the mailbox, carries out its effects, and replies to requests.
+
+    An exception from `on_receive` or `on_drained` means that the node must stop (crash-stop). The runtime then calls
+    `abandon`, and may start another actor from the same storage.
+
+    Args:
+        node: the node, which nobody else uses.
+        clock, timer, transport, storage, machine, observer: the ports (see `ports.py`). The observer's level is read
+            only here.
+        restorer: the port that restores the state machine while the node keeps running; None to restore it at once,
+            and to let a snapshot that fails stop the node.
+        is_late: returns whether the turn has lasted so long that the rest of its work should wait for the next one:
+            entries to apply, reads, blocking queries. None if turns are never cut short.
+
+    Raises:
+        InvalidConfig: the observer's level does not exist.
+
+    Attributes:
+        node: see above.
+        snapshots: takes the snapshots of the state machine; None without a restorer.
+    """
+
+    def __init__(
+        self, node: Node, clock, timer, transport, storage, machine, observer, restorer=None, is_late=None
+    ) -> None:
+        self.node = node
+        self._clock = clock
+        self._timer = timer
+        self._transport = transport
+        self._storage = storage
+        self._machine = machine
+        self._observer = observer
+        self._now: "int | None" = None  # the time of the current turn
+        self._alarm: "int | None" = None  # the deadline that the timer is set to
+        # Proposals without an outcome, in the order of the log: index of the first entry, index after the last one, the
+        # request, and the place of the first entry's command in it.
+        self._proposals: "list[tuple[int, int, Propose | ProposeAll, int]]" = []
+        self._proposals_term = 0  # the term in which those entries were proposed
+        self._asked = {}  # type: ignore[var-annotated]  # pending replies by ticket, and the query of a read
+        self._takes_snapshots = hasattr(machine, "snapshot")
+        self._serves_reads = hasattr(machine, "read")
+        self._saving = False  # whether the storage is saving a snapshot
+        self._is_late = _never if is_late is None else is_late
+        self._reads = MachineReads(node, machine, self._is_late)
+        self._handlers = {
+            Propose: self._propose,
+            ProposeAll: self._propose,
+            Persisted: self._on_persisted,
+            Tick: self._on_tick,
+            Read: self._read,
+            ReadAll: self._read,
+            Backup: self._read,
+            TransferLeadership: self._on_transfer_leadership,
+            ChangeMembership: self._on_change_membership,
+            ChunkRead: self._on_chunk_read,
+            DownloadChecked: self._on_download_checked,
+            SnapshotSaved: self._on_snapshot_saved,
+            RoomLeft: self._on_room_left,
+            StorageBroke: self._on_storage_broke,
+        }
+        for kind in MESSAGES:
+            self._handlers[kind] = node.step
+        self._log_timer: "LogTimer | None" = None
+        self._blocking_queries: "BlockingQueries | None" = None
+        self._restoration: "Restoration | None" = None
+        self.snapshots: "Saving | None" = None
+        self._load_extras(restorer)
+        node.tracer.listen(observer.level)
+
+    def _load_extras(self, restorer) -> None:
+        """Load only what the state machine and the restorer need: a board has little memory, and often none of it."""
+        node, machine = self.node, self._machine
+        if hasattr(machine, "due") or hasattr(machine, "amendment"):
+            from .log_timer import LogTimer
+
+            self._log_timer = LogTimer(node, machine, None if restorer is None else self._handlers)
+        if hasattr(machine, "watcher"):
+            from .blocking_queries import BlockingQueries, StopWaiting, WaitFor
+
+            self._blocking_queries = BlockingQueries(node, machine, self._is_late)
+            self._handlers[WaitFor] = self._blocking_queries.add
+            self._handlers[StopWaiting] = self._blocking_queries.remove
+        if restorer is not None:
+            from ..members import leader_loss as lost
+            from .restoring import MachineRestored, Restoration
+
+            self._handlers.update(lost.messages(node))
+            self._restoration = Restoration(node, machine, self._storage, restorer, self._clock)
+            self._handlers[MachineRestored] = self._on_machine_restored
+            self.snapshots = self._restoration.snapshots
+            self._handlers.update(self.snapshots.messages)
+
+    def on_start(self) -> None:
+        """Start restoring the state machine from the stored snapshot, if there is one, and set the timer."""
+        newest = self.node.snapshots.newest
+        if newest is not None:
+            self._restore(newest)
+        self._now = self._clock.now_ms()
+        self.on_drained()
+
+    def on_receive(self, message: object) -> None:
+        """Handle one message of the mailbox; its effects wait for `on_drained`."""
+        now = self._now
+        if now is None:
+            now = self._now = self._clock.now_ms()
+        handler = self._handlers.get(type(message))
+        if handler is not None:
+            handler(message, now)  # type: ignore[operator]  # each takes messages of its own type
+        elif hasattr(message, "reply"):
+            message.reply(ReadFailed("this node has no state machine that can be waited for"), None)
+        else:
+            self.node.drop("malformed", "a", type(message).__name__, "is no message")
+
+    def on_drained(self) -> None:
+        """End the turn: let time pass, carry out the node's effects, set the timer."""
+        now = self._now
+        if now is None:
+            return
+        node = self.node
+        node.tick(now)
+        if self._log_timer is not None:
+            self._log_timer.settle(now)
+        if self._reads.ready:
+            self._reads.serve_some()
+        has_changed = False  # whether the state machine has changed
+        goes_on = True
+        while goes_on:
+            goes_on = False
+            ready = node.ready()
+            if ready is not None:
+                goes_on = self._carry_out(ready, now) and node.has_more
+                has_changed = has_changed or bool(ready.committed or ready.restore)
+            if self._proposals and not node.leads(self._proposals_term):
+                # Before the next round, which may apply entries that have replaced those proposed here.
+                self._abandon_proposals("leadership was lost before the command was known to be committed")
+        if self._blocking_queries is not None:
+            self._blocking_queries.settle(has_changed)
+        if self._takes_snapshots and not self._saving and node.snapshots.is_due:
+            if self.snapshots is not None:
+                self.snapshots.begin(now)
+            else:
+                self._saving = True
+                self._storage.save_snapshot(node.snapshots.describe(), self._machine.snapshot())
+        if node.tracer.events:
+            self._show(node.tracer.take())  # events caused by carrying out the effects
+        self._set_alarm(now)
+        self._now = None
+
+    def _carry_out(self, ready: Ready, now: int) -> bool:
+        """Carry out the node's effects; return whether they included a write that is durable already."""
+        node = self.node
+        for chunk in ready.chunks:
+            self._storage.receive_chunk(chunk)
+        if ready.messages:
+            self._transport.send(ready.messages)  # before the write, so that the other members write in parallel
+        is_durable = False
+        if ready.write is not None and self._storage.write(ready.write):
+            is_durable = True
+            node.persisted(ready.write.number, now)
+            acknowledgements = node.outbox.take()
+            if acknowledgements:
+                self._transport.send(acknowledgements)
+        for request in ready.chunk_requests:
+            self._storage.read_chunk(request)
+        for answer in ready.answers:
+            self._answer(answer)
+        if self._reads.ready and not self._is_late():
+            self._reads.serve_some()
+        if ready.committed:
+            self._apply(ready.committed)
+        if ready.restore is not None:
+            self._restore(ready.restore)
+        self._show(ready.events)
+        return is_durable
+
+    def abandon(self, reason: str) -> None:
+        """Answer all pending requests, because the node stops. Pending proposals may still take effect."""
+        self._abandon_proposals(reason)
+        if self._blocking_queries is not None:
+            self._blocking_queries.abandon(reason)
+        self._reads.abandon(reason)
+        asked = self._asked
+        self._asked = {}
+        for ticket in sorted(asked):
+            reply, read = asked[ticket]
+            reply(OutcomeUnknown(reason) if read is None else ReadFailed(reason), None)
+
+    def _abandon_proposals(self, reason: str) -> None:
+        """Answer all pending proposals with `OutcomeUnknown`."""
+        proposals = self._proposals
+        self._proposals = []
+        error = OutcomeUnknown(reason)
+        for first, end, proposal, place in proposals:
+            proposal.settle(error, None, place, place + end - first)
+
+    def _restore(self, snapshot: Snapshot) -> None:
+        """Restore the state machine from a stored snapshot, in this turn unless there is a restorer."""
+        if self._restoration is not None:
+            self._restoration.begin(snapshot)
+            return
+        self._machine.restore(self._storage.read_snapshot(snapshot))
+        if self.node.snapshots.installing is not None:
+            self.node.snapshots.restored(snapshot)
+
+    # Messages from users, the timer and the storage
+
+    def _on_persisted(self, message: Persisted, now: int) -> None:
+        self.node.persisted(message.number, now)
+
+    def _on_tick(self, message: Tick, now: int) -> None:
+        self._alarm = None
+
+    def _on_transfer_leadership(self, message: TransferLeadership, now: int) -> None:
+        self._ask(message.reply, self.node.transfer_leadership, message.target, now)
+
+    def _on_change_membership(self, message: ChangeMembership, now: int) -> None:
+        self._ask(message.reply, self.node.change_membership, message.changes, now)
+
+    def _on_chunk_read(self, message: ChunkRead, now: int) -> None:
+        self.node.snapshots.chunk_read(message.request, message.fingerprint, message.data, message.last)
+
+    def _on_download_checked(self, message: DownloadChecked, now: int) -> None:
+        self.node.snapshots.checked(message.snapshot, message.fits)
+
+    def _on_snapshot_saved(self, message: SnapshotSaved, now: int) -> None:
+        self._saving = False
+        self.node.snapshots.saved(message.snapshot)
+
+    def _on_machine_restored(self, message: "MachineRestored", now: int) -> None:
+        assert self._restoration is not None
+        self._restoration.end(message)
+        if self._blocking_queries is not None:
+            self._blocking_queries.settle(True)
+
+    def _on_room_left(self, message: RoomLeft, now: int) -> None:
+        self.node.disk_space.note(message.limit_bytes, message.is_full)
+
+    def _on_storage_broke(self, message: StorageBroke, now: int) -> None:
+        self.node.tracer.storage_failed(message.reason)
+        self._show(self.node.tracer.take())
+        raise StorageFailed(message.reason)
+
+    def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
+        if self._log_timer is not None and self._proposals_term != self.node.term and self.node.leading is not None:
+            self._log_timer.deadline(now)
+            self._log_timer.settle(now)  # what must precede the first command of a term
+        commands = list(proposal.commands)
+        place = 0
+        while place < len(commands):
+            first, accepted, refusal = self.node.propose_all(commands[place:], now)
+            if accepted:
+                if self._proposals_term != self.node.term:
+                    self._abandon_proposals("another term began before the command was known to be committed")
+                    self._proposals_term = self.node.term
+                self._proposals.append((first, first + accepted, proposal, place))
+                place += accepted
+            if refusal is not None:
+                proposal.settle(refusal, None, place, place + 1)
+                place += 1
+
+    def _read(self, read: "Read | ReadAll | Backup", now: int) -> None:
+        if not (self._takes_snapshots if isinstance(read, Backup) else self._serves_reads):
+            read.reply(ReadFailed("this node has no state machine that can be read"), None)
+            return
+        if self.node.snapshots.restoring is not None:
+            read.reply(ReadFailed(RESTORING), None)
+            return
+        if read.consistency == STALE:
+            self._reads.serve(read, now)  # type: ignore[arg-type]  # a `Read`
+            return
+        try:
+            ticket = self.node.read(now, read.consistency == LEASE)
+        except ReadFailed as failure:
+            read.reply(failure, None)
+            return
+        self._asked[ticket] = (read.reply, read)
+
+    def _ask(self, reply, ask, request, now: int) -> None:
+        try:
+            ticket = ask(request, now)
+        except (ProposalRefused, TransferRefused) as refusal:
+            reply(refusal, None)
+            return
+        self._asked[ticket] = (reply, None)
+
+    def _answer(self, answer: Answer) -> None:
+        asked = self._asked.pop(answer.ticket, None)
+        if asked is None:
+            return
+        reply, read = asked
+        if read is not None and answer.error is None:
+            self._reads.ready.append(read)
+        else:
+            reply(answer.error, answer.value)
+
+    def _apply(self, entries) -> None:
+        answers: "list[object]" = []
+        apply = self._machine.apply
+        is_late = self._is_late
+        try:
+            for entry in entries:
+                if entry.kind != COMMAND:
+                    answers.append(None)
+                    continue
+                answers.append(apply(entry))
+                if is_late():
+                    break
+        finally:
+            if self._proposals:
+                self._settle(entries[0].index, answers)
+        self.node.applied(entries[0].index + len(answers) - 1)
+        if len(answers) < len(entries):
+            self.node.log.put_back()
+
+    def _settle(self, first: int, answers: "list[object]") -> None:
+        """Pass the state machine's answers to consecutive entries, from `first` on, to those who have proposed them.
+
+        These entries are the ones proposed here, even if leadership was lost in this turn: an entry that has replaced a
+        proposed one cannot be on this node's disk yet, and the proposers are answered before it is.
+        """
+        end = first + len(answers)
+        proposals = self._proposals
+        done = 0
+        while done < len(proposals) and proposals[done][0] < end:
+            done += 1
+        answered = proposals[:done]
+        del proposals[:done]
+        for begin, stop, proposal, place in answered:
+            count = min(stop, end) - begin
+            if stop > end:
+                proposals.insert(0, (end, stop, proposal, place + count))
+            proposal.settle(None, answers[begin - first : begin - first + count], place, place + count)
+
+    def _show(self, events) -> None:
+        for event in events:
+            self._observer.observe(event)
+
+    def _set_alarm(self, now: int) -> None:
+        # If the deadline has moved back, the timer stays as it is: the early tick finds nothing due and sets it again.
+        # That costs one wake-up per timeout, whereas following each move would cost one timer per message.
+        queries = self._blocking_queries
+        has_work = self.node.has_work or self._reads.ready or (queries is not None and queries.unchecked)
+        deadline = now if has_work else self.node.deadline
+        due = None if self._log_timer is None else self._log_timer.deadline(now)
+        if due is not None and (deadline is None or due < deadline):
+            deadline = due
+        if deadline is not None and (self._alarm is None or deadline < self._alarm):
+            self._alarm = deadline
+            self._timer.set(deadline)
+
+
+def _never() -> bool:
+    return False

@@ -1,0 +1,141 @@
+"""Blocking queries: they wait until the state machine has an answer.
+
+A state machine with a method `watcher` supports them. There is no polling: each node checks again after it has applied
+entries. A waiting query also ends when the node has lost its leader, because the node would then learn nothing new, and
+the client should ask another one.
+"""
+
+from ..errors import ReadFailed, TooManyReads
+from .machine_reads import RESTORING
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..node import Node
+
+
+class WaitFor:
+    """Ask the state machine a query that it may only be able to answer later.
+
+    The answer is committed, but may be older than what other nodes have.
+
+    Args:
+        query: passed to `StateMachine.watcher`.
+        reply: called once, as reply(error, result). The error is None, a `ReadFailed`, or an exception that the state
+            machine raised.
+    """
+
+    __slots__ = ("query", "reply")
+
+    def __init__(self, query, reply) -> None:
+        self.query = query
+        self.reply = reply
+
+
+class StopWaiting:
+    """Cancel a `WaitFor`; it gets no reply unless it has had one already.
+
+    Args:
+        wait: which one.
+        reply: called once, as reply(None, None).
+    """
+
+    __slots__ = ("reply", "wait")
+
+    def __init__(self, wait: WaitFor, reply) -> None:
+        self.wait = wait
+        self.reply = reply
+
+
+class BlockingQueries:
+    """The blocking queries at one node.
+
+    Args:
+        node: the node.
+        machine: its state machine, which has `watcher`.
+        is_late: returns whether the rest of a turn's work should wait for the next turn.
+
+    Attributes:
+        unchecked: numbers of the queries to check again, because the state machine has changed.
+    """
+
+    def __init__(self, node: "Node", machine, is_late) -> None:
+        self.unchecked = []  # type: ignore[var-annotated]
+        self._node = node
+        self._is_late = is_late
+        self._watcher = machine.watcher
+        self._waiting = {}  # type: ignore[var-annotated]  # by number: (`WaitFor`, function that answers)
+        self._last = 0  # the number of the newest query
+
+    def add(self, wait: WaitFor, now: int) -> None:
+        """Answer a query now, or as soon as there is an answer."""
+        if self._node.snapshots.restoring is not None:
+            wait.reply(ReadFailed(RESTORING), None)
+            return
+        most = self._node.config.max_pending_reads
+        if len(self._waiting) >= most:
+            wait.reply(TooManyReads(len(self._waiting), most), None)
+            return
+        try:
+            tell = self._watcher(wait.query)
+        except Exception as error:
+            wait.reply(error, None)
+            return
+        self._last += 1
+        self._waiting[self._last] = (wait, tell)
+        self._look(self._last)
+        self._node.role.wake(now)  # a quiescent node may not have noticed yet that its leader is gone
+
+    def remove(self, stop: StopWaiting, now: int) -> None:
+        """Cancel a query."""
+        for number in sorted(self._waiting):
+            if self._waiting[number][0] is stop.wait:
+                del self._waiting[number]
+        stop.reply(None, None)
+
+    def settle(self, has_changed: bool) -> None:
+        """End a turn: answer the queries that can be answered, as far as the turn has time.
+
+        Args:
+            has_changed: whether the state machine may have changed.
+        """
+        if self._node.snapshots.restoring is not None:
+            self.unchecked = []  # all are checked after the restore
+        elif has_changed and self._waiting:
+            before = set(self.unchecked)
+            self.unchecked += [number for number in sorted(self._waiting) if number not in before]
+        if self.unchecked:
+            self._check_some()
+        if self._waiting and self._node.role.leader is None:
+            self.abandon("this node knows no leader")
+
+    def abandon(self, reason: str) -> None:
+        """Fail all waiting queries."""
+        waiting = self._waiting
+        self._waiting = {}
+        self.unchecked = []
+        for number in sorted(waiting):
+            waiting[number][0].reply(ReadFailed(reason), None)
+
+    def _check_some(self) -> None:
+        unchecked = self.unchecked
+        checked = 0
+        while checked < len(unchecked):
+            number = unchecked[checked]
+            checked += 1
+            if number in self._waiting:
+                self._look(number)
+                if self._is_late():
+                    break
+        self.unchecked = unchecked[checked:]
+
+    def _look(self, number: int) -> None:
+        wait, tell = self._waiting[number]
+        error = None
+        result = None
+        try:
+            result = tell()
+        except Exception as problem:
+            error = problem
+        if error is not None or result is not None:
+            del self._waiting[number]
+            wait.reply(error, result)

@@ -1,0 +1,116 @@
+"""Reads of the state machine, once the node may serve them.
+
+A turn must be short, since others wait for the same loop. So a turn serves what it has time for, and leaves the rest to
+the next ones. A read that is served later sees no less, because the state machine only advances.
+"""
+
+from ..errors import ReadFailed
+from .requests import Read, ReadAll
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..node import Node
+    from ..snapshot import Snapshot
+    from .requests import Backup
+
+RESTORING = "this node is restoring its state machine from a snapshot"
+
+
+class MachineReads:
+    """Reads a node's state machine.
+
+    Args:
+        node: the node.
+        machine: its state machine.
+        is_late: returns whether the rest of a turn's work should wait for the next turn.
+
+    Attributes:
+        ready: reads and backups that may be served, in order.
+    """
+
+    def __init__(self, node: "Node", machine, is_late) -> None:
+        self.ready = []  # type: ignore[var-annotated]
+        self._node = node
+        self._machine = machine
+        self._is_late = is_late
+
+    def serve_some(self) -> None:
+        """Serve at least one of the ready reads, and more while the turn has time."""
+        ready = self.ready
+        served = 0
+        while served < len(ready):
+            read = ready[served]
+            if not isinstance(read, ReadAll):
+                self.serve(read, None)
+                served += 1
+            else:
+                self._serve(read)
+                if read.served == len(read.queries):
+                    served += 1
+            if self._is_late():
+                break
+        self.ready = ready[served:]
+
+    def _serve(self, read: ReadAll) -> None:
+        """Answer at least one of its queries, and more while the turn has time."""
+        if self._node.snapshots.restoring is not None:
+            _fail(read, RESTORING)
+            return
+        answers: "list[object]" = []
+        try:
+            for query in read.queries[read.served :]:
+                result = self._machine.read(query)
+                answers.append(result if read.encode is None else read.encode(result))
+                if self._is_late():
+                    break
+        except Exception as error:  # see `serve`
+            _answer(read, answers)
+            read.served += 1
+            read.reply(error, None, read.served - 1, read.served)
+        else:
+            _answer(read, answers)
+
+    def serve(self, read: "Read | Backup", now: "int | None") -> None:
+        """Read the state machine; `now` is the time of a stale read, else None."""
+        try:
+            if self._node.snapshots.restoring is not None:
+                raise ReadFailed(RESTORING)
+            if isinstance(read, Read):
+                result = self._machine.read(read.query)
+            else:
+                result = (self._described(), self._machine.snapshot())
+        except Exception as error:
+            # The state machine is unchanged. Stopping the node would let one bad query stop one member after another.
+            read.reply(error, None)
+            return
+        if now is not None:
+            result = (result, self._node.staleness_ms(now))
+        read.reply(None, result)
+
+    def abandon(self, reason: str) -> None:
+        """Fail all reads that are ready, because the node stops."""
+        ready = self.ready
+        self.ready = []
+        for read in ready:
+            _fail(read, reason)
+
+    def _described(self) -> "Snapshot":
+        described = self._node.snapshots.present()
+        if not described.configuration.members:
+            raise ReadFailed("this node does not know yet who takes part")
+        return described
+
+
+def _answer(read: ReadAll, answers: "list[object]") -> None:
+    start = read.served
+    read.served += len(answers)
+    if answers:
+        read.reply(None, answers, start, read.served)
+
+
+def _fail(read: "Read | ReadAll | Backup", reason: str) -> None:
+    if isinstance(read, ReadAll):
+        read.reply(ReadFailed(reason), None, read.served, len(read.queries))
+        read.served = len(read.queries)
+    else:
+        read.reply(ReadFailed(reason), None)

@@ -1,0 +1,118 @@
+"""Restores a state machine from a snapshot while its node keeps running.
+
+Restoring a large snapshot takes long. Meanwhile the node still echoes heartbeats, votes, and stores entries. Only what
+needs the state machine waits: the node applies nothing, serves no reads, takes no snapshots, and does not campaign.
+Each echo reports the progress to the leader.
+"""
+
+from .snapshot_schedule import Saving
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..node import Node
+    from ..snapshot import Snapshot
+
+
+class MachineRestored:
+    """From the restorer: the state machine is restored, or has failed.
+
+    Args:
+        error: the exception that it raised, or None.
+    """
+
+    __slots__ = ("error",)
+
+    def __init__(self, error: "BaseException | None" = None) -> None:
+        self.error = error
+
+
+class Restoring:
+    """The progress of restoring a state machine.
+
+    Args:
+        snapshot: the snapshot.
+        size_bytes: the size of its content; None if unknown.
+
+    Attributes:
+        snapshot: see above.
+        taken_bytes: how much of the content the state machine has taken.
+    """
+
+    __slots__ = ("_size_bytes", "snapshot", "taken_bytes")
+
+    def __init__(self, snapshot: "Snapshot", size_bytes: "int | None" = None) -> None:
+        self.snapshot = snapshot
+        self.taken_bytes = 0
+        self._size_bytes = size_bytes or 0
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of the content, as far as known; always more than was taken, because restoring is not over."""
+        return max(self._size_bytes, self.taken_bytes + 1)
+
+    @property
+    def tenths(self) -> int:
+        """How many tenths of the content the state machine has taken."""
+        return 10 * self.taken_bytes // self.size_bytes
+
+
+class Restoration:
+    """Starts and ends the restoring of one state machine.
+
+    Args:
+        node: the node.
+        machine: its state machine.
+        storage: where the snapshots are.
+        restorer: see `ports.Restorer`.
+        clock: the time.
+
+    Attributes:
+        snapshots: takes the snapshots of the same state machine.
+    """
+
+    def __init__(self, node: "Node", machine, storage, restorer, clock) -> None:
+        self._node = node
+        self._machine = machine
+        self._storage = storage
+        self._restorer = restorer
+        self._clock = clock
+        self._began_ms = 0
+        self.snapshots = Saving(node, machine, storage, clock)
+        if hasattr(machine, "state"):
+            machine.state.is_cheap = lambda: not self.snapshots.is_long
+
+    def begin(self, snapshot: "Snapshot") -> None:
+        """Restore the state machine from a stored snapshot."""
+        snapshots = self._node.snapshots
+        content = self._storage.read_snapshot(snapshot)
+        size_bytes = getattr(content, "size_bytes", None)
+        self.snapshots.size_bytes = size_bytes or 0
+        restoring = Restoring(snapshot, size_bytes)
+        self._began_ms = self._clock.now_ms()
+        if not self._restorer.restore(self._machine, self._counted(restoring, content), size_bytes):
+            snapshots.begin_restoring(restoring)
+        elif snapshots.installing is not None:
+            snapshots.restored(snapshot)
+
+    def _counted(self, restoring: Restoring, content):
+        """Yield the content, and count what the machine has processed: everything before the current chunk."""
+        node = self._node
+        for chunk in content:
+            yield chunk
+            tenths = restoring.tenths
+            restoring.taken_bytes += len(chunk)
+            if restoring.tenths > tenths and node.snapshots.restoring is restoring:
+                node.tracer.restore_progress(restoring, restoring.size_bytes)
+
+    def end(self, message: MachineRestored) -> None:
+        """Return the restored state machine to the node.
+
+        Raises:
+            Exception: the exception that the machine raised; the node must stop.
+        """
+        if message.error is not None:
+            raise message.error
+        self.snapshots.expect(self._clock.now_ms() - self._began_ms)
+        restoring = self._node.snapshots.restoring
+        if restoring is not None:
+            self._node.snapshots.restored(restoring.snapshot)

@@ -1,0 +1,249 @@
+"""Snapshots of a state machine that may fail, take long or be large (contract N8 to N10).
+
+If a snapshot fails, the node goes on, and tries again later.
+
+Writing a large state again and again would cost more than the commands. So the log first grows to a part of its size.
+Each member then waits for its turn, so that a majority is busy with commands alone.
+
+While the machine's `snapshot` runs, the node does nothing else. If that takes long, the others miss it: they depose a
+leader, and a leader that misses too many followers at once steps down. So members take long snapshots in turns, by the
+index of the log, which all know. A leader hands over first, and takes its own as a follower.
+
+Boards do without this module, because their memory is small: there a snapshot that fails stops the node.
+"""
+
+from ..back_off import BackOff
+from ..errors import TransferRefused
+from ..quorum import reached
+from ..snapshots import PATIENCE
+from .actor import SnapshotSaved
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..leader import Leader
+    from ..node import Node
+
+SHORT = 4  # nobody misses a node that stands still for less than this part of an election timeout
+ENOUGH = 5  # times what makes a snapshot due; turns add up to a half, so all come before `PATIENCE`
+
+
+class SavingFailed:
+    """From the storage: the content of a snapshot could not be read. Earlier snapshots are still there.
+
+    Args:
+        error: the exception that the state machine raised.
+    """
+
+    __slots__ = ("error",)
+
+    def __init__(self, error: Exception) -> None:
+        self.error = error
+
+
+class Saving:
+    """Has the storage save snapshots of one state machine.
+
+    Args:
+        node: the node.
+        machine: its state machine.
+        storage: where the snapshots are saved.
+        clock: the time.
+
+    Attributes:
+        size_bytes: the size of the newest snapshot's content; 0 if unknown.
+        failure: the exception because of which there is no newer snapshot, or None.
+        messages: a dict from each class of messages for this object to its handler.
+    """
+
+    def __init__(self, node: "Node", machine, storage, clock) -> None:
+        self.size_bytes = 0
+        self.failure: "Exception | None" = None
+        self.messages = {SnapshotSaved: self._on_saved, SavingFailed: self._on_failed}
+        self._node = node
+        self._machine = machine
+        self._storage = storage
+        self._clock = clock
+        self._is_busy = False  # whether the storage is saving a snapshot
+        self._covered_bytes = 0  # the size of the entries that this one is to replace
+        self._content_bytes = 0  # how much of the content the storage has read
+        self._looks_at = 0  # the entry at which it looks again whether to wait
+        self._retries = BackOff(node.config.election_timeout_ms)
+        self._expected_ms = 0  # how long the first snapshot will take
+        self._lasted_ms = 0  # how long the last ones took
+        self._has_handed_over = False  # whether it has tried to, for the snapshot that is due
+        self._goal = (0, 0)  # the entry that the next snapshot must cover, and when that was asked for
+        self._led_ms = -node.config.election_timeout_ms  # when the node last led while a snapshot was due
+
+    def begin(self, now: int) -> None:
+        """Begin to save a snapshot, because one is due, unless it should wait."""
+        if self._is_busy or now < self._retries.due_ms:
+            return
+        if self._should_wait(now) if self.is_long else self._is_early():  # each has turns of its own
+            return
+        self._has_handed_over = False
+        self._covered_bytes = self._node.log.applied_bytes
+        snapshot = self._node.snapshots.describe()
+        began_ms = self._clock.now_ms()
+        try:
+            content = self._machine.snapshot()
+        except Exception as error:
+            self._failed(error, now)
+            return
+        finally:
+            self._lasted_ms = max(self._clock.now_ms() - began_ms, self._lasted_ms // 2)
+            self._expected_ms = 0
+        self._is_busy = True
+        self._storage.save_snapshot(snapshot, self._counted(content))
+
+    def _counted(self, content):
+        self._content_bytes = 0
+        for chunk in content:
+            self._content_bytes += len(chunk)
+            yield chunk
+
+    def _on_saved(self, message: SnapshotSaved, now: int) -> None:
+        """Record that the snapshot is durable."""
+        self._is_busy = False
+        self.size_bytes = self._content_bytes
+        self.failure = None
+        self._retries = BackOff(self._node.config.election_timeout_ms)
+        self._node.snapshots.saved(message.snapshot)
+
+    # Failures
+
+    def _on_failed(self, message: SavingFailed, now: int) -> None:
+        """Record that the content of the snapshot could not be read."""
+        self._is_busy = False
+        self._failed(message.error, now)
+
+    def _failed(self, error: Exception, now: int) -> None:
+        """Try again after a pause, which doubles with each failure."""
+        node = self._node
+        self.failure = error
+        node.log.applied_bytes += self._covered_bytes
+        self._retries.attempted(now)
+        node.tracer.snapshot_failed(_told(error), self._retries.due_ms - now)
+
+    # Large snapshots
+
+    def _is_early(self) -> bool:
+        """Whether the log is still small beside the state, or it is another member's turn."""
+        node = self._node
+        index = node.log.applied_index
+        covered = self._covered
+        if covered < node.snapshots.goal or not node.config.snapshot_growth_percent:
+            return False
+        if node.disk_space.is_full or self._has_grown(PATIENCE):  # on a full disk the log would never grow
+            return False
+        if index >= self._looks_at:
+            if self._may_begin(index - covered):
+                return False
+            self._looks_at = index + (index - covered) // 64 + 1  # most turns of the node end here
+        return True
+
+    def _may_begin(self, entries: int) -> bool:
+        """Whether the log has grown enough, and it is this member's turn.
+
+        Args:
+            entries: what the next snapshot adds to the last one.
+        """
+        node = self._node
+        log = node.log
+        is_small = 100 * log.applied_bytes < node.config.snapshot_growth_percent * self.size_bytes
+        if is_small and not self._has_grown(ENOUGH):
+            return False
+        members = node.configuration.members
+        if node.id not in members:
+            return True
+        turn = 1  # entries; all turns together are a quarter to a half of those that the snapshot is for
+        while 4 * len(members) * turn <= entries:
+            turn *= 2
+        return members[log.applied_index // turn % len(members)] == node.id
+
+    @property
+    def _covered(self) -> int:
+        """The last entry that the newest snapshot covers."""
+        newest = self._node.snapshots.newest
+        return 0 if newest is None else newest.index
+
+    def _has_grown(self, times: int) -> bool:
+        """Whether the log has grown to so many times what makes a snapshot due."""
+        node = self._node
+        config = node.config
+        return (
+            node.log.applied_index - self._covered >= times * config.snapshot_entries
+            or node.log.applied_bytes >= times * config.snapshot_bytes
+        )
+
+    # Long snapshots
+
+    def expect(self, milliseconds: int) -> None:
+        """Expect the first snapshot to take as long as the machine took to be restored."""
+        self._expected_ms = milliseconds
+
+    @property
+    def is_long(self) -> bool:
+        """Whether the others would miss the node during a snapshot, as far as is known."""
+        return SHORT * max(self._lasted_ms, self._expected_ms) >= self._node.config.election_timeout_ms
+
+    def _should_wait(self, now: int) -> bool:
+        """Whether it is another member's turn, or this one should hand over first."""
+        node = self._node
+        configuration = node.configuration
+        members = [voter for voter in configuration.voters if configuration.may_lead(voter)]
+        if node.id not in members or len(members) == 1:
+            return False
+        if node.snapshots.goal != self._goal[0]:
+            self._goal = (node.snapshots.goal, now)
+        if not self._has_turn(members, now - self._goal[1]):
+            return True
+        leading = node.leading
+        if leading is None:
+            self._has_handed_over = False
+            return now - self._led_ms < node.config.election_timeout_ms  # its clients look for the new leader first
+        self._led_ms = now
+        if node.transfer is not None:
+            return True
+        if self._has_handed_over or not self._can_be_spared(leading, now):
+            return False
+        self._has_handed_over = True
+        try:
+            leading.transfers.begin(0, None, now)
+        except TransferRefused:
+            return False
+        return True
+
+    def _has_turn(self, members: "list[str]", waited_ms: int) -> bool:
+        """Whether it is this member's turn, not too late in it, and the first snapshot in it.
+
+        All turns together are a little shorter than what the log may grow by. A log that has grown further awaits none.
+        """
+        node = self._node
+        config = node.config
+        index = node.log.applied_index
+        covered = self._covered
+        if covered < node.snapshots.goal:
+            # All need one at this entry, and perhaps no more entries come: one after the other.
+            return waited_ms >= 2 * members.index(node.id) * max(self._lasted_ms, self._expected_ms)
+        if self._has_grown(PATIENCE):
+            return True
+        entries = max(1, (PATIENCE - 1) * config.snapshot_entries // len(members))
+        turn = index // entries
+        is_own = members[turn % len(members)] == node.id
+        return is_own and 2 * (index % entries) < entries and (not covered or covered // entries < turn)
+
+    def _can_be_spared(self, leading: "Leader", now: int) -> bool:
+        """Whether the others that this leader hears are a quorum without it."""
+        heard = {}
+        for half in self._node.configuration.halves:
+            for voter in half:
+                heard[voter] = int(voter != self._node.id and leading.hears(voter, now))
+        return reached(heard, self._node.configuration.halves) > 0
+
+
+def _told(error: Exception) -> str:
+    name = type(error).__name__
+    try:
+        return f"{name}: {error}"
+    except Exception:  # its own method raises
+        return name

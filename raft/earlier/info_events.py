@@ -1,3 +1,0 @@
-"""The earlier name of `raft.observer`."""
-
-from raft.observer import *

@@ -1,3 +1,0 @@
-"""The earlier name of `raft.messages`."""
-
-from raft.messages import *

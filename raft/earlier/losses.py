@@ -1,3 +1,0 @@
-"""The earlier name of `raft.leader`."""
-
-from raft.leader import *

@@ -1,4 +1,0 @@
-"""The earlier name of `raft.messages`."""
-
-from raft.messages import *
-from raft.messages import is_number as number

@@ -1,4 +1,0 @@
-"""The earlier name of `raft.eligibility`."""
-
-from raft.eligibility import *
-from raft.eligibility import Eligibility as Restraint

@@ -1,3 +1,0 @@
-"""The earlier name of `raft.leadership_transfer`."""
-
-from raft.leadership_transfer import *

@@ -1,3 +1,0 @@
-"""The earlier name of `raft.features`."""
-
-from raft.features import *

@@ -1,0 +1,1 @@
+"""The events that a node reports to its observer (`observer.py`), and the tracer that creates them."""

@@ -1,0 +1,190 @@
+"""Whether a node may campaign, and whether it may vote for others.
+
+- With leases, every voter that hears its leader promises to elect nobody for a while, and does not campaign itself in
+  that time (contract L2).
+- A node with a stalled disk must not lead (D4), nor one whose state machine is still being restored.
+- A node without a cluster may have lost its disk, and the cluster's data with it (M12).
+- Only a full voter may lead, and a member is an id together with its storage (M6).
+"""
+
+from .. import const
+from .bootstrap import Founder
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..messages import PreVoteRequest, VoteRequest
+    from ..node import Node
+
+_MAY_HAVE_LOST: str = const("the own disk may have been lost")
+_SLOWEST_DISK = const(5)  # election timeouts; of a slower write only so much is taken into account
+
+
+class Eligibility:
+    """The eligibility of one node.
+
+    Args:
+        node: the node.
+        now: milliseconds, when the node started.
+        has_past: whether an earlier run may have made a lease promise. Promises are not stored, so after a restart the
+            node grants nothing until any earlier promise has expired (contract E10).
+
+    Attributes:
+        promised_until_ms: until when this node elects nobody and does not campaign, except in a leadership transfer.
+        founder: the founding procedure while the node knows of no cluster (contract M12), else None.
+    """
+
+    def __init__(self, node: "Node", now: int, has_past: bool) -> None:
+        self._node = node
+        self._rival_term = 0  # the highest term for which another member was granted a pre-vote
+        self._rival_until_ms = now  # until when that member may still be writing its own vote
+        self.promised_until_ms = now + node.config.lease_promise_ms if has_past else 0
+        self.founder = Founder.of(node, now)
+
+    def follow_configuration(self) -> None:
+        """Stop asking whether a cluster exists once the configuration has a cluster id."""
+        if self._node.configuration.cluster:
+            self.founder = None
+
+    def tick(self, now: int) -> None:
+        """Let time pass."""
+        if self.founder is not None:
+            self.founder.tick(now)
+
+    @property
+    def deadline(self) -> "int | None":
+        """When `tick` is due next, in milliseconds, or None."""
+        return None if self.founder is None else self.founder.deadline
+
+    @property
+    def may_have_lost_disk(self) -> bool:
+        """Whether this node may have been a member before, with another disk; then it must elect nobody (M12)."""
+        return self.founder is not None and not self.founder.is_free
+
+    def abstains(self, request: "PreVoteRequest | VoteRequest") -> bool:
+        """Whether this node's disk may be new, and a vote could elect a candidate that cannot tell (M12).
+
+        A candidate that names no cluster may count any disk. A node that waits to be added never helps such a one.
+        """
+        node = self._node
+        is_joining = bool(node.identity.incarnation) and not node.configuration.members
+        return self.may_have_lost_disk or (is_joining and not request.cluster)
+
+    def promise(self, now: int) -> int:
+        """Promise to elect nobody for a while, and return the duration in milliseconds."""
+        promise_ms = self._node.config.lease_promise_ms
+        self.promised_until_ms = max(self.promised_until_ms, now + promise_ms)
+        return promise_ms
+
+    def pre_vote_granted(self, term: int, now: int) -> None:
+        """Give the other candidate time to write its own vote, once per term (contract E7).
+
+        Otherwise, with slow disks, all members would start a campaign before the first vote request arrives.
+        """
+        if term > self._rival_term and self.slowest_write_ms:
+            self._rival_term = term
+            self._rival_until_ms = now + 2 * self.slowest_write_ms
+
+    @property
+    def slowest_write_ms(self) -> int:
+        """How long recent writes took at most, up to a limit."""
+        node = self._node
+        return min(node.log.writes.slowest_ms, _SLOWEST_DISK * node.config.election_timeout_ms)
+
+    @property
+    def may_campaign(self) -> bool:
+        """Whether this id with this storage is a full voter in a configuration that may still be in force.
+
+        A member whose removal is in its log, but not committed, may be the only one with a complete log: it still
+        campaigns, without counting its own vote (thesis section 4.2.2). A restart forgets the commit index, so that
+        may be any configuration since the snapshot.
+        """
+        node = self._node
+        identity = node.identity
+        newest = node.configuration
+        if identity.is_witness or identity.removal.is_known:
+            return False  # a witness's log has no commands, whatever an earlier member of this id was
+        if newest.may_lead(node.id):
+            return newest.has(node.id, identity.incarnation)
+        for configuration in reversed(node.log.configurations.since(node.log.commit_index)):
+            if node.id in configuration.members:
+                if configuration.incarnations.get(node.id, 0) != identity.incarnation:
+                    break  # the id has gone to another disk since, so this one's removal is committed
+                if configuration.may_lead(node.id):
+                    return True
+        return False
+
+    def why_ignored(self, request: "VoteRequest", now: int) -> "str | None":
+        """Return why to ignore a vote request of a higher term, without even adopting the term, or None."""
+        node = self._node
+        if self.abstains(request):
+            return _MAY_HAVE_LOST
+        # A removed member may obey a late `TimeoutNow`; its transfer mark does not count (contract E6, L3).
+        configuration = node.configuration
+        is_voter = request.sender in configuration.voters and configuration.has(request.sender, request.incarnation)
+        if request.transfer and is_voter:
+            return None
+        if node.role.hears_leader(now):
+            return "leader is heard"
+        return "promised to elect nobody" if now < self.promised_until_ms else None
+
+    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":
+        """Return why this node may not vote now, however complete the candidate's log is, or None."""
+        if self.abstains(request):
+            return _MAY_HAVE_LOST
+        return "promised to elect nobody" if now < self.promised_until_ms and not request.transfer else None
+
+    def disk_is_stalled(self, now: int) -> bool:
+        """Whether a write takes longer than an election timeout, and than twice the recent maximum.
+
+        Where every disk is slow, a fixed limit would depose one leader after another.
+        """
+        writes = self._node.log.writes
+        if writes.waiting_since_ms is None:
+            return False
+        patience_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)
+        return now - writes.waiting_since_ms > patience_ms
+
+    def must_wait_until(self, now: int) -> "int | None":
+        """Return until when the node must not campaign, or None if it may campaign now."""
+        node = self._node
+        if now < self.promised_until_ms or now < self._rival_until_ms:
+            return self.slot_after(now)
+        if self.may_have_lost_disk:
+            # Random, so that members that wait for the same silent one do not all campaign at once.
+            return now + 1 + node.prng.below(node.config.election_timeout_ms)
+        if self.disk_is_stalled(now) or node.snapshots.restoring is not None:
+            return now + node.config.election_timeout_ms
+        return None
+
+    def slot_after(self, earliest_ms: int) -> int:
+        """Return when to campaign after a wait that ends at the same instant on several members (contract E13).
+
+        One broadcast starts everyone's promise, or everyone's wait for a rival. To avoid a split vote at its end, the
+        members campaign a heartbeat interval apart, by priority and then by id. The first leaves half an interval for
+        the others' waits to end, which latency and clock drift may delay.
+        """
+        node = self._node
+        configuration = node.configuration
+        interval_ms = node.config.heartbeat_interval_ms
+        slot_ms = max(earliest_ms, max(self.promised_until_ms, self._rival_until_ms) + interval_ms // 2)
+        own = (-configuration.priority(node.id), node.id)
+        for id in configuration.voters:
+            if id != node.role.leader and configuration.may_lead(id) and (-configuration.priority(id), id) < own:
+                slot_ms += interval_ms
+        return slot_ms
+
+    def draw_timeout(self) -> int:
+        """Draw a random election timeout from [E, 2E), so that members rarely time out together (paper section 5.2).
+
+        A node of lower priority waits up to E longer, in proportion to the voters of higher priority (contract E12). A
+        node with a full disk waits another E: it leads only if nobody else can (D2).
+        """
+        node = self._node
+        configuration = node.configuration
+        timeout_ms = node.config.election_timeout_ms
+        own = configuration.priority(node.id)
+        wanted_more = [voter for voter in configuration.voters if configuration.priority(voter) > own]
+        deference_ms = timeout_ms * len(wanted_more) // max(len(configuration.voters), 1)
+        if node.disk_space.is_full:
+            deference_ms += timeout_ms
+        return timeout_ms + node.prng.below(timeout_ms) + deference_ms

@@ -1,0 +1,205 @@
+"""How a leader finds out which version of the state machine all members can follow (contract M15).
+
+Members tell the leader when it asks, and it asks only while a later version could come into force. It then proposes the
+command that does so. What a member said counts for one question: it may run another program a moment later.
+"""
+
+from .. import errors
+from ..entries import COMMAND
+from ..errors import ProposalRefused
+from ..messages import Message
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..node import Node
+
+MACHINE_LEVEL = 4  # the feature level from which the log names the version of the state machine
+
+LARGEST_VERSION = (1 << 32) - 1
+LONGEST_NAME = 255
+LONGEST_PAUSE = 8  # election timeouts between two questions, at most
+
+
+class MachineNote(Message):
+    """Tells which versions of its state machine the sender can follow.
+
+    Attributes:
+        name: the machine's name as UTF-8, empty if it has none.
+        oldest, newest: the versions.
+        asks: whether the receiver shall answer.
+    """
+
+    __slots__ = FIELDS = ("sender", "term", "name", "oldest", "newest", "asks")
+    handler = "on_machine_note"
+
+    def __init__(self, sender: str, term: int, name: bytes, oldest: int, newest: int, asks: bool) -> None:
+        self.sender = sender
+        self.term = term
+        self.name = name
+        self.oldest = oldest
+        self.newest = newest
+        self.asks = asks
+
+    def _body_problem(self) -> "str | None":
+        if type(self.name) is not bytes or len(self.name) > 4 * LONGEST_NAME:
+            return "the name must be a short text"
+        if type(self.oldest) is not int or type(self.newest) is not int or type(self.asks) is not bool:
+            return "versions must be numbers, and asks a boolean"
+        return None if 1 <= self.oldest <= self.newest <= LARGEST_VERSION else "the versions must be possible"
+
+
+def is_valid(node: "Node", message: Message) -> bool:
+    """Whether a message about the machine is well formed, and from a member in the node's own term."""
+    if node.tracer.traces:
+        node.tracer.received(message)
+    problem = message.problem()
+    if problem:
+        node.drop("malformed", problem)
+        return False
+    return node.identity.knows(message) and message.term == node.term
+
+
+class MachineVersions:
+    """Raises the version of the state machine while the node leads, and answers while it follows.
+
+    Args:
+        node: the node.
+        version: that of its state machine (see `ports.StateMachine`).
+    """
+
+    def __init__(self, node: "Node", version) -> None:
+        self._node = node
+        self._version = version
+        self._name: bytes = version.name.encode()
+        self._notes: "dict[str, MachineNote]" = {}  # what members have answered to the last question
+        self._term = 0  # the term in which this node asked
+        self._ask_ms = 0  # when to ask next
+        self._pause_ms = 0
+        self._founding_term = 0  # the term in which this node last looked whether it begins a new cluster
+        self._founds = False
+        self._compacted = 0  # the log has no entry before this one that an earlier version applied
+
+    def _leave_old_versions(self) -> None:
+        """Keep no entry from before the last raise: take a snapshot, then remove them (see ADR 0051).
+
+        A later program need not know the versions that were in force before.
+        """
+        snapshots = self._node.snapshots
+        raised_index = self._version.raised_index
+        snapshots.goal = max(snapshots.goal, raised_index)
+        if snapshots.newest is not None and snapshots.newest.index >= raised_index:
+            self._node.log.compact(raised_index)
+            self._compacted = raised_index
+
+    def deadline(self, now: int) -> "int | None":
+        """Return when to ask the members; None if there is nothing to find out, or this node does not lead."""
+        version = self._version
+        if self._compacted != version.raised_index:
+            self._leave_old_versions()
+        if version.is_agreed and version.in_force == version.newest:
+            return None
+        node = self._node
+        leader = node.leading
+        if leader is None:
+            return None
+        if node.features.level < MACHINE_LEVEL:
+            return now if self._is_founding() else None
+        if node.log.applied_index < leader.first_index or node.snapshots.restoring is not None:
+            return None  # the log may say more
+        if self._term != node.term:
+            self._term = node.term
+            self._ask_ms = now
+            self._pause_ms = node.config.heartbeat_interval_ms
+            self._notes = {}
+        return self._ask_ms
+
+    def settle(self, now: int) -> None:
+        """Ask the members, if it is time to."""
+        deadline = self.deadline(now)
+        if deadline is None or deadline > now:
+            return
+        node = self._node
+        if node.features.level < MACHINE_LEVEL:
+            self._founds = False
+            self._propose(self._version.newest, now)
+            return
+        self._decide(now)  # without those that have not answered
+        self._notes = {}
+        self._pause_ms = min(2 * self._pause_ms, LONGEST_PAUSE * node.config.election_timeout_ms)
+        self._ask_ms = now + self._pause_ms
+        for member in self._others():
+            if node.role.hears(member, now):  # type: ignore[attr-defined]  # it leads
+                node.outbox.send_in_term(member, self._note(True))
+
+    def _is_founding(self) -> bool:
+        """Whether this leader begins a new cluster: its log has no command yet. The version must precede the first."""
+        node, version = self._node, self._version
+        if self._founding_term != node.term:
+            self._founding_term = node.term
+            log = node.log
+            self._founds = version.newest > 1 and log.base_index == 0 and not version.is_founded
+            for index in range(1, log.last_index + 1 if self._founds else 0):
+                self._founds = self._founds and log.entry(index).kind != COMMAND
+        return self._founds
+
+    def on_note(self, note: MachineNote, now: int) -> None:
+        """Answer a leader's question, or take a member's answer."""
+        node = self._node
+        if not is_valid(node, note):
+            return
+        if note.asks:
+            node.outbox.send_in_term(note.sender, self._note(False))
+        elif node.leading is not None and self._term == node.term:
+            self._notes[note.sender] = note
+            if all(member in self._notes for member in self._others()):
+                self._decide(now)
+
+    def _note(self, asks: bool) -> MachineNote:
+        node, version = self._node, self._version
+        return MachineNote(node.id, node.term, self._name, version.oldest, version.newest, asks)
+
+    def _others(self) -> "list[str]":
+        """Return the other members that have a state machine."""
+        configuration = self._node.configuration
+        return [
+            member
+            for member in configuration.members
+            if member != self._node.id and member not in configuration.witnesses
+        ]
+
+    def _decide(self, now: int) -> None:
+        """Propose the highest version that all members can follow, if it is not in force.
+
+        The first time, a majority decides which machine the cluster replicates. Members with another one stop then.
+
+        Raises:
+            MachineDiffers: this member is the one with another machine.
+        """
+        version, others = self._version, self._others()
+        notes = [self._notes[member] for member in others if member in self._notes]
+        alike = [note for note in notes if note.name == self._name]
+        if not version.is_agreed:
+            if 2 * (1 + len(alike)) <= 1 + len(others):
+                self._stop_if_outnumbered(notes, 1 + len(others))
+                return
+        elif len(alike) < len(others):
+            return
+        highest = version.in_force  # for a silent member may know no later one
+        if len(notes) == len(others):
+            highest = max([highest, min([version.newest] + [note.newest for note in alike])])
+        if version.is_agreed and highest <= version.in_force:
+            return
+        self._notes = {}
+        self._propose(highest, now)
+
+    def _propose(self, version: int, now: int) -> None:
+        try:
+            self._node.propose(self._version.command(version), now)
+        except ProposalRefused:
+            pass  # the next question comes soon
+
+    def _stop_if_outnumbered(self, notes: "list[MachineNote]", members: int) -> None:
+        for note in notes:
+            if note.name != self._name and 2 * len([one for one in notes if one.name == note.name]) > members:
+                own = self._version
+                raise errors.MachineDiffers(note.name.decode(), note.newest, own.name, own.oldest, own.newest)

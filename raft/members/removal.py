@@ -1,0 +1,129 @@
+"""How a removed member learns of its removal (contract M13).
+
+A leader sends nothing to non-members, so a member that was down or cut off when it was removed never receives the entry
+that removed it. It would campaign for ever, and wake a quiescent cluster each time. So any member answers it with
+`NotMember`: "as of this committed entry you are not a member".
+
+The removed member believes that only if the entry is of its own cluster and not older than the newest configuration in
+its log. Entries are compared by term and index, like logs (paper section 5.4.1): an entry committed in a later term
+either follows the older configuration, or has replaced it for good. So a late answer does not silence a member that was
+added again. Nothing is stored: after a restart the node asks again. It keeps listening, because it may be added again.
+
+Voters ask by campaigning. Learners and witnesses never campaign, so after a long time without a leader they ask with a
+`PreVoteRequest` for a past term, which nobody grants.
+"""
+
+from .. import const
+from ..messages import NotMember, PreVoteRequest, ReadRequest, VoteRequest
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..messages import Message
+    from ..node import Node
+
+NOT_MEMBER_LEVEL = 2
+"""The feature level from which members understand `NotMember`."""
+
+PATIENCE_TIMEOUTS = 5  # election timeouts without a leader after which a non-voter asks
+_MAX_ASKING_TIMEOUTS = const(100)  # upper bound of the growing time between questions
+_PAST_TERM = const(1)
+
+
+class Removal:
+    """Tells removed members of their removal, and learns of this node's own.
+
+    Args:
+        node: the node.
+
+    Attributes:
+        was_told: whether another member ever answered that this node is not a member.
+    """
+
+    def __init__(self, node: "Node") -> None:
+        self._node = node
+        self.was_told = False
+        self._told = (0, 0)  # term and index of the newest entry named in such an answer
+
+    def answer(self, message: "Message") -> bool:
+        """Answer a request with `NotMember` if the sender is certainly not a member; return whether it was answered.
+
+        Args:
+            message: from an id that the newest configuration lacks, or has bound to another incarnation.
+        """
+        node = self._node
+        cluster = node.identity.cluster
+        is_request = isinstance(message, (PreVoteRequest, VoteRequest, ReadRequest))
+        if not is_request or node.features.level < NOT_MEMBER_LEVEL or not cluster:
+            return False
+        if message.cluster not in (0, cluster) or message.sender == node.id:
+            return False
+        log = node.log
+        index = log.commit_index
+        committed = log.configurations.at(index)
+        bound = committed.incarnations.get(message.sender, 0)
+        if message.sender in committed.members and bound in (0, message.incarnation):
+            return False
+        term = log.term_at(index) or 0
+        if isinstance(message, (PreVoteRequest, VoteRequest)) and (message.last_term, message.last_index) > (
+            term,
+            index,
+        ):
+            return False  # the sender may know a later configuration
+        node.drop("no member", message.sender)
+        node.outbox.send(message.sender, NotMember(node.id, max(node.term, 1), term, index, bound))
+        return True
+
+    def patience_ms(self, leader: "str | None") -> "int | None":
+        """Return how long to wait for a leader before asking; None if there is nobody to ask, or no need.
+
+        Args:
+            leader: the leader that the node follows, if any.
+        """
+        if not self._node.identity.cluster or (leader is None and self.is_known):
+            return None
+        return PATIENCE_TIMEOUTS * self._node.config.election_timeout_ms
+
+    def ask(self, alone_ms: int) -> int:
+        """Ask all other members, and return how long to wait before asking again.
+
+        Args:
+            alone_ms: how long there has been no leader.
+        """
+        node = self._node
+        request = PreVoteRequest(node.id, _PAST_TERM, 0, node.log.last_index, node.log.last_term)
+        for member in node.configuration.members:
+            if member != node.id:
+                node.outbox.send(member, request)
+        return min(alone_ms, _MAX_ASKING_TIMEOUTS * node.config.election_timeout_ms)
+
+    def told(self, message: NotMember, now: int) -> None:
+        """Record that this node is not a member, if the entry named by the sender is new enough to prove it."""
+        node = self._node
+        cluster = node.identity.cluster or node.configuration.cluster
+        entry = (message.commit_term, message.commit_index)
+        if not cluster or message.cluster != cluster or entry < self._newest_configuration():
+            node.drop("outdated", message.sender)
+            return
+        was_removed = self.is_known
+        self.was_told = True
+        self._told = max(self._told, entry)
+        if node.role.name != "follower" or node.role.leader is not None or node.role.deadline is not None:
+            node.become_follower(node.term, None, now, "it was removed")
+        if not was_removed:
+            node.tracer.removed(message.sender)
+
+    @property
+    def is_known(self) -> bool:
+        """Whether the node was removed, as far as it knows, and its log has no newer configuration."""
+        return self.was_told and self._told >= self._newest_configuration()
+
+    @property
+    def is_removed(self) -> bool:
+        """Whether it also has no leader: one that contacts it is about to send the entry that added it again."""
+        return self.is_known and self._node.role.leader is None
+
+    def _newest_configuration(self) -> "tuple[int, int]":
+        """Return term and index of the entry from which the configuration in force is known."""
+        log = self._node.log
+        index = max(log.configurations.newest_index, log.base_index)
+        return log.term_at(index) or 0, index

@@ -1,0 +1,213 @@
+"""How members compare their states now and then (contract M16).
+
+A state machine that is not deterministic parts the members in silence, and so does a fault of memory. So the leader
+sometimes has all of them compute a digest of their state as of the same entry. They report it to the leader. If some
+differ from what a majority has, the leader puts that digest into the log, and those that have another one stop.
+
+From `PROMPT_LEVEL` on they also compare on a timer while there are writes, and soon after anything that is likely to
+expose a difference: a start, a restore, a failed command. The last also calls for a snapshot, because the next start
+may replay that command with fixed code.
+"""
+
+from ..errors import ProposalRefused
+from ..messages import Message, is_number
+from ..snapshot import LARGEST_FINGERPRINT
+from .machine_versions import MACHINE_LEVEL, is_valid
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..node import Node
+
+PROMPT_LEVEL = 5
+REQUEST = 0  # in the place of a digest: the sender asks for a comparison
+PROMPT_PER_PERIOD = 12  # how many comparisons, and how many snapshots, may be asked for in one period of the timer
+LONG_SNAPSHOT_FACTOR = 60  # how many times rarer such snapshots are if they stall the node
+
+
+class DigestReport(Message):
+    """Tells the leader the digest of the sender's state.
+
+    Attributes:
+        index: the entry as of which it was computed.
+        digest: 64 bits, or `REQUEST`.
+    """
+
+    __slots__ = FIELDS = ("sender", "term", "index", "digest")
+    handler = "on_digest_report"
+
+    def __init__(self, sender: str, term: int, index: int, digest: int) -> None:
+        self.sender = sender
+        self.term = term
+        self.index = index
+        self.digest = digest
+
+    def _body_problem(self) -> "str | None":
+        if not is_number(self.index, 1) or type(self.digest) is not int or not 0 <= self.digest <= LARGEST_FINGERPRINT:
+            return "the index must be a number, and the digest must fit in 64 bits"
+        return None
+
+
+class StateComparison:
+    """Computes this member's digest, and compares those of all while it leads.
+
+    Args:
+        node: the node.
+        state: the digest of its state machine (see `ports.StateMachine`).
+    """
+
+    def __init__(self, node: "Node", state) -> None:
+        self._node = node
+        self._state = state
+        self._asked_index = 0  # the last entry when this leader last proposed a comparison or its outcome
+        self._reports: "dict[str, int]" = {}
+        self._reported_index = 0  # the entry that the reports are about
+        self._outcome: "bytes | None" = None  # a command that the log has no room for yet
+        self._retry_ms = 0
+        self._decided_index = 0  # the last comparison whose outcome this leader has proposed
+        self._is_requested = False  # whether a follower waits for a comparison
+        self._written_ms: "int | None" = None  # when this leader first saw a write since the last comparison
+        self._prompt_ms = 0  # no comparison is asked for before
+        self._snapshot_ms = 0  # the same for snapshots
+        self._failures = 0
+        state.is_outdated = self._is_outdated
+        if node.log.last_index:
+            state.suspect(node.log.last_index)
+
+    def deadline(self, now: int) -> "int | None":
+        """Return when `settle` has something to do; None if nothing is due."""
+        state = self._state
+        if state.is_running:
+            return now
+        if state.failures is not None and state.failures() != self._failures:
+            self._failures = state.failures()
+            state.wants_snapshot = True
+            state.suspect()
+        due_ms = self._comparison_ms(now) if self._outcome is None else self._retry_ms
+        if state.wants_snapshot and (due_ms is None or self._snapshot_ms < due_ms):
+            return self._snapshot_ms
+        return due_ms
+
+    def settle(self, now: int) -> None:
+        """Read another piece of the state, or ask for a snapshot or a comparison.
+
+        Raises:
+            StateDiffers: this member's state is not that of a majority.
+        """
+        deadline = self.deadline(now)
+        if deadline is None or deadline > now:
+            return
+        state, node = self._state, self._node
+        if state.wants_snapshot and self._snapshot_ms <= now:
+            state.wants_snapshot = False
+            node.snapshots.goal = node.log.applied_index
+            self._snapshot_ms = now + self._pause_ms * (1 if state.is_cheap() else LONG_SNAPSHOT_FACTOR)
+        elif state.is_running:
+            if state.advance():
+                self._report(state.index, state.value, now)
+        elif self._outcome is not None:
+            self._decide(self._outcome, now)
+        else:
+            self._prompt_ms = now + self._pause_ms
+            if node.leading is None:
+                self._report(node.log.applied_index, REQUEST, now)
+            elif self._propose(state.command(), now):
+                self._is_requested = False
+                self._written_ms = None
+
+    @property
+    def _pause_ms(self) -> int:
+        pause_ms: int = self._state.every_ms * self._state.size_factor // PROMPT_PER_PERIOD
+        return pause_ms
+
+    def _comparison_ms(self, now: int) -> "int | None":
+        """Return when to propose a comparison, or to ask the leader for one."""
+        state, node = self._state, self._node
+        index = node.log.applied_index
+        is_prompt = state.every_ms and node.features.level >= PROMPT_LEVEL
+        is_wanted = state.suspect_index is not None
+        if is_wanted:
+            state.suspect_index = min(state.suspect_index, node.log.last_index)  # the log may have been truncated
+        if node.leading is None:
+            self._written_ms = None
+            if not (is_prompt and is_wanted and node.role.leader is not None and 0 < index == node.log.commit_index):
+                return None
+            due_ms = self._prompt_ms
+        elif index - max(state.index, self._asked_index) >= state.pause_entries:
+            due_ms = now
+        elif not is_prompt:
+            return None
+        elif is_wanted or self._is_requested:
+            due_ms = self._prompt_ms
+        elif index > max(state.index, self._asked_index + 1):
+            if self._written_ms is None:
+                self._written_ms = now
+            due_ms = max(self._prompt_ms, self._written_ms + state.every_ms * state.size_factor)
+        else:
+            return None
+        is_ready = state.is_possible and node.features.level >= MACHINE_LEVEL and node.snapshots.restoring is None
+        return due_ms if is_ready and state.is_cheap() else None
+
+    def _is_outdated(self, index: int, stamp_ms: int) -> bool:
+        """Whether the log is a whole period ahead. A start would otherwise repeat every comparison in its log."""
+        log = self._node.log
+        is_old: bool = 0 < self._state.every_ms < log.last_stamp_ms - stamp_ms
+        return is_old and log.configurations.at(index).feature_level >= PROMPT_LEVEL
+
+    def _report(self, index: int, digest: int, now: int) -> None:
+        node = self._node
+        if node.leading is not None:
+            self._take(node.id, index, digest, now)
+        elif node.role.leader is not None:
+            node.outbox.send_in_term(node.role.leader, DigestReport(node.id, node.term, index, digest))
+
+    def on_report(self, report: DigestReport, now: int) -> None:
+        """Take the digest of another member, or its request."""
+        if not is_valid(self._node, report) or self._node.leading is None:
+            return
+        if report.digest == REQUEST:
+            self._is_requested = True
+        else:
+            self._take(report.sender, report.index, report.digest, now)
+
+    def _take(self, member: str, index: int, digest: int, now: int) -> None:
+        """Compare the digests of one entry as they come in."""
+        if index > self._reported_index:
+            self._reported_index = index
+            self._reports = {}
+        if index < self._reported_index:
+            return
+        self._reports[member] = digest
+        state, configuration = self._state, self._node.configuration
+        full = [one for one in configuration.members if one not in configuration.witnesses]
+        reported = [one for one in full if one in self._reports]
+        told = [self._reports[one] for one in reported]
+        if not told:
+            return  # only this leader has reported, and it is being removed
+        usual = max(told, key=told.count)
+        has_majority = 2 * told.count(usual) > len(full)
+        if has_majority:
+            differing = [one for one in reported if state.differs(self._reports[one], usual)]
+            unresolved = [one for one in state.diverged if one not in reported]
+        else:  # nobody knows who is right, so nobody is cleared
+            differing = [one for one in reported if any(state.differs(self._reports[one], each) for each in told)]
+            unresolved = state.diverged
+        state.diverged = tuple([one for one in full if one in differing or one in unresolved])
+        if has_majority and differing and index != self._decided_index:
+            self._decided_index = index
+            self._decide(state.outcome(index, usual), now)
+
+    def _decide(self, outcome: bytes, now: int) -> None:
+        """Propose what a majority has, and again if the log has no room, as long as this node leads."""
+        node = self._node
+        self._outcome = None
+        if node.leading is not None and not self._propose(outcome, now):
+            self._outcome = outcome
+            self._retry_ms = now + node.config.heartbeat_interval_ms
+
+    def _propose(self, command: bytes, now: int) -> bool:
+        self._asked_index = self._node.log.last_index
+        try:
+            self._node.propose(command, now)
+        except ProposalRefused:
+            return False
+        return True

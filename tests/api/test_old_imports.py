@@ -1,0 +1,46 @@
+"""Import paths of earlier releases still work."""
+
+import subprocess
+import sys
+from importlib import import_module
+
+import pytest
+
+from quorate.compat import moved_modules
+
+
+def test_moved_modules_forward_every_name():
+    for old, new in moved_modules().items():
+        module = import_module(old)
+        assert not hasattr(module, "__file__") or old == "storage", f"{old} still exists"
+        for name in module.__all__:
+            assert getattr(module, name) is getattr(import_module(new), name)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    "program",
+    [
+        "from storage.log import Log; from raft.storage.log import Log as Same; assert Log is Same",
+        "import actors.kv; assert actors.kv.KeyValue is actors.KeyValue",
+        "from actors.recipes import Lock; import quorate; assert Lock is quorate.Lock",
+        "from actors.recipes.lock import Lock",
+        "from actors import *; LocalCluster, DISTRIBUTION",
+        "from actors.kv_commands import *; put(b'a', b'1')",
+        "from transport_zmq.client import Client; from transport_zmq import Client as Same; assert Client is Same",
+        "from transport_zmq.daemon.local_daemons import three",
+        "from transport_sim import Simulation, shadow",
+        "import quorate; from raft.observer import CampaignWon",
+    ],
+)
+def test_old_import_works_in_a_fresh_interpreter(program, tmp_path):
+    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True, timeout=60)
+
+
+def test_unknown_names_are_still_errors():
+    with pytest.raises(ModuleNotFoundError, match=r"actors\.nothing"):
+        import_module("actors.nothing")
+    with pytest.raises(AttributeError, match=r"'actors\.kv' has no attribute 'nothing'"):
+        _ = import_module("actors.kv").nothing
+    with pytest.raises(AttributeError, match="'actors' has no attribute 'Client'"):
+        _ = import_module("actors").Client
