@@ -2,7 +2,6 @@
 
 import base64
 import json
-import statistics
 from collections import Counter
 
 import pytest
@@ -17,7 +16,6 @@ from transport_sim.traces.explain import explain
 
 EVENTS = [json.loads(line) for line in sample.lines(events=2_000)][1:-1]
 VIOLATION = len(EVENTS) - 1
-SLOWEST_FRAME_MS = 50  # on two busy cores without a graphics card; a screen shows one every 17 ms
 STATE_FIELDS = ("term", "vote", "role", "leader", "last_index", "last_term")
 STATE_FIELDS += ("commit_index", "applied_index", "durable_index")
 
@@ -398,31 +396,55 @@ def test_an_exploration_is_told_by_steps(browser, tmp_path):
     assert page.text("verdict") == "✓ every promise held"
 
 
-def test_it_stays_fluid_with_twenty_thousand_events(browser, tmp_path, record_property):
-    explain(sample.write(tmp_path / "run.ndjson", events=20_000), tmp_path / "run.html")
-    page = Page(browser, tmp_path / "run.html")
-    views = {"all": "0, quorate.run.lastTime", "a second": "9e6, 10e6", "a tenth": "9.5e6, 9.6e6"}
+# Scrubs and pans for ten frames, and returns the canvas calls that each frame made, by method.
+COUNT_CANVAS_CALLS = """
+const done = arguments[0], scrubber = document.getElementById('scrubber'), frames = [];
+const prototype = CanvasRenderingContext2D.prototype, originals = {};
+let calls = {};
+for (const [name, {value}] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
+  if (typeof value !== 'function' || name === 'constructor') continue;
+  originals[name] = value;
+  prototype[name] = function (...given) {
+    calls[name] = (calls[name] ?? 0) + 1;
+    return value.apply(this, given);
+  };
+}
+const step = () => {
+  calls = {};
+  scrubber.value = quorate.view.from + quorate.view.span() * (0.3 + frames.length / 25);
+  scrubber.dispatchEvent(new Event('input'));
+  quorate.view.pan(quorate.view.span() * (frames.length % 2 ? 0.01 : -0.01));
+  requestAnimationFrame(() => {  // runs after the page's own callback, in the same frame
+    if (frames.push(calls) < 10) return step();
+    Object.assign(prototype, originals);
+    done(frames);
+  });
+};
+step();
+"""
 
-    for name, view in views.items():
-        page.run(f"quorate.view.show({view})")
-        drawn = browser.execute_async_script(
-            """
-            const done = arguments[0], drawn = [], scrubber = document.getElementById('scrubber');
-            let step = 0;
-            const frame = () => {
-              if (step > 1) drawn.push(quorate.frames.lastMs);
-              if (step === 60) return done(drawn);
-              step += 1;
-              scrubber.value = quorate.view.length * (0.2 + step / 100);
-              scrubber.dispatchEvent(new Event('input'));
-              quorate.view.pan(quorate.view.span() * (step % 2 ? 0.01 : -0.01));
-              requestAnimationFrame(frame);
-            };
-            requestAnimationFrame(frame);
-            """
-        )
-        median = statistics.median(drawn)
-        record_property(f"median frame, {name} in sight, ms", median)
-        print(f"{name} in sight: median {median:.1f} ms, slowest {max(drawn):.1f} ms")
-        assert len(drawn) >= 59
-        assert median < SLOWEST_FRAME_MS, name
+
+def work_of_a_frame(page, window):
+    """The most canvas calls that a frame makes with this time window in view."""
+    page.run(f"quorate.view.show({window})")
+    page.settle()
+    frames = page.browser.execute_async_script(COUNT_CANVAS_CALLS)
+    assert [calls.get("clearRect") for calls in frames] == [3] * 10, "each frame redraws all three canvases, once"
+    return max(sum(calls.values()) for calls in frames)
+
+
+def test_the_work_of_a_frame_does_not_grow_with_the_trace(browser, file, tmp_path):
+    """Both traces begin alike; the long one has 20,000 events, ten times as many."""
+    explain(sample.write(tmp_path / "long.ndjson", events=20_000), tmp_path / "long.html")
+    windows = {"whole run": "0, quorate.run.lastTime", "1 s": "1e6, 2e6", "0.1 s": "1.5e6, 1.6e6"}
+
+    def measure(path):
+        page = Page(browser, path)
+        work = {name: work_of_a_frame(page, window) for name, window in windows.items()}
+        return work | {"elements": page.run("return document.querySelectorAll('*').length")}
+
+    short, long = measure(file), measure(tmp_path / "long.html")
+
+    assert long["whole run"] < 2 * short["whole run"], "a histogram replaces arrows that are too many"
+    assert (long["1 s"], long["0.1 s"]) == (short["1 s"], short["0.1 s"]), "only what is in view is drawn"
+    assert long["elements"] == short["elements"], "only the visible rows of the event list exist"
