@@ -1,17 +1,8 @@
-"""The errors of clusters and clients. Each message says what happened and what to do.
-
-A `ProposalRefused` had no effect. After an `OutcomeUnknown` the command may have taken effect, or may still do so.
-"""
+"""The errors of clusters and clients. Each message says what happened and what to do."""
 
 from __future__ import annotations
 
-import copyreg
-
-from raft.errors import OutcomeUnknown, ProposalRefused, RaftError, reduced
-from raft.machines.kv_commands import OutOfBounds
-
-# So that it can be sent to another process. Its module also runs on boards without the core, so it cannot inherit this.
-copyreg.pickle(OutOfBounds, reduced)
+from raft.errors import NoEffect, OutcomeUnknown, ProposalRefused, QuorateError, UsageError
 
 
 class NodeStopped(ProposalRefused):
@@ -78,7 +69,11 @@ class SessionExpired(OutcomeUnknown):
         self.session = session
 
 
-class ResultNotKept(RaftError):
+class TookEffect(QuorateError):
+    """The command was applied, but there is no result to return. Retrying it would apply it again."""
+
+
+class ResultNotKept(TookEffect):
     """The command was applied, but its result cannot be returned, because the cluster cannot store it for a retry.
 
     Args:
@@ -95,7 +90,7 @@ class ResultNotKept(RaftError):
         super().__init__(f"the command was applied, but its result cannot be returned: {problem}; {advice}")
 
 
-class UnknownNode(RaftError):
+class UnknownNode(UsageError):
     """The cluster has no such node.
 
     Attributes:
@@ -109,7 +104,7 @@ class UnknownNode(RaftError):
         self.node = node
 
 
-class AlreadyRunning(RaftError):
+class AlreadyRunning(UsageError):
     """The node runs already; this call is only for a node that is down.
 
     Attributes:
@@ -121,7 +116,7 @@ class AlreadyRunning(RaftError):
         self.node = node
 
 
-class NotRunning(RaftError):
+class NotRunning(UsageError):
     """The node is down already, so it cannot be killed or stopped.
 
     Attributes:
@@ -133,14 +128,14 @@ class NotRunning(RaftError):
         self.node = node
 
 
-class ClusterClosed(RaftError):
+class ClusterClosed(UsageError):
     """The cluster is closed and cannot be used again."""
 
     def __init__(self) -> None:
         super().__init__("the cluster is closed; make a new one")
 
 
-class WrongThread(RaftError):
+class WrongThread(UsageError):
     """A cluster or client was called from another thread or process than the one that made it; nothing was done.
 
     Attributes:
@@ -157,14 +152,14 @@ class WrongThread(RaftError):
         self.thread = thread
 
 
-class InvalidGroups(RaftError):
+class InvalidGroups(UsageError):
     """The groups of `partition` are invalid; nothing was changed."""
 
     def __init__(self, problem: str) -> None:
         super().__init__(f"{problem}, as in partition(['n1'], ['n2', 'n3'])")
 
 
-class NoMoreNodes(RaftError):
+class NoMoreNodes(NoEffect):
     """The cluster already has the largest allowed number of nodes; none was added.
 
     Attributes:
@@ -176,7 +171,7 @@ class NoMoreNodes(RaftError):
         self.limit = limit
 
 
-class NotReadable(RaftError):
+class NotReadable(UsageError):
     """The state machine has no method `read(query)`.
 
     Attributes:
@@ -188,7 +183,7 @@ class NotReadable(RaftError):
         self.machine = machine
 
 
-class TakesNoSnapshots(RaftError):
+class TakesNoSnapshots(UsageError):
     """The state machine has no methods `snapshot` and `restore`.
 
     Attributes:
@@ -200,7 +195,7 @@ class TakesNoSnapshots(RaftError):
         self.machine = machine
 
 
-class NotKeyValue(RaftError):
+class NotKeyValue(UsageError):
     """The cluster does not run the key-value store, but another state machine.
 
     Attributes:
@@ -214,7 +209,7 @@ class NotKeyValue(RaftError):
         self.machine = machine
 
 
-class NotWatchable(RaftError):
+class NotWatchable(UsageError):
     """The state machine has no method `watcher(query)`.
 
     Attributes:
@@ -226,7 +221,7 @@ class NotWatchable(RaftError):
         self.machine = machine
 
 
-class CommandRefused(RaftError):
+class CommandRefused(ProposalRefused):
     """The key-value store rejects a command or a query; nothing was changed.
 
     Args:
@@ -237,7 +232,7 @@ class CommandRefused(RaftError):
         super().__init__(f"the store rejects the request: {problem}; nothing was changed")
 
 
-class LeaseExpired(RaftError):
+class LeaseExpired(ProposalRefused):
     """The lease does not exist: it has expired or was revoked. Nothing was changed.
 
     Attributes:
@@ -249,7 +244,7 @@ class LeaseExpired(RaftError):
         self.lease = lease
 
 
-class TooManyLeases(RaftError):
+class TooManyLeases(ProposalRefused):
     """The store already has the largest allowed number of leases; none was granted.
 
     Attributes:
@@ -261,7 +256,7 @@ class TooManyLeases(RaftError):
         self.limit = limit
 
 
-class Compacted(RaftError):
+class Compacted(NoEffect):
     """The requested changes are gone: the store has compacted them, or was restored and never had them.
 
     Read the present state, then watch from the next revision on.

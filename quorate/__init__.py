@@ -1,6 +1,16 @@
-"""Raft for Python programs.
+"""Raft for Python programs: a replicated key-value store, locks, and state machines of your own.
 
-    from quorate import LocalCluster, Client, AsyncClient, KeyValue, Lock
+    from quorate import LocalCluster
+
+    with LocalCluster(3) as cluster:
+        cluster.put("greeting", "hello")
+
+Where to start:
+
+- `LocalCluster` runs a cluster in this process. `Client` and `AsyncClient` connect to one started by `quorate serve`.
+- `Machine`, `command` and `query` define a replicated state machine, and `Simulation` tests it under faults.
+- `Lock`, `Semaphore`, `Election`, `Counter` and `Barrier` coordinate programs.
+- `quorate.errors` has the exception tree, `quorate.events` what observers receive, `quorate.testing` the test tools.
 
 Names are imported on first use, so `import quorate` is fast.
 """
@@ -8,23 +18,18 @@ Names are imported on first use, so `import quorate` is fast.
 from importlib import import_module as _import_module
 
 from . import compat as _compat  # noqa: F401  # installs the old import paths
+from . import errors
 
 DISTRIBUTION = "quorate-raft"  # identifies this package among others of the same name
 
 # Type checkers read __init__.pyi, which `python -m tests.api.stub` generates from this table.
 _EXPORTS = {
     "actors.client.stale_read": "StaleRead",
-    "actors.errors": (
-        "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
-        "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired TakesNoSnapshots TooManyLeases "
-        "Unavailable UnknownNode WrongThread"
-    ),
     "actors.metrics.metrics": "Metrics",
     "actors.runtime.gevent_actor": "GeventActor GeventFuture",
-    "actors.storage.backup_file": "BackupFile DamagedBackup FileIsThere",
-    "actors.storage.bootstrap": "NotImportable import_snapshot restore",
-    "actors.storage.member_backup": "MachineNeeded NothingToBackUp backup_directory",
-    "actors.storage.ownership": "DirectoryInTheWay",
+    "actors.storage.backup_file": "BackupFile",
+    "actors.storage.bootstrap": "import_snapshot restore",
+    "actors.storage.member_backup": "backup_directory",
     "actors.storage.survivor": "recover",
     "actors.supervision.supervisor": "MemberStatus",
     "actors.tracing.client": "ClientTracing",
@@ -40,33 +45,20 @@ _EXPORTS = {
     "quorate.recipes.barrier": "AsyncBarrier Barrier",
     "quorate.recipes.counter": "AsyncCounter Counter",
     "quorate.recipes.election": "AsyncElection Election Leader",
-    "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
     "quorate.recipes.lock": "AsyncLock AsyncSemaphore Lock Semaphore",
     "quorate.typed.calls": "AsyncCalls",
     "quorate.typed.declarations": "Since command query",
-    "quorate.typed.errors": "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState",
     "quorate.typed.machine": "Machine",
     "raft.changes": "Change LEARNER REMOVED VOTER",
     "raft.config": "Config",
-    "raft.errors": (
-        "ChangeRefused EntryTooLarge InvalidChange InvalidCommand InvalidConfig LastVoter NoSpace NotCaughtUp "
-        "NotLeader OutcomeUnknown Overloaded ProposalRefused RaftError TransferFailed TransferRefused WitnessMajority"
-    ),
     "raft.machines.kv": "KeyValue",
-    "raft.machines.kv_commands": "OutOfBounds",
     "raft.machines.protocols": "StateMachine",
-    "raft.machines.result_codec": "UnsupportedResult",
     "raft.machines.session_table": "SessionLimits",
     "transport_sim.replay.users_runs": "shrink",
-    "transport_sim.simulation": "Result Simulation SimulationFailed Violation",
+    "transport_sim.simulation": "Result Simulation Violation",
     "transport_sim.workloads.requests": "SimClient",
-    "transport_zmq.errors": (
-        "AnotherCluster BackupCutOff CannotListen ClientClosed InsecureBind InvalidAddress InvalidAllowList "
-        "KeyFileError KeyFileExposed NotAdmitted NotAnswerable NotConnected NotUnderstood PortOverloaded "
-        "TransportError Unauthorized WrongLoop WrongMachine"
-    ),
     "transport_zmq.peers.transport": "PeerTransport RoutingObserver",
-    "transport_zmq.refusal": "REASONS Refusal",
+    "transport_zmq.refusal": "REASONS",
     "transport_zmq.security.allow_list": "ADMIN AllowList CLIENT Grant PEER",
     "transport_zmq.security.keys": "KeyPair",
     "transport_zmq.server.client_port": "ClientPort",
@@ -76,7 +68,7 @@ _EXPORTS = {
     "transport_zmq.statistics": "Statistics",
     "transport_zmq.wire.limits": "ClientLimits Limits",
 }
-_MODULE_OF = {name: module for module, names in _EXPORTS.items() for name in names.split()}
+_MODULE_OF = {name: module for module, names in [*_EXPORTS.items(), *errors._EXPORTS.items()] for name in names.split()}
 
 __all__ = sorted(_MODULE_OF)
 
@@ -84,6 +76,8 @@ __all__ = sorted(_MODULE_OF)
 def __getattr__(name: str) -> object:
     if name == "main":  # the entry point of 0.1 installations
         return _import_module("quorate.__main__").main
+    if name in ("events", "recipes", "testing", "typed"):
+        return _import_module(f"quorate.{name}")
     if name not in _MODULE_OF:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     for package in map(_import_module, ("raft", "actors")):  # common names for a user's own modules

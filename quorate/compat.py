@@ -64,7 +64,7 @@ MOVED = {
     (
         "raft",
         "raft.events",
-    ): "debug_events=observer event=observer info_events=observer null_tracer observer tracer watch=tracer",
+    ): "debug_events=observer event=observer info_events=observer null_tracer tracer watch=tracer",
     ("raft", "raft.members"): (
         "eligibility founder=bootstrap identity lost=leader_loss machine_versions recovery removal "
         "restraint=eligibility state_comparison witness"

@@ -1,10 +1,6 @@
 """The errors of the core. Each says what happened, which bound was exceeded, and what to do.
 
-There are three families, because callers must handle them differently:
-
-- `ProposalRefused`: the command did not enter the log. Safe to retry.
-- `OutcomeUnknown`: the command may or may not take effect. Never retry blindly.
-- `FatalError`: the node's state can no longer be trusted. The node must stop and be restarted from its storage.
+`quorate.errors` describes the tree that they belong to.
 
 Those that a node seldom meets stand in `rare_errors.py`, so that they take no memory of a board. They belong to this
 module all the same; the core names them `errors.WrongKind`, which loads them only when one is raised.
@@ -15,31 +11,46 @@ class PortableError(Exception):
     """An error that can be pickled and sent to another process, whatever its constructor takes."""
 
     def __reduce__(self):
-        return reduced(self)
-
-
-def reduced(error):
-    """Return how to recreate an error in another process without its constructor (see `object.__reduce__`)."""
-    return (_as_it_was, (type(error), error.args)) + tuple(Exception.__reduce__(error))[2:]
+        return (_as_it_was, (type(self), self.args)) + tuple(super().__reduce__())[2:]
 
 
 def _as_it_was(kind, args):
     return kind.__new__(kind, *args)
 
 
-class RaftError(PortableError):
-    """The base of all errors raised by this package."""
+class QuorateError(PortableError):
+    """The base of every error that Quorate raises. `RaftError` is another name for it."""
+
+    __module__ = "quorate"
+
+    def __init_subclass__(cls, **options) -> None:
+        """Name our own errors in tracebacks as users import them."""
+        super().__init_subclass__(**options)
+        package = cls.__module__.split(".")[0]
+        if package in ("raft", "actors", "transport_sim", "transport_zmq", "quorate") and cls.__name__[0] != "_":
+            cls.__module__ = "quorate"
 
     @classmethod
-    def received(cls, text: str, attributes: "dict[str, object]") -> "RaftError":
+    def received(cls, text: str, attributes: "dict[str, object]") -> "QuorateError":
         """Return an error that another process has raised, with the text and the attributes that it had there."""
-        error: RaftError = _as_it_was(cls, (text,))
+        error: QuorateError = _as_it_was(cls, (text,))
         for name in attributes:
             setattr(error, name, attributes[name])
         return error
 
 
-class InvalidConfig(RaftError):
+RaftError = QuorateError
+
+
+class NoEffect(QuorateError):
+    """The request had no effect, so it is safe to retry once the cause is gone."""
+
+
+class UsageError(NoEffect):
+    """The call is wrong, and will fail again until the program or its settings change."""
+
+
+class InvalidConfig(UsageError):
     """A setting is out of its bounds.
 
     Attributes:
@@ -55,8 +66,8 @@ class InvalidConfig(RaftError):
         self.bound = bound
 
 
-class ProposalRefused(RaftError):
-    """The proposal did not enter the log; it is safe to propose it again."""
+class ProposalRefused(NoEffect):
+    """The cluster did not accept the command."""
 
 
 class NotLeader(ProposalRefused):
@@ -146,7 +157,7 @@ class TransferInProgress(ProposalRefused):
         self.target = target
 
 
-class TransferRefused(RaftError):
+class TransferRefused(NoEffect):
     """Leadership cannot be transferred to this member; nothing has changed.
 
     Attributes:
@@ -158,7 +169,7 @@ class TransferRefused(RaftError):
         self.target = target
 
 
-class TransferFailed(RaftError):
+class TransferFailed(NoEffect):
     """A leadership transfer was begun, but the target does not lead.
 
     Attributes:
@@ -170,7 +181,7 @@ class TransferFailed(RaftError):
         self.target = target
 
 
-class ReadFailed(RaftError):
+class ReadFailed(NoEffect):
     """The read failed; it is safe to read again."""
 
     def __init__(self, reason: str) -> None:
@@ -214,7 +225,7 @@ class ChangeInProgress(ChangeRefused):
         self.index = index
 
 
-class OutcomeUnknown(RaftError):
+class OutcomeUnknown(QuorateError):
     """The command entered a log, but it is not known whether it takes effect.
 
     A later leader may still commit it.
@@ -225,8 +236,8 @@ class OutcomeUnknown(RaftError):
         self.reason = reason
 
 
-class FatalError(RaftError):
-    """The node must stop: continuing could lose data that was promised to be safe."""
+class FatalError(QuorateError):
+    """It is not safe to continue: a member must stop, or the holder of a lock must stop relying on it."""
 
 
 class MalformedConfiguration(FatalError):

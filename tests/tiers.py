@@ -65,7 +65,7 @@ PATHS = {
     "test_command_line.py": SYSTEM,
     "test_completion.py": SYSTEM,
     "test_patience.py": SYSTEM,
-    "test_quorate_package.py": SYSTEM,
+    "api/test_package.py": SYSTEM,
     "transport_sim/explore/test_command.py": SYSTEM,
     "transport_sim/explore/test_walk.py": SYSTEM,
     "transport_sim/test_hash_seeds.py": SYSTEM,

@@ -6,7 +6,7 @@ import warnings
 from collections import Counter
 from dataclasses import dataclass, field, fields
 
-from raft.errors import PortableError
+from raft.errors import FatalError
 
 
 @dataclass(kw_only=True)
@@ -67,7 +67,7 @@ class Violation:
     cause: BaseException | None = field(default=None, compare=False, repr=False)
 
 
-class SimulationFailed(PortableError, AssertionError):
+class SimulationFailed(FatalError, AssertionError):
     """A run broke a promise. The text names the promise, what was observed, and how to repeat the run.
 
     Attributes:

@@ -11,14 +11,14 @@ from operator import attrgetter
 from typing import Any
 
 from actors.errors import NodeStopped
-from raft.errors import OutcomeUnknown, Overloaded, PortableError, ProposalRefused, RaftError
+from raft.errors import NoEffect, OutcomeUnknown, Overloaded, ProposalRefused, UsageError
 
 # A secret key that was given as a path. Normalizing the path may have removed doubled characters, or some at the end.
 _KEY = re.compile(r"[0-9A-Za-z.:+=^!/*?&<>()\[\]{}@%$#-]{30,40}")
 _PLAIN_PATH = re.compile(r"[0-9A-Za-z./-]+")  # only one key in 46,000 matches this
 
 
-class TransportError(PortableError):
+class TransportError(NoEffect):
     """Base class of errors with addresses, ports and key files."""
 
 
@@ -236,7 +236,7 @@ class NotUnderstood(ProposalRefused):
         self.kind = kind
 
 
-class BackupCutOff(RaftError):
+class BackupCutOff(NoEffect):
     """A node was lost before it had sent the whole backup; no file was written.
 
     Attributes:
@@ -248,7 +248,7 @@ class BackupCutOff(RaftError):
         self.node = node
 
 
-class NotAnswerable(RaftError):
+class NotAnswerable(NoEffect):
     """The state machine has failed to answer a query, or its answer cannot be encoded; nothing has changed."""
 
     def __init__(self, problem: str) -> None:
@@ -271,7 +271,7 @@ class NotConnected(NodeStopped):
         self.args = (f"{node} is {self.state}; {self.advice}",)
 
 
-class WrongMachine(RaftError):
+class WrongMachine(UsageError):
     """The cluster has another state machine than the client expects; nothing was done.
 
     Attributes:
@@ -286,7 +286,7 @@ class WrongMachine(RaftError):
         self.machine = machine
 
 
-class WrongLoop(RaftError):
+class WrongLoop(UsageError):
     """An asyncio client was used outside its event loop; nothing was done."""
 
     def __init__(self, how: str) -> None:
@@ -296,7 +296,7 @@ class WrongLoop(RaftError):
         )
 
 
-class ClientClosed(RaftError):
+class ClientClosed(UsageError):
     """The client has been closed."""
 
     def __init__(self) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.errors import PortableError
+from raft.errors import NoEffect
 
 TOO_LARGE = "too large"
 NOT_OURS = "not a frame of ours"
@@ -86,7 +86,7 @@ WAYS_OUT = {
 }
 
 
-class Refusal(PortableError):
+class Refusal(NoEffect):
     """A frame is refused.
 
     Attributes:

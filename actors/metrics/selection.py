@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 from fnmatch import fnmatchcase
 
-from raft.errors import PortableError
+from raft.errors import UsageError
 
 from .catalogue import HISTOGRAM, METRICS
 
@@ -17,7 +17,7 @@ STATSD_NAMES = tuple(
 )
 
 
-class UnknownMetric(PortableError):
+class UnknownMetric(UsageError):
     """A name or a pattern matches no metric.
 
     Attributes:

@@ -21,12 +21,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raft.errors import PortableError
+from raft.errors import UsageError
 
 LONGEST_INTERVAL_MS = 60_000
 
 
-class InvalidPolicy(PortableError, ValueError):
+class InvalidPolicy(UsageError, ValueError):
     """A text is not a valid sync policy.
 
     Attributes:

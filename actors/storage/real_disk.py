@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from raft.errors import PortableError
+from raft.errors import NoEffect
 from raft.storage.errors import DamagedStorage
 from raft.storage.identity import FILE as IDENTITY
 
@@ -25,7 +25,7 @@ _NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 Found = TypeVar("Found")
 
 
-class DirectoryInUse(PortableError):
+class DirectoryInUse(NoEffect):
     """Another node, in this process or another one, uses the data directory.
 
     Attributes:

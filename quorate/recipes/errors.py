@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from raft.errors import RaftError
+from raft.errors import FatalError, NoEffect, UsageError
 
 
-class PlaceLost(RaftError):
+class PlaceLost(FatalError):
     """The lease of a holder was not renewed in time, so another client may hold its lock.
 
     The same is raised for a permit of a semaphore, a leadership, and a place in a barrier.
@@ -22,7 +22,7 @@ class PlaceLost(RaftError):
         self.name = name
 
 
-class NotHeld(RaftError):
+class NotHeld(UsageError):
     """This object does not hold the lock that it should release or use; nothing was done.
 
     Attributes:
@@ -34,7 +34,7 @@ class NotHeld(RaftError):
         self.name = name
 
 
-class AlreadyHeld(RaftError):
+class AlreadyHeld(UsageError):
     """This object already holds the lock, or waits for it; nothing was done.
 
     Attributes:
@@ -46,7 +46,7 @@ class AlreadyHeld(RaftError):
         self.name = name
 
 
-class NotANumber(RaftError):
+class NotANumber(NoEffect):
     """The key of a counter holds something that is not a number; nothing was changed.
 
     Attributes:

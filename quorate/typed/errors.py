@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
-from raft.errors import RaftError
+from actors.errors import TookEffect
+from raft.errors import NoEffect, UsageError
 
 
-class InvalidMachine(RaftError, TypeError):
+class InvalidMachine(UsageError, TypeError):
     """A class cannot be a machine as it is written; raised when it is defined."""
 
 
-class WrongArgument(RaftError, TypeError):
+class WrongArgument(UsageError, TypeError):
     """An argument does not fit the command; nothing was sent."""
 
 
-class WrongState(RaftError, TypeError):
+class WrongState(UsageError, TypeError):
     """A field holds a value that its annotation does not allow, so a snapshot of it could not be restored."""
 
 
-class CommandFailed(RaftError):
+class CommandFailed(TookEffect):
     """The command raised an exception. What it changed before that stays changed, on every member."""
 
     def __init__(self, command: str) -> None:
@@ -26,7 +27,7 @@ class CommandFailed(RaftError):
         )
 
 
-class Refused(RaftError):
+class Refused(NoEffect):
     """The machine has refused a command or a query, and nothing was changed.
 
     Raise it in a command, before that changes anything. It reaches the caller, also as a subclass of your own, with its

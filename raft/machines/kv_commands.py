@@ -8,6 +8,8 @@ followed by its value.
 Runs on MicroPython too.
 """
 
+from .errors import OutOfBounds as OutOfBounds
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -29,20 +31,6 @@ MAX_VALUE_BYTES = 1024 * 1024  # so that one command never delays replication fo
 
 _SHORTEST_PUT = 8  # bytes: with a key of one byte and an empty value
 PIECE_BYTES = 16 * 1024  # of contents: short values are combined into pieces of this size
-
-
-class OutOfBounds(ValueError):
-    """A key or a value is not a bytes object, or is too short or too long; nothing was encoded.
-
-    Attributes:
-        field: "key", "value" or "expected".
-        bound: what is allowed, in words.
-    """
-
-    def __init__(self, field: str, got: str, bound: str) -> None:
-        super().__init__(f"the {field} is {got}; it must be {bound}")
-        self.field = field
-        self.bound = bound
 
 
 class MalformedCommand(ValueError):

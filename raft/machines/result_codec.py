@@ -14,6 +14,8 @@ Runs on MicroPython too.
 
 import struct
 
+from .errors import UnsupportedResult as UnsupportedResult
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
@@ -27,10 +29,6 @@ _CONSTANTS = {b"n": None, b"t": True, b"f": False}
 _CONTAINERS = frozenset((b"u", b"l", b"m"))
 _WITH_LENGTH = frozenset((b"b", b"i", b"s", b"u", b"l", b"m"))
 _TOO_EARLY = "it ends too early"
-
-
-class UnsupportedResult(ValueError):
-    """The result cannot be encoded. The text names types only, so that it is the same on every member."""
 
 
 class MalformedResult(ValueError):

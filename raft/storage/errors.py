@@ -1,6 +1,6 @@
 """What can be wrong with a data directory."""
 
-from raft.errors import PortableError
+from raft.errors import NoEffect
 
 REPLACE_MEMBER = (
     "The node must not start from it: remove the member from the cluster, then add it again with an empty directory"
@@ -8,7 +8,7 @@ REPLACE_MEMBER = (
 """The way out for a node whose storage is damaged."""
 
 
-class StorageError(PortableError):
+class StorageError(NoEffect):
     """No node may start from this data directory; the message gives the cause and the way out."""
 
 

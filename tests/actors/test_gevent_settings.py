@@ -53,7 +53,7 @@ def test_a_cluster_refuses_an_event_loop_on_which_it_cannot_run(where, settings)
     program = f"from actors import LocalCluster; LocalCluster({settings})"
     ended = run([sys.executable, "-c", program], 20, {**os.environ, "GEVENT_LOOP": "libuv"})
     told = "GEVENT_LOOP is 'libuv'; it must be left out, or libev: clusters cannot run on other event loops"
-    assert ended.stderr.splitlines()[-1] == f"raft.errors.InvalidConfig: {told}"
+    assert ended.stderr.splitlines()[-1] == f"quorate.InvalidConfig: {told}"
 
 
 FORKED = """

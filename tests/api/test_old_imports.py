@@ -30,7 +30,8 @@ def test_moved_modules_forward_every_name():
         "from transport_zmq.client import Client; from transport_zmq import Client as Same; assert Client is Same",
         "from transport_zmq.daemon.local_daemons import three",
         "from transport_sim import Simulation, shadow",
-        "import quorate; from raft.observer import CampaignWon",
+        "from raft.observer import CampaignWon, ESSENTIAL",
+        "import quorate; from raft.actor import RaftActor",
     ],
 )
 def test_old_import_works_in_a_fresh_interpreter(program, tmp_path):

@@ -9,20 +9,20 @@ from typing import Any, TypeVar
 from actors.arguments import checked_timeout
 from actors.errors import NotReadable, NotWatchable
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.errors import InvalidCommand, InvalidConfig, RaftError
+from raft.errors import InvalidCommand, InvalidConfig, UsageError
 from transport_sim.world.application import Application
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
 
-class NotYielded(RaftError):
+class NotYielded(UsageError):
     """A process made a request without yielding it, so nothing was done."""
 
     def __init__(self, request: Request) -> None:
         super().__init__(f"{request} was not yielded, so it was not done; write `yield client.call(...)`")
 
 
-class NotARequest(RaftError):
+class NotARequest(UsageError):
     """A process yielded something that is not a request."""
 
     def __init__(self, yielded: object) -> None:

@@ -1,5 +1,6 @@
-"""`import quorate`: every public name under one roof, and a clear word where something is in the way."""
+"""The `quorate` package: its names, as people and type checkers see them, and what importing it loads."""
 
+import pydoc
 import subprocess
 import sys
 
@@ -9,6 +10,7 @@ import actors
 import quorate
 import transport_zmq
 from quorate import recipes, typed
+from tests.api import stub
 
 
 def python(program, folder):
@@ -18,7 +20,7 @@ def python(program, folder):
     return ran.stderr.strip().splitlines()
 
 
-def test_it_has_the_names_of_every_package():
+def test_names_of_every_package_are_exported():
     assert quorate.LocalCluster is actors.LocalCluster
     assert quorate.Client is transport_zmq.Client
     assert quorate.Lock is recipes.Lock
@@ -30,7 +32,34 @@ def test_it_has_the_names_of_every_package():
         _ = quorate.Nothing
 
 
-def test_what_is_not_asked_for_is_not_imported(tmp_path):
+def test_dir_and_help_show_every_name():
+    text = pydoc.render_doc(quorate, renderer=pydoc.plaintext)
+
+    assert set(quorate.__all__) <= set(dir(quorate))
+    assert "class Client(" in text
+
+
+def test_events_and_test_tools_are_importable():
+    assert quorate.events.CampaignWon.level == quorate.events.INFO
+    assert {"CampaignWon", "Event", "INFO"} <= set(quorate.events.__all__)
+    assert quorate.testing.Simulation is quorate.Simulation
+
+
+def test_stub_matches_the_exports():
+    assert stub.STUB.read_text(encoding="utf-8") == stub.text(), "run: python -m tests.api.stub"
+
+
+def test_type_checker_rejects_a_misspelled_name(tmp_path):
+    text = "from quorate import Client, NoEffect\nfrom quorate.events import CampaignWon\nfrom quorate import Clinet"
+    (tmp_path / "program.py").write_text(text, encoding="utf-8")
+    command = [sys.executable, "-m", "mypy", "--config-file=", "--follow-imports=silent", tmp_path / "program.py"]
+    ran = subprocess.run(command, cwd=stub.STUB.parents[1], capture_output=True, text=True, timeout=600)
+
+    (error,) = [line for line in ran.stdout.splitlines() if "error:" in line]
+    assert 'no attribute "Clinet"' in error
+
+
+def test_unused_libraries_are_not_imported(tmp_path):
     program = "import sys, quorate; quorate.LocalCluster; assert not {'zmq', 'msgpack', 'click'} & set(sys.modules)"
 
     assert python(program, tmp_path) == []

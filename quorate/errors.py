@@ -1,0 +1,65 @@
+"""Every exception that Quorate raises. The first level of the tree says what to do.
+
+    QuorateError         also named RaftError
+    ├── NoEffect         nothing changed: retry once the cause is gone
+    │   └── UsageError   the call is wrong: fix the program or its settings
+    ├── OutcomeUnknown   the command may have been applied, or may still be: read before you retry
+    ├── TookEffect       the command was applied, but has no result: do not retry
+    └── FatalError       it is not safe to continue: stop
+
+All of them can be imported from `quorate` too. Each is defined next to the code that raises it.
+"""
+
+_EXPORTS = {
+    "actors.errors": (
+        "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
+        "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired TakesNoSnapshots TooManyLeases "
+        "TookEffect Unavailable UnknownNode WrongThread"
+    ),
+    "actors.metrics.selection": "UnknownMetric",
+    "actors.storage.backup_file": "DamagedBackup FileIsThere NoOrdinaryFile",
+    "actors.storage.bootstrap": "MachineFailed NotImportable",
+    "actors.storage.member_backup": "MachineNeeded NothingToBackUp",
+    "actors.storage.ownership": "DirectoryInTheWay",
+    "actors.storage.policy": "InvalidPolicy",
+    "actors.storage.real_disk": "DirectoryInUse",
+    "actors.storage.skipped": "CannotSkip",
+    "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
+    "quorate.typed.errors": (
+        "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"
+    ),
+    "raft.errors": (
+        "ChangeInProgress ChangeRefused CommittedEntryConflict EntryTooLarge FatalError InvalidChange InvalidCommand "
+        "InvalidConfig InvalidRestore LastVoter MachineDiffers MalformedConfiguration MemberRemoved MemberTooOld "
+        "NoEffect NoSpace NotCaughtUp NotLeader OutcomeUnknown Overloaded ProgramTooOld ProposalRefused QuorateError "
+        "RaftError ReadFailed SilentVoters StateDiffers StorageFailed TermNotCommitted TooManyReads TransferFailed "
+        "TransferInProgress TransferRefused UsageError WitnessMajority WrongKind"
+    ),
+    "raft.machines.errors": "OutOfBounds UnsupportedResult",
+    "raft.storage.errors": "DamagedStorage NewerFormat NoDataDirectory StorageError WrongOwner",
+    "transport_sim.result": "SimulationFailed",
+    "transport_sim.workloads.requests": "NotARequest NotYielded",
+    "transport_zmq.errors": (
+        "AllowListExposed AnotherCluster BackupCutOff CannotListen ClientClosed InsecureBind InvalidAddress "
+        "InvalidAllowList InvalidBoardKeys KeyFileError KeyFileExposed NoBoardKey NotAdmitted NotAnswerable "
+        "NotConnected NotUnderstood PortOverloaded TransportError Unauthorized WrongLoop WrongMachine"
+    ),
+    "transport_zmq.refusal": "Refusal",
+    "transport_zmq.security.allow_list_file": "KeyOfAnother NotOnList",
+}
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate import *  # noqa: F403
+else:
+    __all__ = sorted(" ".join(_EXPORTS.values()).split())
+
+    def __getattr__(name: str) -> object:
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        import quorate
+
+        return getattr(quorate, name)
+
+    def __dir__() -> list[str]:
+        return __all__
