@@ -58,7 +58,7 @@ class Storage(Protocol):
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
         """Begin to store a snapshot; report `SnapshotSaved` when it is durable, but not during this call.
 
-        If reading the content raises, keep nothing of it, and report `SavingFailed`.
+        If reading the content raises, keep nothing of it, and report `SnapshotAborted`.
         """
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:

@@ -20,6 +20,7 @@ from types import ModuleType
 import raft
 
 CORE = Path(raft.__file__).parent
+PARTS = ("", "members", "driver", "events")
 SITES = ("tracer.py", "observer.py")  # called by the event sites
 
 
@@ -50,15 +51,16 @@ def copies(folder_names: dict[str, bool]) -> Iterator[dict[str, Copy]]:
     with TemporaryDirectory() as folder:
         made = {}
         for name, keep in folder_names.items():
-            (Path(folder) / name).mkdir()
             removed = 0
-            for file in sorted(CORE.glob("*.py")):
+            for file in sorted(file for part in PARTS for file in (CORE / part).glob("*.py")):
                 tree = ast.parse(file.read_text(encoding="utf-8"))
                 if not keep and file.name not in SITES:
                     removal = Removal()
                     tree = ast.fix_missing_locations(removal.visit(tree))
                     removed += removal.count
-                (Path(folder) / name / file.name).write_text(ast.unparse(tree), encoding="utf-8")
+                copied = Path(folder) / name / file.relative_to(CORE)
+                copied.parent.mkdir(parents=True, exist_ok=True)
+                copied.write_text(ast.unparse(tree), encoding="utf-8")
             made[name] = Copy(name, removed)
         sys.path.insert(0, folder)
         importlib.invalidate_caches()

@@ -27,7 +27,7 @@ class Member:
         self.mailbox: deque[object] = deque()
         self.others: dict[str, Member] = {}
         self._alarm = 0
-        actor = copy.module("actor")
+        actor = copy.module("driver.actor")
         self._persisted, self._tick = actor.Persisted, actor.Tick
         node = copy.module("node").Node(id, copy.module("membership").Configuration(ids), seed=seed)
         self.actor: Any = actor.RaftActor(node, self, self, self, self, self, self)
@@ -79,7 +79,7 @@ class Replication:
     def __init__(self, copy: Copy, nodes: int, level: int | None) -> None:
         ids = tuple(f"n{number}" for number in range(nodes))
         self._members = [Member(copy, id, ids, seed, level) for seed, id in enumerate(ids)]
-        self._propose = copy.module("actor").Propose
+        self._propose = copy.module("driver.actor").Propose
         self._now = 0
         self._answers = 0
         for member in self._members:

@@ -62,6 +62,7 @@ class Node:
         eligibility: decides whether this node may campaign and vote.
         back_off: the earliest time at which this node, as leader, hands over to a member of higher priority.
         disk_space: how much more the storage can take.
+        extensions: by class of message, the optional feature that handles it in place of the role.
         dropped: the number of refused messages by reason.
         tracer: creates events for observers; creates none until `tracer.listen` is called.
     """
@@ -93,6 +94,7 @@ class Node:
         self.vote = restored.vote
         self.prng = Prng(seed)
         self.now = now
+        self.extensions: "dict[type, object]" = {}
         self.dropped: "dict[str, int]" = {}
         self.answers: "list[Answer]" = []
         self._tickets = 0
@@ -123,13 +125,15 @@ class Node:
         now = self._pass_time(now)
         if self.tracer.traces:
             self.tracer.received(message)
-        problem = message.problem() if type(message) in MESSAGES else "no message"
+        kind = type(message)
+        extension = self.extensions.get(kind)
+        problem = message.problem() if extension or kind in MESSAGES else "no message"
         if problem:
             self.drop("malformed", problem)
         elif self.identity.knows(message) and (
             not message.binds_term or message.term == self.term or self._settle_term(message, now)
         ):
-            getattr(self.role, message.handler)(message, now)
+            getattr(extension or self.role, message.handler)(message, now)
             self.follow_configuration(now)
 
     def tick(self, now: int) -> None:

@@ -59,7 +59,7 @@ class Setting:
         disk_speed: speed of every disk.
         policy: when the disks sync entries.
         storage: the storage on every disk, one of `STORAGES`.
-        busy, slow_restores, failing_snapshots, long_snapshots, compare_ms: see `World`.
+        busy, slow_restores, failing_snapshots, long_snapshots, compare_ms, boards: see `World`.
         drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this.
         drifts_ppm: clock drift of individual hosts; positive runs fast. Used if `drift_ppm` is 0.
         programs: the feature level of the first program on each machine, see `Programs`.
@@ -89,6 +89,7 @@ class Setting:
     reserve_bytes: int = 1 << 26
     may_move: bool = False
     compare_ms: int = 0
+    boards: bool = False
 
     @property
     def storage_option(self) -> str:
@@ -190,6 +191,7 @@ class Cluster:
             coverage=Coverage(self.hosts, self.situations, config.election_timeout_ms),
             application=setting.application,
             compare_ms=setting.compare_ms,
+            boards=setting.boards,
         )
         self.hosts += [Host(id, self.world, id in setting.witnesses, self._drift_ppm(id)) for id in setting.ids]
         self._host = {host.id: host for host in self.hosts}

@@ -90,6 +90,8 @@ class Recovery:
         if not (self._cluster.programs.differ or has_versions):
             return
         self.run_while_alive(self._level_has_risen, "the feature level does not rise", "M10")
+        if self._cluster.setting.boards:
+            return  # they never raise the version of their state machine
         # The leader needs the answers of all members to one question, and pauses before the next one.
         messages = 2 * len(self._members())
         self.run_while_alive(

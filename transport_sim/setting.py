@@ -39,6 +39,9 @@ PROMPT_COMPARISONS = 0.1
 """Share of our own runs in which members also compare their states on a timer and after restores."""
 COMPARE_MS = 3_000
 
+BOARDS = 0.1
+"""Share of our own runs in which members run as boards do, without the optional features of the actor."""
+
 MOVING = 0.3
 """Share of the runs with crashes in which machines may restart at another address."""
 MOVING_AT_BASE_LEVEL = 0.5
@@ -164,6 +167,7 @@ def draw_setting(
         application=application,
         may_move=may_move,
         compare_ms=COMPARE_MS if of_users or rng.fork("comparisons").happens(PROMPT_COMPARISONS) else 0,
+        boards=not of_users and rng.fork("boards").happens(BOARDS),
         reserve_bytes=1 << 26 if of_users else rng.fork("reserve").pick((1_000, 10_000, 1 << 26)),
     )
 

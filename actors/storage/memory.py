@@ -11,7 +11,7 @@ from gevent import get_hub
 from pykka import ActorRef
 
 from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
-from raft.driver.snapshot_schedule import SavingFailed
+from raft.driver.snapshot_schedule import SnapshotAborted
 from raft.entries import Entry
 from raft.membership import LARGEST_INCARNATION
 from raft.messages import SnapshotChunk
@@ -80,11 +80,11 @@ class MemoryStorage:
         return False
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
-        """Begin to store a snapshot; `SnapshotSaved` follows, or `SavingFailed` if its content cannot be read."""
+        """Begin to store a snapshot; `SnapshotSaved` follows, or `SnapshotAborted` if its content cannot be read."""
         try:
             content = b"".join(chunks)
         except Exception as error:
-            self._do_later(partial(SavingFailed, error))
+            self._do_later(partial(SnapshotAborted, error))
         else:
             self._do_later(partial(self._save, snapshot, content))
 

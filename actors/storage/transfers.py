@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from raft.driver.actor import ChunkRead, DownloadChecked, SnapshotSaved
-from raft.driver.snapshot_schedule import SavingFailed
+from raft.driver.snapshot_schedule import SnapshotAborted
 from raft.messages import SnapshotChunk
 from raft.snapshot import ChunkRequest, Snapshot
 from raft.storage.disk import SYNC
@@ -48,7 +48,7 @@ def saving(
             break
         except Exception as error:
             yield store.drop_snapshot()
-            tell(SavingFailed(error))
+            tell(SnapshotAborted(error))
             return
         operations = store.add_to_snapshot(data)
         unsynced_bytes += len(data)

@@ -22,8 +22,8 @@ from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, describe
 from actors.runtime.timers import GeventTimer
 from actors.tracing.ports import TracedStorage, trace_machine
 from raft.config import Config
-from raft.driver.actor import RaftActor
-from raft.driver.deferred_responses import is_routine
+from raft.driver.deferred_responses import can_defer
+from raft.driver.server import server_actor
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.members.witness import WitnessMachine
@@ -115,8 +115,8 @@ class NodeActor(GeventActor):
             trace_machine(applies, tracing)
         self._restorer = GeventRestorer(self.actor_ref.tell)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
-        self._raft = RaftActor(self._node, *ports, self.is_late)
-        self.actor_inbox.may_wait = partial(is_routine, self._node)
+        self._raft = server_actor(self._node, *ports, self.is_late)
+        self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._metrics = metrics
         if metrics is not None:
             metrics.begin(self, self._node)

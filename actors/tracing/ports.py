@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, cast
 
 from raft.driver.actor import Persisted, SnapshotSaved
-from raft.driver.snapshot_schedule import SavingFailed
+from raft.driver.snapshot_schedule import SnapshotAborted
 from raft.ready import Write
 from raft.snapshot import Snapshot
 
@@ -60,7 +60,7 @@ class _TracedReports:
     def tell(self, report: object) -> None:
         if type(report) is Persisted:
             self._tracing.write_ends(report.number)
-        elif type(report) in (SnapshotSaved, SavingFailed):
+        elif type(report) in (SnapshotSaved, SnapshotAborted):
             self._tracing.snapshot_ends()
         self._mailbox.tell(report)
 

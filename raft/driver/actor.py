@@ -8,7 +8,6 @@ the same turn also does what it has made possible.
 
 from ..entries import COMMAND
 from ..errors import OutcomeUnknown, ProposalRefused, ReadFailed, StorageFailed, TransferRefused
-from ..messages import MESSAGES
 from ..node import Node
 from ..ready import Answer, Ready
 from ..snapshot import ChunkRequest, Snapshot
@@ -18,10 +17,11 @@ from .requests import LINEARIZABLE as LINEARIZABLE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from ..members.leader_loss import FastFailover
     from .blocking_queries import BlockingQueries
     from .log_timer import LogTimer
     from .restoring import MachineRestored, Restoration
-    from .snapshot_schedule import Saving
+    from .snapshot_schedule import SnapshotScheduler
 
 
 class Persisted:
@@ -113,12 +113,17 @@ class RaftActor:
     An exception from `on_receive` or `on_drained` means that the node must stop (crash-stop). The runtime then calls
     `abandon`, and may start another actor from the same storage.
 
+    The keyword arguments are optional features. A board has none of them; `server.py` builds them all.
+
     Args:
         node: the node, which nobody else uses.
         clock, timer, transport, storage, machine, observer: the ports (see `ports.py`). The observer's level is read
             only here.
-        restorer: the port that restores the state machine while the node keeps running; None to restore it at once,
-            and to let a snapshot that fails stop the node.
+        restoration: restores the state machine while the node keeps running. Without it, a restore blocks the node.
+        snapshots: staggers snapshots across members and retries failed ones. Without it, a snapshot is taken as soon
+            as it is due, and one that fails stops the node.
+        duties: periodic work on behalf of the state machine; see `LogTimer`.
+        failover: shortens the election timeout when the transport reports that the leader's process has exited.
         is_late: returns whether the turn has lasted so long that the rest of its work should wait for the next one:
             entries to apply, reads, blocking queries. None if turns are never cut short.
 
@@ -126,14 +131,28 @@ class RaftActor:
         InvalidConfig: the observer's level does not exist.
 
     Attributes:
-        node: see above.
-        snapshots: takes the snapshots of the state machine; None without a restorer.
+        node, snapshots: see above.
     """
 
     def __init__(
-        self, node: Node, clock, timer, transport, storage, machine, observer, restorer=None, is_late=None
+        self,
+        node: Node,
+        clock,
+        timer,
+        transport,
+        storage,
+        machine,
+        observer,
+        *,
+        restoration: "Restoration | None" = None,
+        snapshots: "SnapshotScheduler | None" = None,
+        duties=(),
+        failover: "FastFailover | None" = None,
+        is_late=None,
     ) -> None:
         self.node = node
+        self.snapshots = snapshots
+        self._restoration = restoration
         self._clock = clock
         self._timer = timer
         self._transport = transport
@@ -168,37 +187,25 @@ class RaftActor:
             RoomLeft: self._on_room_left,
             StorageBroke: self._on_storage_broke,
         }
-        for kind in MESSAGES:
-            self._handlers[kind] = node.step
+        if restoration is not None:
+            self._handlers[restoration.report] = self._on_machine_restored
+        for feature in (snapshots, failover):
+            if feature is not None:
+                self._handlers.update(feature.handlers)
+        # These two are imported only if the state machine needs them, which a board's rarely does.
         self._log_timer: "LogTimer | None" = None
-        self._blocking_queries: "BlockingQueries | None" = None
-        self._restoration: "Restoration | None" = None
-        self.snapshots: "Saving | None" = None
-        self._load_extras(restorer)
-        node.tracer.listen(observer.level)
-
-    def _load_extras(self, restorer) -> None:
-        """Load only what the state machine and the restorer need: a board has little memory, and often none of it."""
-        node, machine = self.node, self._machine
-        if hasattr(machine, "due") or hasattr(machine, "amendment"):
+        if duties or hasattr(machine, "due") or hasattr(machine, "amendment"):
             from .log_timer import LogTimer
 
-            self._log_timer = LogTimer(node, machine, None if restorer is None else self._handlers)
+            self._log_timer = LogTimer(node, machine, duties)
+        self._blocking_queries: "BlockingQueries | None" = None
         if hasattr(machine, "watcher"):
             from .blocking_queries import BlockingQueries, StopWaiting, WaitFor
 
             self._blocking_queries = BlockingQueries(node, machine, self._is_late)
             self._handlers[WaitFor] = self._blocking_queries.add
             self._handlers[StopWaiting] = self._blocking_queries.remove
-        if restorer is not None:
-            from ..members import leader_loss as lost
-            from .restoring import MachineRestored, Restoration
-
-            self._handlers.update(lost.messages(node))
-            self._restoration = Restoration(node, machine, self._storage, restorer, self._clock)
-            self._handlers[MachineRestored] = self._on_machine_restored
-            self.snapshots = self._restoration.snapshots
-            self._handlers.update(self.snapshots.messages)
+        node.tracer.listen(observer.level)
 
     def on_start(self) -> None:
         """Start restoring the state machine from the stored snapshot, if there is one, and set the timer."""
@@ -219,7 +226,7 @@ class RaftActor:
         elif hasattr(message, "reply"):
             message.reply(ReadFailed("this node has no state machine that can be waited for"), None)
         else:
-            self.node.drop("malformed", "a", type(message).__name__, "is no message")
+            self.node.step(message, now)  # type: ignore[arg-type]  # it drops whatever is not a message
 
     def on_drained(self) -> None:
         """End the turn: let time pass, carry out the node's effects, set the timer."""
@@ -304,7 +311,7 @@ class RaftActor:
             proposal.settle(error, None, place, place + end - first)
 
     def _restore(self, snapshot: Snapshot) -> None:
-        """Restore the state machine from a stored snapshot, in this turn unless there is a restorer."""
+        """Restore the state machine from a stored snapshot, in this turn unless a `Restoration` takes over."""
         if self._restoration is not None:
             self._restoration.begin(snapshot)
             return

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from ..node import Node
 
 
-def is_routine(node: "Node", message: object) -> bool:
+def can_defer(node: "Node", message: object) -> bool:
     """Whether a message only tells a leader that a follower is still there and has everything, and nobody waits."""
     leader = node.leading
     if type(message) is not HeartbeatEcho or leader is None or leader.wait:

@@ -8,16 +8,13 @@ A state machine with a method `amendment` can have each new leader replicate a s
 members, but that each knows only for itself. There is at most one such command per term, so members that disagree
 cannot make the log grow without end.
 
-The attributes `version` and `state` of a state machine bring further duties: `machine_versions.py` and
-`state_comparison.py` have them.
+The timer also runs *duties*: `members/machine_versions.py` and `members/state_comparison.py`.
 """
 
 from ..errors import ProposalRefused
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from ..members.machine_versions import MachineVersions
-    from ..members.state_comparison import StateComparison
     from ..node import Node
 
 
@@ -27,11 +24,10 @@ class LogTimer:
     Args:
         node: the node; it proposes only while it leads.
         machine: the state machine, which has `due` or `amendment` (see `ports.StateMachine`).
-        handlers: the actor's handlers by type of message, to which this one adds its own; None on a board, whose
-            machine neither changes nor is compared.
+        duties: objects with the same `deadline` and `settle` methods as this one, which calls them.
     """
 
-    def __init__(self, node: "Node", machine, handlers=None) -> None:
+    def __init__(self, node: "Node", machine, duties=()) -> None:
         self._node = node
         self._machine = machine
         self._has_due = hasattr(machine, "due")
@@ -43,22 +39,13 @@ class LogTimer:
         self._deadline: "int | None" = None  # as of the end of the last turn
         if self._amends:
             machine.follow_levels(self._level_at)
-        self.duties: "list[MachineVersions | StateComparison]" = []
-        if handlers is not None and hasattr(machine, "version"):
-            from ..members.machine_versions import MachineNote, MachineVersions
-            from ..members.state_comparison import DigestReport, StateComparison
-
-            versions = MachineVersions(node, machine.version)
-            comparison = StateComparison(node, machine.state)
-            handlers[MachineNote] = versions.on_note
-            handlers[DigestReport] = comparison.on_report
-            self.duties = [versions, comparison]
+        self._duties = duties
 
     def settle(self, now: int) -> None:
         """Propose the command that is due, unless it was proposed already."""
         if self._deadline is None or self._deadline > now:
             return  # most turns end here, so the state machine is asked only once per turn
-        for duty in self.duties:
+        for duty in self._duties:
             duty.settle(now)
         deadline = self._due_ms(now)
         if deadline is None or deadline > now:
@@ -83,7 +70,7 @@ class LogTimer:
         Must be called at the end of each turn.
         """
         deadline = self._due_ms(now)
-        for duty in self.duties:
+        for duty in self._duties:
             due_ms = duty.deadline(now)
             if due_ms is not None and (deadline is None or due_ms < deadline):
                 deadline = due_ms

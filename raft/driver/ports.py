@@ -59,8 +59,8 @@ class Storage:
         at least the previous snapshot too: it may be on its way to a follower.
 
         Reading the content may raise whatever the state machine raises. Then delete what was stored of this snapshot,
-        change nothing else, and put `SavingFailed` into the mailbox; or, without a restorer, let the error pass, which
-        stops the node.
+        change nothing else, and put `SnapshotAborted` into the mailbox; or, if the actor has no
+        `SnapshotScheduler`, let the error pass, which stops the node.
         """
 
     def receive_chunk(self, chunk) -> None:
@@ -137,7 +137,8 @@ class StateMachine:
         """Return what `restore` needs to reproduce the current state, as an iterable of bytes.
 
         It is read piece by piece while more commands are applied, which must not change it. Without this method there
-        are no snapshots, and the log is never compacted. If it raises, the node tries again later (see `saving.py`).
+        are no snapshots, and the log is never compacted. If it raises, the node tries again later, if it has a
+        `SnapshotScheduler`.
         """
         return ()
 

@@ -5,12 +5,11 @@ needs the state machine waits: the node applies nothing, serves no reads, takes 
 Each echo reports the progress to the leader.
 """
 
-from .snapshot_schedule import Saving
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ..node import Node
     from ..snapshot import Snapshot
+    from .snapshot_schedule import SnapshotScheduler
 
 
 class MachineRestored:
@@ -65,28 +64,29 @@ class Restoration:
         storage: where the snapshots are.
         restorer: see `ports.Restorer`.
         clock: the time.
+        scheduler: learns the size of each restored snapshot and how long it took, to plan the next ones.
 
     Attributes:
-        snapshots: takes the snapshots of the same state machine.
+        report: the class of the message that `end` handles.
     """
 
-    def __init__(self, node: "Node", machine, storage, restorer, clock) -> None:
+    report = MachineRestored
+
+    def __init__(self, node: "Node", machine, storage, restorer, clock, scheduler: "SnapshotScheduler") -> None:
         self._node = node
         self._machine = machine
         self._storage = storage
         self._restorer = restorer
         self._clock = clock
         self._began_ms = 0
-        self.snapshots = Saving(node, machine, storage, clock)
-        if hasattr(machine, "state"):
-            machine.state.is_cheap = lambda: not self.snapshots.is_long
+        self._scheduler = scheduler
 
     def begin(self, snapshot: "Snapshot") -> None:
         """Restore the state machine from a stored snapshot."""
         snapshots = self._node.snapshots
         content = self._storage.read_snapshot(snapshot)
         size_bytes = getattr(content, "size_bytes", None)
-        self.snapshots.size_bytes = size_bytes or 0
+        self._scheduler.size_bytes = size_bytes or 0
         restoring = Restoring(snapshot, size_bytes)
         self._began_ms = self._clock.now_ms()
         if not self._restorer.restore(self._machine, self._counted(restoring, content), size_bytes):
@@ -112,7 +112,7 @@ class Restoration:
         """
         if message.error is not None:
             raise message.error
-        self.snapshots.expect(self._clock.now_ms() - self._began_ms)
+        self._scheduler.expect(self._clock.now_ms() - self._began_ms)
         restoring = self._node.snapshots.restoring
         if restoring is not None:
             self._node.snapshots.restored(restoring.snapshot)

@@ -27,7 +27,7 @@ SHORT = 4  # nobody misses a node that stands still for less than this part of a
 ENOUGH = 5  # times what makes a snapshot due; turns add up to a half, so all come before `PATIENCE`
 
 
-class SavingFailed:
+class SnapshotAborted:
     """From the storage: the content of a snapshot could not be read. Earlier snapshots are still there.
 
     Args:
@@ -40,8 +40,8 @@ class SavingFailed:
         self.error = error
 
 
-class Saving:
-    """Has the storage save snapshots of one state machine.
+class SnapshotScheduler:
+    """Decides when to snapshot a state machine, and retries after a failure.
 
     Args:
         node: the node.
@@ -52,13 +52,13 @@ class Saving:
     Attributes:
         size_bytes: the size of the newest snapshot's content; 0 if unknown.
         failure: the exception because of which there is no newer snapshot, or None.
-        messages: a dict from each class of messages for this object to its handler.
+        handlers: the actor's messages that this object handles, by class.
     """
 
     def __init__(self, node: "Node", machine, storage, clock) -> None:
         self.size_bytes = 0
         self.failure: "Exception | None" = None
-        self.messages = {SnapshotSaved: self._on_saved, SavingFailed: self._on_failed}
+        self.handlers = {SnapshotSaved: self._on_saved, SnapshotAborted: self._on_failed}
         self._node = node
         self._machine = machine
         self._storage = storage
@@ -111,7 +111,7 @@ class Saving:
 
     # Failures
 
-    def _on_failed(self, message: SavingFailed, now: int) -> None:
+    def _on_failed(self, message: SnapshotAborted, now: int) -> None:
         """Record that the content of the snapshot could not be read."""
         self._is_busy = False
         self._failed(message.error, now)

@@ -22,14 +22,18 @@ class MemberDown:
         self.member = member
 
 
-class Succession:
+class FastFailover:
     """Shortens the wait for the next leader, at one node.
 
     Args:
         node: the node.
+
+    Attributes:
+        handlers: the actor's messages that this object handles, by class.
     """
 
     def __init__(self, node: "Node") -> None:
+        self.handlers = {MemberDown: self.on_member_down}
         self._node = node
         self._set_back_ms: "int | None" = None  # what `heard_ms` of the role was set to last
 
@@ -51,8 +55,3 @@ class Succession:
             silent_ms = max(now, role.heard_ms + 2 * interval_ms)
             role.deadline = min(role.deadline, node.eligibility.slot_after(silent_ms))
         self._set_back_ms = role.heard_ms = role.heard_ms + 2 * interval_ms - node.config.election_timeout_ms
-
-
-def messages(node: "Node"):
-    """Return the handler of `MemberDown` for a node, in a dict by class."""
-    return {MemberDown: Succession(node).on_member_down}

@@ -48,17 +48,6 @@ class MachineNote(Message):
         return None if 1 <= self.oldest <= self.newest <= LARGEST_VERSION else "the versions must be possible"
 
 
-def is_valid(node: "Node", message: Message) -> bool:
-    """Whether a message about the machine is well formed, and from a member in the node's own term."""
-    if node.tracer.traces:
-        node.tracer.received(message)
-    problem = message.problem()
-    if problem:
-        node.drop("malformed", problem)
-        return False
-    return node.identity.knows(message) and message.term == node.term
-
-
 class MachineVersions:
     """Raises the version of the state machine while the node leads, and answers while it follows.
 
@@ -68,6 +57,7 @@ class MachineVersions:
     """
 
     def __init__(self, node: "Node", version) -> None:
+        node.extensions[MachineNote] = self
         self._node = node
         self._version = version
         self._name: bytes = version.name.encode()
@@ -142,11 +132,9 @@ class MachineVersions:
                 self._founds = self._founds and log.entry(index).kind != COMMAND
         return self._founds
 
-    def on_note(self, note: MachineNote, now: int) -> None:
+    def on_machine_note(self, note: MachineNote, now: int) -> None:
         """Answer a leader's question, or take a member's answer."""
         node = self._node
-        if not is_valid(node, note):
-            return
         if note.asks:
             node.outbox.send_in_term(note.sender, self._note(False))
         elif node.leading is not None and self._term == node.term:

@@ -12,7 +12,7 @@ may replay that command with fixed code.
 from ..errors import ProposalRefused
 from ..messages import Message, is_number
 from ..snapshot import LARGEST_FINGERPRINT
-from .machine_versions import MACHINE_LEVEL, is_valid
+from .machine_versions import MACHINE_LEVEL
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,6 +56,7 @@ class StateComparison:
     """
 
     def __init__(self, node: "Node", state) -> None:
+        node.extensions[DigestReport] = self
         self._node = node
         self._state = state
         self._asked_index = 0  # the last entry when this leader last proposed a comparison or its outcome
@@ -160,9 +161,9 @@ class StateComparison:
         elif node.role.leader is not None:
             node.outbox.send_in_term(node.role.leader, DigestReport(node.id, node.term, index, digest))
 
-    def on_report(self, report: DigestReport, now: int) -> None:
+    def on_digest_report(self, report: DigestReport, now: int) -> None:
         """Take the digest of another member, or its request."""
-        if not is_valid(self._node, report) or self._node.leading is None:
+        if self._node.leading is None:
             return
         if report.digest == REQUEST:
             self._is_requested = True

@@ -4,7 +4,7 @@ import pytest
 from actors.runtime.gevent_actor import GeventActor
 from actors.storage.memory import MemoryStorage
 from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
-from raft.driver.snapshot_schedule import SavingFailed
+from raft.driver.snapshot_schedule import SnapshotAborted
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk
@@ -210,7 +210,7 @@ def test_a_snapshot_whose_content_raises_is_not_saved(storage, mailbox):
     settle()
 
     assert (storage.load().snapshot, mailbox.saved) == (snapshot(3), [3])
-    failed = [message.error for message in mailbox.received if isinstance(message, SavingFailed)]
+    failed = [message.error for message in mailbox.received if isinstance(message, SnapshotAborted)]
     assert [type(error) for error in failed] == [ZeroDivisionError]
 
 

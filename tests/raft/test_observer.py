@@ -9,7 +9,7 @@ from raft.config import Config
 from raft.driver.actor import Persisted, RaftActor, RoomLeft, StorageBroke, Tick
 from raft.driver.requests import Propose
 from raft.driver.restoring import Restoring
-from raft.driver.snapshot_schedule import Saving
+from raft.driver.snapshot_schedule import SnapshotScheduler
 from raft.errors import InvalidConfig, StorageFailed
 from raft.events.observer import (
     DEBUG,
@@ -202,7 +202,7 @@ def fail_to_take_a_snapshot(level):
     member = watched(level, term=1, log=(1, 1, 1), snapshot_entries=1)
     member.lead()
     member.acknowledge("bc")
-    Saving(member.node, Broken(), None, Alone(None)).begin(member.now)
+    SnapshotScheduler(member.node, Broken(), None, Alone(None)).begin(member.now)
     member.wait(1)
     return [member]
 

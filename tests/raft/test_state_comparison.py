@@ -25,6 +25,26 @@ def test_a_leader_that_is_no_member_any_more_compares_the_others():
     state.begin(1)
     comparison.settle(leader.now)  # its own digest is the first, and does not count
     for member, digest in (("b", 7), ("c", 7), ("d", 8)):
-        comparison.on_report(DigestReport(member, node.term, 1, digest), leader.now)
+        comparison.on_digest_report(DigestReport(member, node.term, 1, digest), leader.now)
 
     assert node.log.entry(node.log.last_index).data == state.outcome(1, 7)
+
+
+def test_report_is_subject_to_the_checks_of_node_step():
+    leader = leading("abc")
+    node, term = leader.node, leader.node.term
+    StateComparison(node, StateDigest(lambda: [b"state"]))
+
+    leader.hear(DigestReport("b", term, 0, 7), DigestReport("x", term + 1, 1, 7))
+    assert (node.dropped, node.term) == ({"malformed": 1, "stranger": 1}, term)
+
+    leader.hear(DigestReport("b", term + 1, 1, 7))
+    assert (leader.role, node.term) == ("follower", term + 1)
+
+
+def test_node_without_the_feature_drops_a_report():
+    leader = leading("abc")
+
+    leader.hear(DigestReport("b", leader.node.term + 1, 1, 7))
+
+    assert (leader.role, leader.node.dropped) == ("leader", {"malformed": 1})

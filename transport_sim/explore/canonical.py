@@ -49,6 +49,7 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "now",  # times are relative to it
             "tracer",  # has no listener
             "dropped",  # a counter for people
+            "extensions",  # there are none
             "reads",  # there are no reads
             "eligibility",  # leases are off, so there are no promises
             "identity",  # there are no incarnations

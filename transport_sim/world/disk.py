@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
 from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, StorageBroke
 from raft.driver.ports import Storage
-from raft.driver.snapshot_schedule import SavingFailed
+from raft.driver.snapshot_schedule import SnapshotAborted
 from raft.entries import Entry
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
@@ -373,7 +373,7 @@ class SimDisk(Storage):
 
     def _saving_failed(self, power_cycle: int, error: Exception) -> None:
         if power_cycle == self._power_cycles and not self._breaks():
-            self._tell(SavingFailed(error))
+            self._tell(SnapshotAborted(error))
 
     def _saved(self, power_cycle: int, snapshot: Snapshot, content: bytes) -> None:
         if power_cycle == self._power_cycles and not self._breaks():

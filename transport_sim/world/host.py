@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from actors.machine import with_sessions
@@ -12,7 +13,9 @@ from actors.storage.policy import SyncPolicy
 from actors.supervision.leadership import Leadership
 from raft.changes import Change
 from raft.driver.actor import RaftActor
+from raft.driver.deferred_responses import can_defer
 from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
+from raft.driver.server import server_actor
 from raft.errors import MachineDiffers, ProgramTooOld, StorageFailed
 from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.log import Log
@@ -79,6 +82,7 @@ class World:
         trace: the recorder of the trace, or None.
         has_clients: whether hosts take requests and answer them.
         compare_ms: the period of comparisons, see `StateDigest.every_ms`.
+        boards: whether members run as boards do, without the optional features of `RaftActor`.
     """
 
     scheduler: Scheduler
@@ -111,6 +115,7 @@ class World:
     trace: Recorder | None = None
     has_clients: bool = True
     compare_ms: int = 0
+    boards: bool = False
 
 
 class Host:
@@ -222,14 +227,15 @@ class Host:
             machine.state.every_ms = world.compare_ms
         self._timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
         self._restorer = SimRestorer(world.scheduler, self._restoring_lasts_us, self.machine, self.tell)
-        ports = (self._clock, timer, self, self.disk, machine, self, self._restorer)
-        behaviour = RaftActor(self.node, *ports, self._is_late)
+        ports = (self.node, self._clock, timer, self, self.disk, machine, self)
+        behaviour = RaftActor(*ports) if world.boards else server_actor(*ports, self._restorer, self._is_late)
         world.checker.started(self)
         world.audit.started(self)
         world.coverage.started(self)
         if world.trace is not None:
             world.trace.started(self)
-        self.actor = SimActor(behaviour, world.scheduler, self._turn_delay, self._turn_ended, self._failed)
+        may_wait = (lambda message: False) if world.boards else partial(can_defer, self.node)
+        self.actor = SimActor(behaviour, world.scheduler, may_wait, self._turn_delay, self._turn_ended, self._failed)
         self.disk.space.begin()
         if world.network.places is not None:
             world.network.places.started(self)
@@ -350,7 +356,7 @@ class Host:
 
     def learn_of_end(self, member: str) -> None:
         """Tell the node that the process of a member seems to have ended, whether it has or not (contract E13)."""
-        if self.actor is not None:
+        if self.actor is not None and not self._world.boards:  # datagrams are never refused
             self._world.checker.told_down(self, member)
             self._world.coverage.told_down(self, member)
             self.tell(MemberDown(member))
@@ -436,11 +442,15 @@ class Host:
             return
         if isinstance(event, ConfigurationChanged):
             self._world.leadership.observe(event)
-        saving = None if self.actor is None else self.actor.behaviour.snapshots
-        if isinstance(event, TransferBegun) and saving is not None and saving.is_long:
+        snapshots = None if self.actor is None else self.actor.behaviour.snapshots
+        if isinstance(event, TransferBegun) and snapshots is not None and snapshots.is_long:
             self.changes += 1  # it may hand over because of its next snapshot (contract N9)
-        if isinstance(event, SnapshotFailed) and saving is not None and isinstance(saving.failure, InvariantError):
-            raise saving.failure  # a broken promise, which the node takes for an error of the state machine
+        if (
+            isinstance(event, SnapshotFailed)
+            and snapshots is not None
+            and isinstance(snapshots.failure, InvariantError)
+        ):
+            raise snapshots.failure  # a broken promise, which the node takes for an error of the state machine
         self._world.audit.observe(self, event)
         self._world.coverage.observe(self, event)
 
@@ -500,7 +510,7 @@ class Host:
             self.pause(lasts_us)
             self._clock.ahead_us = lasts_us
         probability = self._world.failing_snapshots if self.failing_snapshots is None else self.failing_snapshots
-        if not rng.strikes("failing-snapshot", probability):
+        if self._world.boards or not rng.strikes("failing-snapshot", probability):  # it would stop a board
             return content
         if rng.happens(0.5):
             raise SnapshotError

@@ -11,7 +11,6 @@ from pykka._envelope import Envelope
 
 from actors.runtime.references import BareRef
 from raft.driver.actor import RaftActor
-from raft.driver.deferred_responses import is_routine
 
 from .scheduler import Scheduler
 
@@ -70,6 +69,7 @@ class SimActor(Actor):
     Args:
         behaviour: the Raft node's behaviour.
         scheduler: where turns are scheduled.
+        may_wait: returns whether a message can wait for the next turn instead of causing one.
         turn_delay_us: called for each turn; returns a delay before it, usually 0. Messages that arrive meanwhile are
             handled in the same turn.
         ended: called after each turn.
@@ -80,6 +80,7 @@ class SimActor(Actor):
         self,
         behaviour: RaftActor,
         scheduler: Scheduler,
+        may_wait: Callable[[object], bool],
         turn_delay_us: Callable[[], int],
         ended: Callable[[], None],
         failed: Callable[[Exception], None],
@@ -93,7 +94,7 @@ class SimActor(Actor):
         self._failed = failed
         self._turn_is_due = False
         self.actor_inbox.wake = self._schedule_turn  # type: ignore[attr-defined]
-        self.actor_inbox.may_wait = lambda item: is_routine(behaviour.node, item)  # type: ignore[attr-defined]
+        self.actor_inbox.may_wait = may_wait  # type: ignore[attr-defined]
 
     @staticmethod
     def _create_actor_inbox() -> SimInbox:
