@@ -31,7 +31,10 @@ _FIELDS = (
 
 
 class Config:
-    """Immutable, validated settings. All arguments are keywords and integers.
+    """Validated settings. All arguments are keywords and integers, and become attributes of the same name.
+
+    An assignment is validated against the other settings; if it is invalid, the old value stays. Use `replaced` to
+    change several settings that bound each other.
 
     Args:
         election_timeout_ms: E. A follower that hears no leader for a time drawn from [E, 2E) campaigns; a leader that
@@ -85,50 +88,68 @@ class Config:
 
     program_level = FEATURE_LEVEL
 
+    election_timeout_ms: int
+    heartbeat_interval_ms: int
+    commit_delay_ms: int
+    max_append_entries: int
+    max_append_bytes: int
+    window_messages: int
+    window_bytes: int
+    max_entry_bytes: int
+    max_uncommitted_bytes: int
+    max_apply_entries: int
+    max_pending_reads: int
+    lease_promise_ms: int
+    max_clock_drift_ppm: int
+    quiescent_timeouts: int
+    snapshot_entries: int
+    snapshot_bytes: int
+    snapshot_growth_percent: int
+    snapshot_tail_entries: int
+    snapshot_chunk_bytes: int
+    may_lose_acknowledged: int
+    feature_level: int
+
     def __init__(self, **settings: int) -> None:
-        self.election_timeout_ms = 0
-        self.heartbeat_interval_ms = 0
-        self.commit_delay_ms = 0
-        self.max_append_entries = 0
-        self.max_append_bytes = 0
-        self.window_messages = 0
-        self.window_bytes = 0
-        self.max_entry_bytes = 0
-        self.max_uncommitted_bytes = 0
-        self.max_apply_entries = 0
-        self.max_pending_reads = 0
-        self.lease_promise_ms = 0
-        self.max_clock_drift_ppm = 0
-        self.quiescent_timeouts = 0
-        self.snapshot_entries = 0
-        self.snapshot_bytes = 0
-        self.snapshot_growth_percent = 0
-        self.snapshot_tail_entries = 0
-        self.snapshot_chunk_bytes = 0
-        self.may_lose_acknowledged = 0
-        self.feature_level = 0
         if "snapshot_entries" in settings or "snapshot_bytes" in settings:  # then nothing else delays snapshots
             settings["snapshot_growth_percent"] = settings.get("snapshot_growth_percent", 0)
-        fields = list(_FIELDS)
-        fields.append(("feature_level", self.program_level, BASE_LEVEL, self.program_level))
-        for name, default, smallest, largest in fields:
-            value = settings.pop(name, default)
+        for name, default, _, _ in self._fields():
+            settings.setdefault(name, default)
+        self._validate(settings)
+        for field in self._fields():
+            setattr(self, field[0], settings[field[0]])
+
+    def __setattr__(self, name: str, value: int) -> None:
+        if hasattr(self, "feature_level"):  # the constructor sets it last, and has validated all settings at once
+            settings = self._settings()
+            if name in settings:
+                settings[name] = value
+                self._validate(settings)
+        object.__setattr__(self, name, value)
+
+    def _fields(self) -> "tuple[tuple[str, int, int, int], ...]":
+        return _FIELDS + (("feature_level", self.program_level, BASE_LEVEL, self.program_level),)
+
+    def _settings(self) -> "dict[str, int]":
+        return {field[0]: getattr(self, field[0]) for field in self._fields()}
+
+    def _validate(self, settings: "dict[str, int]") -> None:
+        names = []
+        for name, _, smallest, largest in self._fields():
+            names.append(name)
+            value = settings[name]
             if type(value) is not int or not smallest <= value <= largest:
                 raise InvalidConfig(name, value, f"an integer from {smallest} to {largest}")
-            setattr(self, name, value)
         for name in sorted(settings):
-            raise InvalidConfig(name, settings[name], "one of: " + ", ".join([field[0] for field in fields]))
-        if self.heartbeat_interval_ms * 3 > self.election_timeout_ms:
-            raise InvalidConfig(
-                "heartbeat_interval_ms",
-                self.heartbeat_interval_ms,
-                f"at most a third of election_timeout_ms ({self.election_timeout_ms})",
-            )
-
-        if self.lease_promise_ms > self.election_timeout_ms:
-            raise InvalidConfig(
-                "lease_promise_ms", self.lease_promise_ms, f"at most election_timeout_ms ({self.election_timeout_ms})"
-            )
+            if name not in names:
+                raise InvalidConfig(name, settings[name], "one of: " + ", ".join(names))
+        timeout_ms = settings["election_timeout_ms"]
+        for name, largest, bound in (
+            ("heartbeat_interval_ms", timeout_ms // 3, "a third of "),
+            ("lease_promise_ms", timeout_ms, ""),
+        ):
+            if settings[name] > largest:
+                raise InvalidConfig(name, settings[name], f"at most {bound}election_timeout_ms ({timeout_ms})")
 
     def replaced(self, **settings: int) -> "Config":
         """Return a copy with some settings replaced, for the same program.
@@ -138,8 +159,7 @@ class Config:
         Raises:
             InvalidConfig: as for the constructor.
         """
-        kept = {field[0]: getattr(self, field[0]) for field in _FIELDS}
-        kept["feature_level"] = self.feature_level
+        kept = self._settings()
         if "snapshot_entries" in settings or "snapshot_bytes" in settings:
             kept["snapshot_growth_percent"] = 0
         kept.update(settings)

@@ -122,3 +122,31 @@ def test_settings_with_others_in_place_of_some_are_of_the_same_program_and_hold_
     replaced = ProgramToCome(feature_level=3).replaced(may_lose_acknowledged=1)
 
     assert (type(replaced), replaced.feature_level) == (ProgramToCome, 3)
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "blamed"),
+    [
+        ("election_timeout_ms", -5, "election_timeout_ms"),
+        ("window_messages", "64", "window_messages"),
+        ("feature_level", 99, "feature_level"),
+        ("lease_promise_ms", 1001, "lease_promise_ms"),
+        ("election_timeout_ms", 299, "heartbeat_interval_ms"),
+    ],
+)
+def test_invalid_assignment_raises_and_keeps_the_old_value(field, value, blamed):
+    config = Config()
+
+    with pytest.raises(InvalidConfig) as refusal:
+        setattr(config, field, value)
+
+    assert refusal.value.field == blamed
+    assert vars(config) == vars(Config())
+
+
+def test_valid_assignment_changes_only_that_setting():
+    config = Config()
+
+    config.snapshot_entries = 5
+
+    assert vars(config) == {**vars(Config()), "snapshot_entries": 5}
