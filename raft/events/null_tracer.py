@@ -34,13 +34,12 @@ class NullTracer:
         """Return no events."""
         return self.events
 
-    def __getattr__(self, name: str):
-        """Return what ignores an event, for any method of `Tracer`; the class keeps it for the next call."""
-        if name.startswith("_"):
-            raise AttributeError(name)
-        setattr(NullTracer, name, staticmethod(_ignore))
-        return _ignore
+    def _ignore(self, a: object = None, b: object = None, c: object = None, d: object = None) -> None:
+        """Do nothing. Takes no `*args`, for which MicroPython would allocate a tuple on each call."""
 
-
-def _ignore(a: object = None, b: object = None, c: object = None, d: object = None) -> None:
-    """Do nothing. Without a star: MicroPython would allocate a tuple for each call."""
+    role_changed = configuration_changed = refused = refusal_ended = removed = follower_health = space_changed = _ignore
+    acknowledged_lost = storage_failed = snapshot_failed = campaign_begun = campaign_won = gave_up = _ignore
+    transfer_begun = transfer_ended = snapshot_taken = snapshot_offered = download_begun = download_refused = _ignore
+    snapshot_installed = restore_progress = change_begun = caught_up = change_ended = feature_level_raised = _ignore
+    dropped = vote_answered = committed = applied = read_served = write_begun = write_completed = truncated = _ignore
+    received = sent = _ignore

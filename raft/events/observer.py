@@ -17,19 +17,26 @@ TRACE = 4  # every message
 
 
 class Event:
-    """Something that happened at a node. Immutable.
+    """Something that happened at a node. Treat it as read-only: observers share it.
 
     Each class lists its fields in `FIELDS`, in the order of the constructor's arguments.
 
     Attributes:
         level: the lowest level at which events of this class are created.
-        node: id of the node.
+        node: id of the node; the first field of every event.
     """
 
     __slots__ = ()
     FIELDS: "tuple[str, ...]" = ()
     level = ESSENTIAL
     node: str
+
+    def __init__(self, *values: object) -> None:
+        fields = self.FIELDS
+        if len(values) != len(fields):
+            raise TypeError(f"{type(self).__name__} takes {len(fields)} arguments: {', '.join(fields)}")
+        for index, field in enumerate(fields):
+            setattr(self, field, values[index])
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({', '.join([repr(getattr(self, field)) for field in self.FIELDS])})"
@@ -42,36 +49,28 @@ class RoleChanged(Event):
     """The node has another role or term, or has learned who leads.
 
     Attributes:
-        node: id of the node.
         term: its current term.
         role: "follower", "pre-candidate", "candidate" or "leader".
         leader: id of the leader, or None if the node knows of none.
     """
 
     __slots__ = FIELDS = ("node", "term", "role", "leader")
-
-    def __init__(self, node: str, term: int, role: str, leader: "str | None") -> None:
-        self.node = node
-        self.term = term
-        self.role = role
-        self.leader = leader
+    term: int
+    role: str
+    leader: "str | None"
 
 
 class ConfigurationChanged(Event):
     """A new configuration is in force at the node, committed or not (contract M3).
 
     Attributes:
-        node: id of the node.
         index: the index of its entry.
         configuration: the `Configuration`.
     """
 
     __slots__ = FIELDS = ("node", "index", "configuration")
-
-    def __init__(self, node: str, index: int, configuration: "Configuration") -> None:
-        self.node = node
-        self.index = index
-        self.configuration = configuration
+    index: int
+    configuration: "Configuration"
 
 
 class Refused(Event):
@@ -80,48 +79,33 @@ class Refused(Event):
     The node's storage was created anew, or is a copy. It must join under a new id, or be removed and added again.
 
     Attributes:
-        node: id of the node.
         by: the member that reports it.
         bound: the incarnation that may speak for the id; 0 if no member has the id and the node's storage is empty.
     """
 
     __slots__ = FIELDS = ("node", "by", "bound")
-
-    def __init__(self, node: str, by: str, bound: int) -> None:
-        self.node = node
-        self.by = by
-        self.bound = bound
+    by: str
+    bound: int
 
     def __repr__(self) -> str:
         return f"Refused({self.node!r}, {self.by!r}, {self.bound:x})"
 
 
 class RefusalEnded(Event):
-    """The last refusal was withdrawn, and the node takes part in founding the cluster (contract M12).
-
-    Attributes:
-        node: id of the node.
-    """
+    """The last refusal was withdrawn, and the node takes part in founding the cluster (contract M12)."""
 
     __slots__ = FIELDS = ("node",)
-
-    def __init__(self, node: str) -> None:
-        self.node = node
 
 
 class Removed(Event):
     """The node was removed from the cluster. It stops campaigning, but listens: it may be added again (M13).
 
     Attributes:
-        node: id of the node.
         by: the member that reports it.
     """
 
     __slots__ = FIELDS = ("node", "by")
-
-    def __init__(self, node: str, by: str) -> None:
-        self.node = node
-        self.by = by
+    by: str
 
 
 class FollowerHealth(Event):
@@ -134,11 +118,8 @@ class FollowerHealth(Event):
     """
 
     __slots__ = FIELDS = ("node", "follower", "stuck")
-
-    def __init__(self, node: str, follower: str, stuck: bool) -> None:
-        self.node = node
-        self.follower = follower
-        self.stuck = stuck
+    follower: str
+    stuck: bool
 
 
 class AcknowledgedLost(Event):
@@ -154,60 +135,45 @@ class AcknowledgedLost(Event):
     """
 
     __slots__ = FIELDS = ("node", "follower", "acknowledged", "kept", "replace")
-
-    def __init__(self, node: str, follower: str, acknowledged: int, kept: int, replace: bool) -> None:
-        self.node = node
-        self.follower = follower
-        self.acknowledged = acknowledged
-        self.kept = kept
-        self.replace = replace
+    follower: str
+    acknowledged: int
+    kept: int
+    replace: bool
 
 
 class StorageFault(Event):
     """The node's storage has failed. The node stops, and this is its last event.
 
     Attributes:
-        node: id of the node.
         reason: the error reported by the storage.
     """
 
     __slots__ = FIELDS = ("node", "reason")
-
-    def __init__(self, node: str, reason: str) -> None:
-        self.node = node
-        self.reason = reason
+    reason: str
 
 
 class SnapshotFailed(Event):
     """The state machine has raised instead of giving its snapshot. The log grows until a later attempt succeeds.
 
     Attributes:
-        node: id of the node.
         reason: the exception.
         retry_ms: when the next attempt follows, in milliseconds from now.
     """
 
     __slots__ = FIELDS = ("node", "reason", "retry_ms")
-
-    def __init__(self, node: str, reason: str, retry_ms: int) -> None:
-        self.node = node
-        self.reason = reason
-        self.retry_ms = retry_ms
+    reason: str
+    retry_ms: int
 
 
 class SpaceChanged(Event):
     """The node's disk is full, so the node accepts no commands (contract D2), or has space again.
 
     Attributes:
-        node: id of the node.
         full: whether the disk is full.
     """
 
     __slots__ = FIELDS = ("node", "full")
-
-    def __init__(self, node: str, full: bool) -> None:
-        self.node = node
-        self.full = full
+    full: bool
 
 
 # Info
@@ -217,90 +183,70 @@ class CampaignBegun(Event):
     """The node starts a pre-vote or an election.
 
     Attributes:
-        node: id of the node.
         term: the term that it wants to lead.
         kind: "pre-vote", "vote", or "transfer" for an election that the previous leader asked for.
     """
 
     __slots__ = FIELDS = ("node", "term", "kind")
     level = INFO
-
-    def __init__(self, node: str, term: int, kind: str) -> None:
-        self.node = node
-        self.term = term
-        self.kind = kind
+    term: int
+    kind: str
 
 
 class CampaignWon(Event):
     """The node has been elected leader.
 
     Attributes:
-        node: id of the node.
         term: the term that it leads.
         voters: the members that voted for it, including itself, sorted.
     """
 
     __slots__ = FIELDS = ("node", "term", "voters")
     level = INFO
-
-    def __init__(self, node: str, term: int, voters: "tuple[str, ...]") -> None:
-        self.node = node
-        self.term = term
-        self.voters = voters
+    term: int
+    voters: "tuple[str, ...]"
 
 
 class CampaignLost(Event):
     """The node gives up a campaign; it may start another.
 
     Attributes:
-        node: id of the node.
         term: the term that it wanted to lead.
         reason: a short fixed text.
     """
 
     __slots__ = FIELDS = ("node", "term", "reason")
     level = INFO
-
-    def __init__(self, node: str, term: int, reason: str) -> None:
-        self.node = node
-        self.term = term
-        self.reason = reason
+    term: int
+    reason: str
 
 
 class LeadershipLost(Event):
     """The node has stopped leading.
 
     Attributes:
-        node: id of the node.
         term: the term that it led.
         reason: a short fixed text.
     """
 
     __slots__ = FIELDS = ("node", "term", "reason")
     level = INFO
-
-    def __init__(self, node: str, term: int, reason: str) -> None:
-        self.node = node
-        self.term = term
-        self.reason = reason
+    term: int
+    reason: str
 
 
 class TransferBegun(Event):
     """The leader begins to transfer leadership, on request or by itself (contract L3).
 
     Attributes:
-        node: id of the node.
         term: the term that it leads.
         target: the member that is to lead next.
     """
 
     __slots__ = FIELDS = ("node", "term", "target")
     level = INFO
-
-    def __init__(self, node: str, term: int, target: str) -> None:
-        self.node = node
-        self.term = term
-        self.target = target
+    term: int
+    target: str
 
 
 class TransferEnded(Event):
@@ -315,55 +261,43 @@ class TransferEnded(Event):
 
     __slots__ = FIELDS = ("node", "target", "leader", "succeeded")
     level = INFO
-
-    def __init__(self, node: str, target: str, leader: "str | None", succeeded: bool) -> None:
-        self.node = node
-        self.target = target
-        self.leader = leader
-        self.succeeded = succeeded
+    target: str
+    leader: "str | None"
+    succeeded: bool
 
 
 class SnapshotTaken(Event):
     """A snapshot of the node's state machine is durable.
 
     Attributes:
-        node: id of the node.
         index: the last entry that it covers.
         term: the term of that entry.
     """
 
     __slots__ = FIELDS = ("node", "index", "term")
     level = INFO
-
-    def __init__(self, node: str, index: int, term: int) -> None:
-        self.node = node
-        self.index = index
-        self.term = term
+    index: int
+    term: int
 
 
 class SnapshotOffered(Event):
     """The leader begins to send a snapshot, because its log lacks entries that a member needs (contract N2).
 
     Attributes:
-        node: id of the node.
         follower: id of the member.
         index: the last entry that the snapshot covers.
     """
 
     __slots__ = FIELDS = ("node", "follower", "index")
     level = INFO
-
-    def __init__(self, node: str, follower: str, index: int) -> None:
-        self.node = node
-        self.follower = follower
-        self.index = index
+    follower: str
+    index: int
 
 
 class DownloadBegun(Event):
     """The node begins to receive a snapshot from a leader that had not sent it any of it before (contract N2).
 
     Attributes:
-        node: id of the node.
         leader: the leader.
         index: the last entry that the snapshot covers.
         size_bytes: how much of it the node has already, from another leader or from before a restart.
@@ -371,12 +305,9 @@ class DownloadBegun(Event):
 
     __slots__ = FIELDS = ("node", "leader", "index", "size_bytes")
     level = INFO
-
-    def __init__(self, node: str, leader: str, index: int, size_bytes: int) -> None:
-        self.node = node
-        self.leader = leader
-        self.index = index
-        self.size_bytes = size_bytes
+    leader: str
+    index: int
+    size_bytes: int
 
 
 class DownloadRefused(Event):
@@ -385,41 +316,32 @@ class DownloadRefused(Event):
     The content did not match its fingerprint, or the disk has no space for it.
 
     Attributes:
-        node: id of the node.
         index: the last entry that the snapshot covers.
     """
 
     __slots__ = FIELDS = ("node", "index")
     level = INFO
-
-    def __init__(self, node: str, index: int) -> None:
-        self.node = node
-        self.index = index
+    index: int
 
 
 class SnapshotInstalled(Event):
     """The leader's snapshot has replaced the node's log and state machine.
 
     Attributes:
-        node: id of the node.
         index: the last entry that it covers.
         term: the term of that entry.
     """
 
     __slots__ = FIELDS = ("node", "index", "term")
     level = INFO
-
-    def __init__(self, node: str, index: int, term: int) -> None:
-        self.node = node
-        self.index = index
-        self.term = term
+    index: int
+    term: int
 
 
 class RestoreProgress(Event):
     """A state machine is being restored while its node keeps running; reported at each tenth, and at the end.
 
     Attributes:
-        node: id of the node.
         index: the last entry that the snapshot covers.
         taken_bytes: how much of the snapshot the state machine has taken.
         size_bytes: the size of the snapshot.
@@ -427,80 +349,61 @@ class RestoreProgress(Event):
 
     __slots__ = FIELDS = ("node", "index", "taken_bytes", "size_bytes")
     level = INFO
-
-    def __init__(self, node: str, index: int, taken_bytes: int, size_bytes: int) -> None:
-        self.node = node
-        self.index = index
-        self.taken_bytes = taken_bytes
-        self.size_bytes = size_bytes
+    index: int
+    taken_bytes: int
+    size_bytes: int
 
 
 class ChangeBegun(Event):
     """The leader begins a membership change; each step that enters the log is a `ConfigurationChanged`.
 
     Attributes:
-        node: id of the node.
         target: the final `Configuration`.
     """
 
     __slots__ = FIELDS = ("node", "target")
     level = INFO
-
-    def __init__(self, node: str, target: "Configuration") -> None:
-        self.node = node
-        self.target = target
+    target: "Configuration"
 
 
 class CaughtUp(Event):
     """A new voter's log is close enough to the leader's for it to vote (contract M4).
 
     Attributes:
-        node: id of the node.
         member: id of the new voter.
         match_index: up to where its log is known to match the leader's.
     """
 
     __slots__ = FIELDS = ("node", "member", "match_index")
     level = INFO
-
-    def __init__(self, node: str, member: str, match_index: int) -> None:
-        self.node = node
-        self.member = member
-        self.match_index = match_index
+    member: str
+    match_index: int
 
 
 class ChangeEnded(Event):
     """A membership change has ended, as far as the leader that began it knows.
 
     Attributes:
-        node: id of the node.
         index: the committed entry that completed it; 0 if it has failed.
         reason: why it has failed; empty if it has succeeded.
     """
 
     __slots__ = FIELDS = ("node", "index", "reason")
     level = INFO
-
-    def __init__(self, node: str, index: int, reason: str) -> None:
-        self.node = node
-        self.index = index
-        self.reason = reason
+    index: int
+    reason: str
 
 
 class FeatureLevelRaised(Event):
     """The node has learned that a higher feature level is in force (contract M10).
 
     Attributes:
-        node: id of the node.
         feature_level: the level.
     """
 
     __slots__ = FIELDS = ("node", "feature_level")
     level = INFO
-
-    def __init__(self, node: str, feature_level: int) -> None:
-        self.node = node
-        self.feature_level = feature_level
+    feature_level: int
 
 
 # Debug
@@ -510,25 +413,20 @@ class MessageDropped(Event):
     """The node refused a message before it changed anything.
 
     Attributes:
-        node: id of the node.
         reason: a short fixed text, also the key of the counter in `Node.dropped`.
         detail: what exactly was wrong.
     """
 
     __slots__ = FIELDS = ("node", "reason", "detail")
     level = DEBUG
-
-    def __init__(self, node: str, reason: str, detail: str) -> None:
-        self.node = node
-        self.reason = reason
-        self.detail = detail
+    reason: str
+    detail: str
 
 
 class VoteAnswered(Event):
     """The node has answered a vote request or a pre-vote request.
 
     Attributes:
-        node: id of the node.
         candidate: id of the candidate.
         term: the term that it wants to lead.
         is_pre_vote: whether it was a pre-vote request.
@@ -538,55 +436,43 @@ class VoteAnswered(Event):
 
     __slots__ = FIELDS = ("node", "candidate", "term", "is_pre_vote", "granted", "reason")
     level = DEBUG
-
-    def __init__(self, node: str, candidate: str, term: int, is_pre_vote: bool, granted: bool, reason: str) -> None:
-        self.node = node
-        self.candidate = candidate
-        self.term = term
-        self.is_pre_vote = is_pre_vote
-        self.granted = granted
-        self.reason = reason
+    candidate: str
+    term: int
+    is_pre_vote: bool
+    granted: bool
+    reason: str
 
 
 class Committed(Event):
     """The node's commit index has risen.
 
     Attributes:
-        node: id of the node.
         index: the commit index.
     """
 
     __slots__ = FIELDS = ("node", "index")
     level = DEBUG
-
-    def __init__(self, node: str, index: int) -> None:
-        self.node = node
-        self.index = index
+    index: int
 
 
 class Applied(Event):
     """The state machine has applied a batch of entries.
 
     Attributes:
-        node: id of the node.
         first: index of the first entry.
         last: index of the last entry.
     """
 
     __slots__ = FIELDS = ("node", "first", "last")
     level = DEBUG
-
-    def __init__(self, node: str, first: int, last: int) -> None:
-        self.node = node
-        self.first = first
-        self.last = last
+    first: int
+    last: int
 
 
 class ReadServed(Event):
     """A read may now be served from the state machine (contract L1, L2).
 
     Attributes:
-        node: id of the node.
         ticket: the ticket that the node returned for the read.
         index: the applied index.
         by_lease: whether a lease sufficed, so that no quorum was asked.
@@ -594,19 +480,15 @@ class ReadServed(Event):
 
     __slots__ = FIELDS = ("node", "ticket", "index", "by_lease")
     level = DEBUG
-
-    def __init__(self, node: str, ticket: int, index: int, by_lease: bool) -> None:
-        self.node = node
-        self.ticket = ticket
-        self.index = index
-        self.by_lease = by_lease
+    ticket: int
+    index: int
+    by_lease: bool
 
 
 class WriteBegun(Event):
     """The node has begun a write to stable storage (see `Write`).
 
     Attributes:
-        node: id of the node.
         number: its number.
         entries: how many entries it carries.
         ballot: whether it carries a term and vote.
@@ -614,46 +496,35 @@ class WriteBegun(Event):
 
     __slots__ = FIELDS = ("node", "number", "entries", "ballot")
     level = DEBUG
-
-    def __init__(self, node: str, number: int, entries: int, ballot: bool) -> None:
-        self.node = node
-        self.number = number
-        self.entries = entries
-        self.ballot = ballot
+    number: int
+    entries: int
+    ballot: bool
 
 
 class WriteCompleted(Event):
     """Writes have become durable.
 
     Attributes:
-        node: id of the node.
         number: every write up to this one is durable.
     """
 
     __slots__ = FIELDS = ("node", "number")
     level = DEBUG
-
-    def __init__(self, node: str, number: int) -> None:
-        self.node = node
-        self.number = number
+    number: int
 
 
 class Truncated(Event):
     """A follower has truncated its log, because it conflicts with its leader's (paper section 5.3).
 
     Attributes:
-        node: id of the node.
         first: index of the first entry removed.
         leader: the leader.
     """
 
     __slots__ = FIELDS = ("node", "first", "leader")
     level = DEBUG
-
-    def __init__(self, node: str, first: int, leader: str) -> None:
-        self.node = node
-        self.first = first
-        self.leader = leader
+    first: int
+    leader: str
 
 
 # Trace
@@ -663,34 +534,26 @@ class MessageReceived(Event):
     """A message has arrived and was not checked yet.
 
     Attributes:
-        node: id of the node.
         message: the message, whatever its type.
     """
 
     __slots__ = FIELDS = ("node", "message")
     level = TRACE
-
-    def __init__(self, node: str, message: object) -> None:
-        self.node = node
-        self.message = message
+    message: object
 
 
 class MessageSent(Event):
     """A message may leave: everything that it states is durable.
 
     Attributes:
-        node: id of the node.
         receiver: id of the receiver.
         message: the message.
     """
 
     __slots__ = FIELDS = ("node", "receiver", "message")
     level = TRACE
-
-    def __init__(self, node: str, receiver: str, message: "Message") -> None:
-        self.node = node
-        self.receiver = receiver
-        self.message = message
+    receiver: str
+    message: "Message"
 
 
 EVENTS = (

@@ -116,7 +116,7 @@ def test_scenarios_reach_what_can_go_wrong():
         ("rare_errors.py", "self.sent_term = sent_term\n", "self.sent_term = sent_term + 1\n"),
         ("errors.py", "the outcome is unknown: ", "the outcome is not known: "),
         ("leadership_transfer.py", "answer(self.ticket, error, leader)", "answer(self.ticket, error, self.target)"),
-        ("events/observer.py", "self.stuck = stuck\n", "self.stuck = not stuck\n"),
+        ("events/tracer.py", "follower, stuck))\n", "follower, not stuck))\n"),
     ],
 )
 def test_digest_tells_a_changed_effect(file, line, changed, copy):

@@ -11,6 +11,7 @@ from raft.driver.requests import Propose
 from raft.driver.restoring import Restoring
 from raft.driver.snapshot_schedule import SnapshotScheduler
 from raft.errors import InvalidConfig, StorageFailed
+from raft.events.null_tracer import NullTracer
 from raft.events.observer import (
     DEBUG,
     ESSENTIAL,
@@ -49,6 +50,7 @@ from raft.events.observer import (
     WriteBegun,
     WriteCompleted,
 )
+from raft.events.tracer import Tracer
 from raft.features import BASE_LEVEL
 from raft.membership import Configuration
 from raft.messages import (
@@ -542,3 +544,21 @@ def test_a_trace_has_every_message():
     assert [event.message for event in member.events if isinstance(event, MessageReceived)] == [*received, "no message"]
     assert [(event.receiver, event.message) for event in member.events if isinstance(event, MessageSent)] == member.sent
     assert len(member.sent) == 2
+
+
+def test_null_tracer_has_every_method_of_tracer():
+    def methods(kind):
+        return {name for name in vars(kind) if not name.startswith("_")}
+
+    assert methods(NullTracer) == methods(Tracer)
+
+
+def test_each_event_annotates_its_fields_in_order():
+    for kind in EVENTS:
+        assert ("node", *kind.__annotations__) == kind.FIELDS
+
+
+@pytest.mark.parametrize("values", [("a",), ("a", 1, 2)])
+def test_event_rejects_a_wrong_number_of_fields(values):
+    with pytest.raises(TypeError, match="Committed takes 2 arguments: node, index"):
+        Committed(*values)
