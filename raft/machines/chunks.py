@@ -1,7 +1,4 @@
-"""What the `snapshot` of a user's state machine has returned, as chunks for the storage.
-
-Runs on MicroPython too.
-"""
+"""What the `snapshot` of a user's state machine has returned, as chunks for the storage."""
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

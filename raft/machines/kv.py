@@ -6,8 +6,6 @@ range of keys, or wait for changes.
 The store counts revisions from the first command on that needs them: a transaction, or a command about leases. Before
 that its state and its snapshots are the same as in the first programs. So members that restored a snapshot of such a
 program agree with members that have applied every command themselves.
-
-Runs on MicroPython too.
 """
 
 from . import kv_history, kv_leases, kv_ranges, kv_snapshot, kv_transactions, result_codec

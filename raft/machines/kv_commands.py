@@ -4,8 +4,6 @@ A command is one byte for the operation, followed by its fields. A key is its le
 is its length in 4 bytes and its bytes. An expected value is one byte, 0 for "absent", or 1 followed by the value.
 Numbers are big-endian. Each command has exactly one encoding, and nothing may follow it. Contents are all keys, each
 followed by its value.
-
-Runs on MicroPython too.
 """
 
 from .errors import OutOfBounds as OutOfBounds

@@ -2,8 +2,6 @@
 
 The history is part of the snapshots, and has the same bounds on every member. A query for changes is the byte
 `CHANGES`, a key, a byte that is 1 if the key is a prefix and else 0, and the first revision of interest, in 8 bytes.
-
-Runs on MicroPython too.
 """
 
 from .kv_commands import CHANGES, MalformedCommand, check_end, key_field, take_key, take_number

@@ -5,8 +5,6 @@ than the clocks that made it: a lease lasts at least its time to live, counted f
 
 A command is one byte and a number of 8 bytes: the time to live in milliseconds for `GRANT`, the lease for `KEEP_ALIVE`
 and `REVOKE`.
-
-Runs on MicroPython too.
 """
 
 import heapq

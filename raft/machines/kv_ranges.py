@@ -2,8 +2,6 @@
 
 A range query is the byte `RANGE`; the first key, which may be empty; a byte that is 0 for no end, or 1 followed by the
 first key after the range, which may be empty too; and the limit, in 2 bytes.
-
-Runs on MicroPython too.
 """
 
 from .kv_commands import RANGE, MalformedCommand, OutOfBounds, check_end, key_field, take_key, take_number

@@ -9,8 +9,6 @@ format version, 1. Then follow:
 - the number of keys, and for each the key, the value, the revision of its last change and its lease.
 
 Numbers have 8 bytes and are big-endian. The revision of the store is that of the last change in the history.
-
-Runs on MicroPython too.
 """
 
 import struct

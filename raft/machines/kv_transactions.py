@@ -5,8 +5,6 @@ operations if not. A list is its length in one byte, then its items. A condition
 `VALUE` the value, for `REVISION` the number in 8 bytes. An operation is `PUT`, `GET` or `DELETE` in one byte and a key;
 a put is followed by the value and the lease in 8 bytes, 0 for none. Fields are encoded as in `kv_commands`. Each
 transaction has exactly one encoding, and nothing may follow it.
-
-Runs on MicroPython too.
 """
 
 from .kv_commands import (

@@ -2,8 +2,6 @@
 
 Nothing is copied to begin with. The store keeps here what it is about to change, unless that was read already. So a
 snapshot of a million keys delays no command, and needs little memory.
-
-Runs on MicroPython too.
 """
 
 from .kv_history import FIRST_REVISION

@@ -8,8 +8,6 @@ A value is one byte for its type, followed by its contents. Lengths and counts h
 hexadecimal digits, a float its 8 bytes of IEEE 754.
 
 The texts of `UnsupportedResult` are replicated, as replies, and must never change.
-
-Runs on MicroPython too.
 """
 
 import struct

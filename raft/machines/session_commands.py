@@ -18,8 +18,6 @@ The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`.
 
 Sessions and sequences are numbers from 1 to `MAX_NUMBER`, and the lowest sequence must not exceed the command's own.
 Each command has exactly one encoding.
-
-Runs on MicroPython too.
 """
 
 import struct

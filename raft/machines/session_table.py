@@ -12,8 +12,6 @@ every member was started with, and everything beyond them is refused: programs o
 and apply the same entries.
 
 The texts in replies, such as `NOT_KEPT`, are replicated and must never change.
-
-Runs on MicroPython too.
 """
 
 import heapq

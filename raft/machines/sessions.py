@@ -3,8 +3,6 @@
 A client that received no reply sends the command again, with the same session and sequence number. If it was applied
 before, under any leader, the wrapper returns the reply of that time, and the state machine does not see the command
 again (thesis section 6.3). The decision rests on replicated state, so it is the same on every member.
-
-Runs on MicroPython too.
 """
 
 from raft.features import BASE_LEVEL, FEATURE_LEVEL

@@ -1,7 +1,4 @@
-"""Reads a snapshot that arrives in chunks, however it is divided.
-
-Runs on MicroPython too.
-"""
+"""Reads a snapshot that arrives in chunks, however it is divided."""
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
