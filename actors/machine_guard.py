@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable
-from typing import Any
+from functools import partial
 
 from actors.log import logger
 from actors.storage.skipped import receipt
+from raft.driver.ports import MachineWrapper
 from raft.entries import Entry
 from raft.machines.protocols import StateMachine
 from raft.machines.session_commands import HEADER_BYTES, PLAIN, MalformedCommand, decode, numbers_in
+from raft.machines.session_table import Reply
 from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 
 SLOW_COMMAND_S = 0.05
@@ -23,66 +25,60 @@ MOST_KINDS = 100
 MOST_CHARACTERS = 100  # of a name
 
 
-class MachineGuard:
-    """Watches the state machine of one node, from its creation on.
+class MachineGuard(MachineWrapper):
+    """Wraps a node's state machine, to annotate its exceptions and to log slow calls.
 
     Args:
         node: the id of the node.
         machine: the user's state machine.
-        sessions: the same machine with client sessions around it; its methods are replaced by watched ones.
+        sessions: the same machine with client sessions around it, which this one calls.
 
     Attributes:
         receipt: for the command that has raised, if it can be skipped; see `actors.storage.skipped`.
     """
 
     def __init__(self, node: str, machine: StateMachine, sessions: SessionMachine) -> None:
+        super().__init__(sessions)
         self.receipt = ""
         self._node = node
         self._machine = machine
         self._sessions = sessions
         self._reported: dict[str, tuple[float, int]] = {}  # by kind of call: when it was logged, and how many since
-        sessions.apply = self._watched(sessions.apply)  # type: ignore[method-assign, assignment]
         if isinstance(sessions, SnapshotSessionMachine):
-            self._snapshot = sessions.snapshot
-            self._restore = sessions.restore
-            sessions.snapshot = self._watched_snapshot  # type: ignore[method-assign]
-            sessions.restore = self._watched_restore  # type: ignore[method-assign]
+            self.snapshot = partial(self._snapshot, sessions)
+            self.restore = partial(self._restore, sessions)
 
     @property
     def name(self) -> str:
         """The name of the machine, or else that of its class."""
         return str(getattr(self._machine, "name", "") or type(self._machine).__name__)[:MOST_CHARACTERS]
 
-    def _watched(self, apply: Callable[[Entry], Any]) -> Callable[[Entry], Any]:
-        """Return a function that does the same as `apply`; it costs little, because every command pays for it."""
-        now_s = time.perf_counter
-
-        def watched(entry: Entry) -> Any:
-            began_s = now_s()
-            try:
-                result = apply(entry)
-            except Exception as error:
-                error.add_note(f"{self._named(entry)}entry {entry.index}")
-                if _command_in(entry.data) is not None and not self._sessions.has_failed_in_time:
-                    self.receipt = receipt(self._node, entry)
-                raise
-            if now_s() - began_s > SLOW_COMMAND_S:
-                self._report(f"apply {self._named(entry)}".rstrip(" ,"), now_s() - began_s, f", at entry {entry.index}")
-            return result
-
-        return watched
-
-    def _watched_snapshot(self) -> Iterable[bytes]:
+    def apply(self, entry: Entry) -> Reply:
+        """Apply an entry; an exception gets a note that names the command."""
         began_s = time.perf_counter()
-        content = self._snapshot()
+        try:
+            reply = self._sessions.apply(entry)
+        except Exception as error:
+            error.add_note(f"{self._named(entry)}entry {entry.index}")
+            if _command_in(entry.data) is not None and not self._sessions.has_failed_in_time:
+                self.receipt = receipt(self._node, entry)
+            raise
+        lasted_s = time.perf_counter() - began_s
+        if lasted_s > SLOW_COMMAND_S:
+            self._report(f"apply {self._named(entry)}".rstrip(" ,"), lasted_s, f", at entry {entry.index}")
+        return reply
+
+    def _snapshot(self, sessions: SnapshotSessionMachine) -> Iterable[bytes]:
+        began_s = time.perf_counter()
+        content = sessions.snapshot()
         lasted_s = time.perf_counter() - began_s
         if lasted_s > SLOW_SNAPSHOT_S:
             self._report("snapshot", lasted_s, "")
         return content
 
-    def _watched_restore(self, chunks: Iterable[bytes]) -> None:
+    def _restore(self, sessions: SnapshotSessionMachine, chunks: Iterable[bytes]) -> None:
         try:
-            self._restore(chunks)
+            sessions.restore(chunks)
         except Exception as error:
             error.add_note("restoring a snapshot")
             raise

@@ -24,7 +24,7 @@ from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor
 
 from actors.tracing.context import TraceContext
 from actors.tracing.member import MemberTracing
-from actors.tracing.ports import trace_machine
+from actors.tracing.ports import TracedMachine
 from actors.tracing.spans import Spans
 from quorate.cli.number_range import NumberRange
 from quorate.client.client import Client
@@ -69,8 +69,7 @@ class Member:
         self._sampling = sampling
         self._encoding = Encoding()
         self._tracing = MemberTracing(Spans("n1", self._encoding), sampling)
-        self._machine = SimpleNamespace(apply=lambda entry: None)
-        trace_machine(self._machine, self._tracing)
+        self._machine = TracedMachine(SimpleNamespace(apply=lambda entry: None), self._tracing)
         self._index = 0
 
     def lead(self, commands: int) -> float:

@@ -20,7 +20,7 @@ from actors.metrics.node import NodeMetrics
 from actors.ports import Clock, Observer, Storage, Transport
 from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, describe
 from actors.runtime.timers import GeventTimer
-from actors.tracing.ports import TracedStorage, trace_machine
+from actors.tracing.ports import TracedMachine, TracedStorage
 from raft.config import Config
 from raft.driver.deferred_responses import can_defer
 from raft.driver.server import server_actor
@@ -105,14 +105,14 @@ class NodeActor(GeventActor):
         if metrics is not None and machine is not None:
             measured = metrics.commands.measured(machine)
         self._sessions = None if measured is None else with_sessions(measured, limits, wanted_limits)
-        applies = WitnessMachine() if self._sessions is None else self._sessions
+        applies: object = WitnessMachine()
         self._guard: MachineGuard | None = None
         if machine is not None and self._sessions is not None:
             self._sessions.skipped = skipped
-            self._guard = MachineGuard(id, machine, self._sessions)
+            applies = self._guard = MachineGuard(id, machine, self._sessions)
         self._hooks = getattr(machine, "__quorate__", None)
         if tracing is not None:
-            trace_machine(applies, tracing)
+            applies = TracedMachine(applies, tracing)
         self._restorer = GeventRestorer(self.actor_ref.tell)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
         self._raft = server_actor(self._node, *ports, self.is_late)

@@ -6,7 +6,9 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, cast
 
 from raft.driver.actor import Persisted, SnapshotSaved
+from raft.driver.ports import MachineWrapper
 from raft.driver.snapshot_schedule import SnapshotAborted
+from raft.entries import Entry
 from raft.ready import Write
 from raft.snapshot import Snapshot
 
@@ -65,11 +67,15 @@ class _TracedReports:
         self._mailbox.tell(report)
 
 
-def trace_machine(machine: Any, tracing: MemberTracing) -> None:
-    """Trace the entries that a state machine applies. Only its `apply` is replaced, so nothing else costs more."""
-    entries, apply = tracing.entries, machine.apply
+class TracedMachine(MachineWrapper):
+    """Wraps a state machine, to trace the entries that it applies."""
 
-    def traced(entry: Any) -> Any:
-        return tracing.apply(entry, apply) if entry.index in entries else apply(entry)
+    def __init__(self, machine: Any, tracing: MemberTracing) -> None:
+        super().__init__(machine)
+        self._apply = machine.apply
+        self._tracing = tracing
 
-    machine.apply = traced
+    def apply(self, entry: Entry) -> object:
+        """Apply an entry, within a span if it is traced."""
+        tracing = self._tracing
+        return tracing.apply(entry, self._apply) if entry.index in tracing.entries else self._apply(entry)

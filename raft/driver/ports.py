@@ -146,6 +146,21 @@ class StateMachine:
         """Reproduce the state for which `snapshot` returned these bytes; the chunks may be divided differently."""
 
 
+_OPTIONAL = ("read", "watcher", "due", "amendment", "follow_levels", "version", "state", "snapshot", "restore")
+
+
+class MachineWrapper:
+    """Base for a `StateMachine` that wraps another. A subclass defines `apply`; the rest of the port is passed through.
+
+    The actor detects optional methods with `hasattr`, so the wrapper has exactly those of the wrapped machine.
+    """
+
+    def __init__(self, machine) -> None:
+        for name in _OPTIONAL:
+            if hasattr(machine, name):
+                setattr(self, name, getattr(machine, name))
+
+
 class Restorer:
     """Lets the node run while its state machine is restored. Without a restorer that is done at once, in its turn."""
 

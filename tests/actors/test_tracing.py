@@ -15,7 +15,7 @@ from actors.tracing import member as limits
 from actors.tracing.client import ClientTracing
 from actors.tracing.context import CURRENT, TraceContext
 from actors.tracing.member import MemberTracing
-from actors.tracing.ports import trace_machine
+from actors.tracing.ports import TracedMachine
 from actors.tracing.sender import Reporting, Sender, endpoint_of
 from actors.tracing.spans import Spans
 from raft.driver.requests import Propose
@@ -48,9 +48,7 @@ class Traced:
             def apply(self, entry):
                 return entry.index
 
-        machine = Machine()
-        trace_machine(machine, self.tracing)
-        return machine.apply(entry)
+        return TracedMachine(Machine(), self.tracing).apply(entry)
 
     @property
     def ended(self):
@@ -184,8 +182,7 @@ def test_what_a_state_machine_logs_while_it_applies_a_traced_command_has_the_tra
         def apply(self, entry):
             logger.info("applied {}", entry.index)
 
-    machine, found = Machine(), []
-    trace_machine(machine, traced.tracing)
+    machine, found = TracedMachine(Machine(), traced.tracing), []
     sink = logger.add(lambda message: found.append(message.record["extra"].get("trace_id")))
     traced.tracing.follow(5, 2, CLIENT)
     for entry in (Entry(5, 2, COMMAND, b"traced"), Entry(6, 2, COMMAND, b"not traced")):

@@ -20,7 +20,7 @@ PLAN = Plan(nodes=3, commands=5, in_flight=2, repetitions=2)
 
 def sites(folder):
     """How many event sites the modules of a core have, without those that make the events."""
-    files = [file for file in Path(folder).glob("*.py") if file.name not in SITES]
+    files = [file for file in Path(folder).rglob("*.py") if file.name not in SITES]
     return sum(is_site(node) for file in files for node in ast.walk(ast.parse(file.read_text())))
 
 

@@ -2,6 +2,7 @@ import pytest
 
 from raft.config import Config
 from raft.driver.actor import Persisted, RaftActor, StorageBroke, Tick
+from raft.driver.ports import MachineWrapper, StateMachine
 from raft.driver.requests import LINEARIZABLE, Backup, Propose, ProposeAll, ReadAll
 from raft.entries import COMMAND, Entry
 from raft.errors import InvalidCommand, NotLeader, OutcomeUnknown, Overloaded, ReadFailed, StorageFailed
@@ -725,3 +726,10 @@ def test_reads_that_come_together_fail_together_at_a_machine_without_queries():
     stage.lead()
 
     assert answers_together(stage, 1, 2) == [(1, "ReadFailed"), (2, "ReadFailed")]
+
+
+def test_machine_wrapper_passes_through_exactly_the_ports_that_the_machine_has():
+    optional = {name for name in vars(StateMachine) if not name.startswith("_")} - {"apply"}
+
+    assert set(vars(MachineWrapper(StateMachine()))) == optional
+    assert vars(MachineWrapper(object())) == {}
