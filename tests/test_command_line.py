@@ -201,7 +201,7 @@ def test_the_help_names_every_fault_and_every_climate():
         (["frobnicate"], "No such command 'frobnicate'.\n"),
         (
             ["put", "k", "-5"],
-            "'-5'.\nIf it is a value, write -- before the values: python -m quorate put -- KEY VALUE\n",
+            "'-5'.\nTo pass it as a value, put -- before the arguments: python -m quorate put -- KEY VALUE\n",
         ),
         (["put", "k", "--tll", "5"], "Did you mean '--ttl'?\n"),
         (["sim", "run", "-5"], "'-5'.\n"),

@@ -18,22 +18,22 @@ DISTRIBUTION = "quorate-raft"
 PACKAGES = ("quorate", "raft", "micro", "actors", "transport_sim", "transport_zmq")
 OURS = f'DISTRIBUTION = "{DISTRIBUTION}"'
 COMMANDS = {
-    "backup": "Write the data of a cluster, or of one member, to a file.",
+    "backup": "Back up a cluster, or one member, to a file.",
     "bench": "Measure the speed of a cluster.",
-    "boards": "Create the files with which boards form a cluster.",
+    "boards": "Create the configuration files for a cluster of boards.",
     "cas": "Store VALUE under KEY if it holds what you expect.",
     "config": "Show the settings of a daemon.",
-    "debug": "Look into running daemons, and change how much they log.",
+    "debug": "Inspect running daemons and change their log level.",
     "delete": "Delete KEY.",
     "get": "Print the value of KEY.",
-    "keys": "Create keys, and manage the list of allowed ones.",
+    "keys": "Create keys and manage the allow-list.",
     "member": "Show and change the members of a cluster.",
     "put": "Store VALUE under KEY.",
-    "recover": "Make a new cluster from one survivor when a majority is lost.",
-    "restore": "Make a new cluster from a backup.",
+    "recover": "Create a new cluster from one survivor when a majority is lost.",
+    "restore": "Create a new cluster from a backup.",
     "serve": "Run one member of a cluster.",
     "snapshot": "Inspect, export and import snapshots.",
-    "status": "Show each node's role and log, and what is wrong.",
+    "status": "Show each node's role, log position and problems.",
     "transfer": "Transfer leadership to another member.",
     "wal": "Inspect the write-ahead log of a data directory.",
     "watch": "Print each change of KEY.",
@@ -98,7 +98,7 @@ def _advice(error: click.ClickException) -> str:
     if not any(isinstance(each, click.Argument) for each in command.params):
         return ""
     values = " ".join(command.collect_usage_pieces(error.ctx)[1:])
-    return f"If it is a value, write -- before the values: {error.ctx.command_path} -- {values}\n"
+    return f"To pass it as a value, put -- before the arguments: {error.ctx.command_path} -- {values}\n"
 
 
 def _shadowed_package() -> str | None:
@@ -112,7 +112,7 @@ def _shadowed_package() -> str | None:
         if found != home / name / "__init__.py" or OURS not in found.read_text(encoding="utf-8"):
             return (
                 f"the package {name!r} that Python finds is not quorate's: {found} shadows the one in {home}.\n"
-                "Rename or move that file, or take its folder off PYTHONPATH. If another distribution brought it,\n"
+                "Rename or move that file, or take its folder off PYTHONPATH. If another distribution installed it,\n"
                 "install quorate in a virtual environment of its own: python3 -m venv .venv, then from quorate's\n"
                 "sources .venv/bin/pip install ."
             )
@@ -199,12 +199,12 @@ def cli() -> None:
     "--processes", is_flag=True, help="Run three real daemons on this machine, and kill the leader with SIGKILL."
 )
 @click.option(
-    "--boards", is_flag=True, help="Run five boards as MicroPython processes, and kill the leader and another one."
+    "--boards", is_flag=True, help="Run five boards as MicroPython processes, and kill the leader and a follower."
 )
-@click.option("--micropython", metavar="PATH", help="The MicroPython for --boards; by default the one on PATH.")
+@click.option("--micropython", metavar="PATH", help="MicroPython interpreter for --boards.  [default: from PATH]")
 @click.option("--json", "as_json", is_flag=True, help="Print only one JSON object; needs --processes or --boards.")
 def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) -> None:
-    """Watch a cluster of three lose its leader and no data.
+    """Watch a three-node cluster lose its leader without losing data.
 
     This starts three nodes in one process, writes, kills the leader, writes to the next one, and restarts the old one.
     Every step checks that no acknowledged write was lost. It takes about ten seconds.
@@ -212,10 +212,10 @@ def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) 
     With --processes the nodes are daemons, as quorate serve runs them. Each has its own process, ports and temporary
     data directory. A client keeps writing while the leader is killed with kill -9. This takes about twenty seconds.
 
-    With --boards five MicroPython processes run the program of boards, and reach each other by UDP. All take writes
-    while the leader and another one are killed with kill -9, and return. This takes about fifteen seconds.
+    With --boards, five MicroPython processes run the same code as real boards and communicate over UDP. All accept
+    writes while the leader and one follower are killed with kill -9 and restarted. This takes about fifteen seconds.
 
-    Exit code 0 if every check passed, 1 if one failed, 2 if there is no MicroPython, 130 after Ctrl-C.
+    Exit code 0 if every check passed, 1 if one failed, 2 if MicroPython is not found, 130 after Ctrl-C.
     """
     from rich.console import Console
 
@@ -255,7 +255,7 @@ def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) 
 @cli.command()
 @click.argument("shell", type=click.Choice(SHELLS))
 def completion(shell: str) -> None:
-    """Print a script with which a shell completes quorate commands.
+    """Print the completion script for a shell.
 
     \b
       bash:  quorate completion bash > ~/.local/share/bash-completion/completions/quorate

@@ -13,11 +13,11 @@ AWAY = (
 MOVED = AWAY  # an older name
 ONE_AWAY = "start it, or check its network and its log"
 SLOW = "check its disk and its log"
-NO_LEADER = "all others are reached, but no majority agrees; their logs say more"
+NO_LEADER = "all other members are reachable, but no candidate wins a majority; check their logs"
 REPLACED = (
     "if the others were restored or recovered, set this directory aside, and start with the one that `quorate "
-    f"restore` has made for this member, or {ADD_AGAIN}; if they have lost their disks and founded a new cluster, this "
-    "directory may have the data: stop them, and run `quorate recover` on it"
+    f"restore` created for this member, or {ADD_AGAIN}; if they have lost their disks and bootstrapped a new "
+    "cluster, this directory may have the data: stop them, and run `quorate recover` on it"
 )
 REMOVED = "it was removed from the cluster; add it again with `quorate member add`, or stop it"
 

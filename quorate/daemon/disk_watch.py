@@ -36,4 +36,4 @@ class DiskWatch:
                 self._directory,
             )
         else:
-            logger.info("the disk completes writes again")
+            logger.info("the disk is completing writes again")

@@ -46,7 +46,7 @@ class MissingSetting(SettingsError):
 
     def __init__(self, option: str, what: str) -> None:
         super().__init__(
-            f"{option} is not set: {what}; give --{option}, {variable(option)}, or {option} = … in the file of --config"
+            f"{option} is not set: {what}; give --{option}, {variable(option)}, or {option} = … in the --config file"
         )
         self.option = option
 

@@ -31,11 +31,11 @@ METRICS = "text/plain; version=0.0.4; charset=utf-8"
 _TEXT = "text/plain; charset=utf-8"
 _PROBES = ("/livez", "/readyz")  # answered under any name, so that probes need no configuration
 _UNKNOWN_HOST = (
-    "this node does not know the host name {0}, and answers only under names that it knows. If the name is right, "
+    "this node does not know the host name {0}, and rejects unknown host names. If the name is right, "
     "start the node with --http-hosts {0}, or make the proxy in front of it send the address of the node as Host. "
-    "/livez and /readyz answer under any name.\n"
+    "/livez and /readyz accept any host name.\n"
 )
-_NO_STREAM = "only pages of this node, and of those that --http-peers names, may watch it\n"
+_NO_STREAM = "only pages served by this node or by a member in --http-peers may read this stream\n"
 
 
 class HttpServer:
@@ -93,9 +93,9 @@ class HttpServer:
         self.address = self.address._replace(port=int(server.server_port or 0))
         if not self.address.is_loopback:
             logger.warning(
-                "HTTP at {} can be reached from other machines and has no keys: everyone who reaches it can read the "
-                "status of this member, the addresses of all members, and recent events, but change nothing. Listen on "
-                "127.0.0.1 to prevent this.",
+                "HTTP at {} can be reached from other machines without authentication: anyone who reaches it can read "
+                "the status of this member, the addresses of all members, and recent events, but change nothing. "
+                "Listen on 127.0.0.1 to prevent this.",
                 self.address,
             )
 
@@ -139,13 +139,13 @@ class HttpServer:
         if path in self._pages:
             return self._pages[path]()
         if path == EVENTS and self._streams.full:
-            busy = f"{MOST_STREAMS} pages watch this node, and no more can; close one of them, or read /status\n"
+            busy = f"{MOST_STREAMS} pages are watching this node, which is the limit; close one, or read /status\n"
             return "503 Service Unavailable", _TEXT, busy
         if path == EVENTS:
             return "200 OK", page.EVENT_STREAM, ""
         part = page.part(path)
         if part is None:
-            return "404 Not Found", _TEXT, f"not found; there are /, {EVENTS}, {', '.join(self._pages)}\n"
+            return "404 Not Found", _TEXT, f"not found; available paths: /, {EVENTS}, {', '.join(self._pages)}\n"
         return "200 OK", *part
 
     def _answered_to_strangers(self, method: str, path: str, name: str, source: str) -> Answer:

@@ -41,7 +41,7 @@ class Room:
         if len(self._handlers) + len(self._streams) >= MAX_CONNECTIONS:
             oldest = next((each for each in self._handlers if not each.is_answered), next(iter(self._handlers)))
             self.leave(oldest)
-            oldest.cut(TOO_MANY_CONNECTIONS, f"HTTP: there are {MAX_CONNECTIONS} already")
+            oldest.cut(TOO_MANY_CONNECTIONS, f"HTTP: the limit is {MAX_CONNECTIONS}")
         self._handlers[handler] = None
 
     def keep(self, handler: Handler) -> None:

@@ -101,13 +101,13 @@ class EventLog:
             case Refused():
                 return "ERROR", on_refusal(event)
             case RefusalEnded():
-                return "INFO", "no longer refused; it takes part in founding the cluster"
+                return "INFO", "no longer refused; it takes part in bootstrapping the cluster"
             case Removed():
                 return "WARNING", f"{event.by} says: {REMOVED}"
             case AcknowledgedLost(replace=True):
                 return "ERROR", f"{event.follower} has lost entries that it had acknowledged; {ADD_AGAIN}"
             case AcknowledgedLost():
-                return "WARNING", f"{event.follower} has lost entries that it had acknowledged; they are sent again"
+                return "WARNING", f"{event.follower} has lost entries that it had acknowledged; resending them"
             case FollowerHealth(stuck=True):
                 away = self._problem(event.follower)
                 return "WARNING", f"{event.follower} {away or 'makes no progress'}; {ONE_AWAY if away else SLOW}"

@@ -29,7 +29,7 @@ class MachineFactory:
         except InvalidConfig as error:
             raise InvalidSetting("machine", name, error.bound, source) from error
         except Exception as error:
-            bound = f"a class that needs no arguments; making one failed: {type(error).__name__}: {error}"
+            bound = f"a class that needs no arguments; instantiating it failed: {type(error).__name__}: {error}"
             raise InvalidSetting("machine", name, bound, source) from error
 
     def make(self) -> StateMachine:

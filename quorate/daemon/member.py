@@ -204,7 +204,7 @@ class Member:
             http,
         )
         if self._boards is not None:
-            logger.info("listening for boards at {}, by UDP", self._boards.address)
+            logger.info("listening for boards at {} (UDP)", self._boards.address)
 
     def end(self, timeout_s: float) -> bool:
         """Transfer leadership, answer pending requests, and stop the node; the ports stay open.
@@ -227,19 +227,19 @@ class Member:
     def reload_keys(self) -> None:
         """Read the allow-list and the keys of boards again. What cannot be read stays in force as it was."""
         if self._security is None and self._board_keys is None:
-            logger.warning("there is no allow-list to read again: this member has no keys")
+            logger.warning("there is no allow-list to reload: this member has no keys")
             return
         self._reloads += 1
         which = f"(reload {self._reloads})"  # the log holds back equal lines, and the operator waits for this one
         boards, security = self._board_keys, self._security
-        if boards is not None and _reloaded(boards, f"the previous keys of boards stay in force {which}"):
+        if boards is not None and _reloaded(boards, f"keeping the previous board keys {which}"):
             self._transport.keys_changed()
-            logger.info("the keys of boards were read again {}", which)
-        if security is not None and _reloaded(security.allow_list, f"the previous list stays in force {which}"):
+            logger.info("reloaded the board keys {}", which)
+        if security is not None and _reloaded(security.allow_list, f"keeping the previous list {which}"):
             _report_exposure(security.allow_list)
             self._transport.keys_changed()
             self.clients.keys_changed()
-            logger.info("the allow-list was read again {}", which)
+            logger.info("reloaded the allow-list {}", which)
 
     def set_log_level(self, level: str | None) -> str:
         """Log from a level on, until the next start; return the level in force. None changes nothing.
@@ -252,7 +252,7 @@ class Member:
         if level not in LOG_LEVELS:
             raise NotAnswerable(f"there is no log level {level[:MOST_SHOWN]!r}; use one of {', '.join(LOG_LEVELS)}")
         if level != self._log_level:
-            logger.info("the log level changes from {} to {}", self._log_level, level)
+            logger.info("log level changed from {} to {}", self._log_level, level)
             self._log_level = level
             self._observers.log.set_level(level)
             if self._actor is not None:
@@ -480,7 +480,7 @@ def _reloaded(file: AllowList | BoardKeys, otherwise: str) -> bool:
 
 def _report_exposure(allow_list: AllowList) -> None:
     if allow_list.is_shared:
-        logger.warning("a group can write to {}, and so decide who gets access; chmod 644 it", allow_list.path)
+        logger.warning("{} is group-writable, so the group can grant access; chmod 644 it", allow_list.path)
 
 
 def _beginning(settings: Settings, stored: Identity | None) -> Configuration | None:
@@ -498,13 +498,13 @@ def _beginning(settings: Settings, stored: Identity | None) -> Configuration | N
         return None
     if not settings.peers:
         raise MissingSetting(
-            "peers", f"{settings.data_dir} is new, so name all members of the new cluster, or --join a running one"
+            "peers", f"{settings.data_dir} is new, so list all members of the new cluster, or --join a running one"
         )
     full = [id for id, address in settings.peers.items() if is_board(address) and id not in settings.witnesses]
     if full:
         raise ConflictingSettings(
             ("peers", "witnesses"),
-            f"{full[0]} in peers is a board, which lacks the state machine of servers; name it in witnesses, too",
+            f"{full[0]} in peers is a board, which cannot run the servers' state machine; add it to witnesses",
         )
     return Configuration(tuple(sorted(settings.peers)), witnesses=settings.witnesses, addresses=settings.peers)
 

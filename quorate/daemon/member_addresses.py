@@ -125,7 +125,7 @@ class MemberAddresses:
         if id in self._transport.elsewhere:
             return "belongs to another cluster"
         if self.book.is_replaced(id):
-            return "runs with another data directory than before"
+            return "now runs with another data directory"
         if not where:
             return "has no known address"
         if not self._transport.connected.get(id):

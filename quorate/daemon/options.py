@@ -95,7 +95,7 @@ def member_id(text: str) -> str:
 def path(text: str) -> Path:
     """Return a path. A secret key that was given instead of the path of its file is never shown."""
     if is_key(text) and not _PLAIN_PATH.fullmatch(text):
-        raise Unreadable("the path of the key file, not the key: others can see it here, so create a new one", "***")
+        raise Unreadable("the path of the key file, not the key: this key is now exposed, so create a new one", "***")
     if not text or "\0" in text:
         raise Unreadable("a path", text)
     found = with_home(text)
@@ -120,7 +120,7 @@ def address(text: str) -> Address:
 def no_or_board_keys(text: str) -> Path | None:
     """Return the path of the keys of boards, or None for an empty text. A key in its place is never shown."""
     if BOARD_KEY.fullmatch(text):
-        raise Unreadable("the path of the file, not a key: others can see it here, so create a new one", "***")
+        raise Unreadable("the path of the file, not a key: this key is now exposed, so create a new one", "***")
     return no_or_path(text)
 
 
@@ -289,7 +289,7 @@ OPTIONS = (
         "LIST",
         "All members of a new cluster, including this one: n1=host:port,n2=host:port,… "
         "The address of a board is udp://host:port. "
-        "Later starts use only the addresses, and only of entries that you have changed: this is how members that have "
+        "After the first start, only addresses that you change here take effect: this is how members that have "
         "moved find each other.",
     ),
     Option(
@@ -306,14 +306,14 @@ OPTIONS = (
         "false",
         "",
         "Make this member a witness, which votes but has no state machine. Use it with --join; "
-        "for the first members of a cluster use --witnesses.",
+        "for the initial members of a cluster, use --witnesses.",
     ),
     Option(
         "join",
         flag,
         "false",
         "",
-        "Do not create a cluster, but wait to be added to a running one. --peers then only says where members are.",
+        "Wait to be added to a running cluster instead of bootstrapping one. --peers then only supplies addresses.",
     ),
     Option(
         "advertise",
@@ -328,8 +328,8 @@ OPTIONS = (
         peers,
         "",
         "LIST",
-        "Client addresses of all members, in the form of --peers. Needed only if clients must use other addresses than "
-        "those on which the members listen for clients.",
+        "Client addresses of all members, in the form of --peers. Needed only if clients reach the members at "
+        "addresses other than their --client-listen.",
     ),
     Option(
         "http-peers",
@@ -337,14 +337,14 @@ OPTIONS = (
         "",
         "LIST",
         "HTTP addresses of all members, in the form of --peers. With them each live page shows all members, and "
-        "goes on when its own member is lost.",
+        "keeps working when its own member is down.",
     ),
     Option(
         "http-hosts",
         hosts,
         "",
         "LIST",
-        "More host names that HTTP requests may use, for example that of a proxy: status.example,…, or * for any. "
+        "Extra host names to accept in HTTP requests, such as a proxy's: status.example,…, or * for any. "
         "IP addresses, private names and the names in the other lists are always allowed.",
     ),
     Option(
@@ -359,30 +359,30 @@ OPTIONS = (
         no_or_path,
         "",
         "FILE",
-        "File with the allowed public keys and their roles; SIGHUP reads it again.",
+        "File with the allowed public keys and their roles; SIGHUP reloads it.",
     ),
     Option(
         "insecure-bind",
         flag,
         "false",
         "",
-        "Accept connections from other machines although there are no keys: "
-        "everyone who reaches the ports can read and change everything.",
+        "Accept connections from other machines even without keys: "
+        "anyone who reaches the ports can read and change everything.",
     ),
     Option(
         "listen-udp",
         no_or_address,
         OFF,
         "HOST:PORT",
-        "Address to listen on for boards, by UDP; off for none. Needs --board-keys.",
+        "UDP address to listen on for boards; off for none. Needs --board-keys.",
     ),
     Option(
         "board-keys",
         no_or_board_keys,
         "",
         "FILE",
-        "File with the keys that this member shares with boards, as quorate boards create writes it; "
-        "SIGHUP reads it again.",
+        "File with the keys that this member shares with boards, as written by quorate boards create; "
+        "SIGHUP reloads it.",
     ),
     Option("sync", sync_policy, "always", "POLICY", "When to sync log entries to disk: always, interval(MS) or never."),
     Option(
@@ -404,24 +404,24 @@ OPTIONS = (
         integer(BASE_LEVEL, FEATURE_LEVEL),
         str(FEATURE_LEVEL),
         "LEVEL",
-        "Highest feature level that the cluster may reach. A lower one lets you go back to an older program.",
+        "Highest feature level that the cluster may reach. A lower one lets you downgrade to an older version.",
     ),
     Option(
         "lease-promise-ms",
         integer(0, MOST_MS),
         "0",
         "MS",
-        "Time for which members promise to elect no other leader, in milliseconds. Reads by lease need it; "
-        "with 0 they ask a majority instead.",
+        "Time for which members promise to elect no other leader, in milliseconds. Lease reads need it; "
+        "with 0 they fall back to a quorum round trip.",
     ),
     Option(
         "snapshot-entries",
         integer(1, MOST),
         "100000",
         "N",
-        "Take a snapshot after this many log entries. If you set neither this nor snapshot-bytes, not even to its "
-        "default, a large state is saved less often: when the log is half as large as the state, and at the latest "
-        "at eight times either default.",
+        "Take a snapshot after this many log entries. Unless you set this or snapshot-bytes explicitly, "
+        "a large state is snapshotted less often: when the log reaches half the size of the state, or at the latest "
+        "eight times either default.",
     ),
     Option(
         "snapshot-bytes",
@@ -442,7 +442,7 @@ OPTIONS = (
         integer(1, 1 << 20),
         "10000",
         "N",
-        "Maximum number of client sessions. At the limit, a new session replaces one that has been idle for long. "
+        "Maximum number of client sessions. At the limit, a new session replaces a long-idle one. "
         "For this and the next five options, all members use the value of the current leader.",
     ),
     Option(
@@ -474,7 +474,7 @@ OPTIONS = (
         integer(64 * 1024, MOST),  # with only a few bytes per session, each command would search all sessions
         str(64 * 1024 * 1024),
         "BYTES",
-        "Maximum size of the replies kept for all sessions, in bytes; at the limit the largest sessions lose some.",
+        "Maximum size of the replies kept for all sessions, in bytes; at the limit, the largest sessions' are evicted.",
     ),
     Option(
         "machine", class_name, "actors:KeyValue", "MODULE:CLASS", "Class of the state machine, the same on all members."
@@ -487,7 +487,7 @@ OPTIONS = (
         no_or_reachable,
         OFF,
         "HOST:PORT",
-        "Address of a statsd daemon to which to send the metrics every ten seconds, by UDP; off for none.",
+        "UDP address of a statsd daemon that receives the metrics every ten seconds; off for none.",
     ),
     Option(
         "statsd-tags",
@@ -495,7 +495,7 @@ OPTIONS = (
         "false",
         "",
         "Send the labels of metrics as tags, which DogStatsD and the CloudWatch agent understand; without it their "
-        "values are parts of the names.",
+        "values become part of the metric names.",
     ),
     Option(
         "statsd-metrics",
@@ -503,7 +503,7 @@ OPTIONS = (
         ALL,
         "LIST",
         "Metrics to send to statsd, by name or pattern: raft_term,disk_*,… "
-        "A histogram is two metrics there, whose names end in _count and _mean.",
+        "A histogram is sent as two metrics, ending in _count and _mean.",
     ),
     Option("log-level", one_of(*LOG_LEVELS), "info", "LEVEL", f"Least severe level to log: {', '.join(LOG_LEVELS)}."),
     Option(
@@ -511,21 +511,21 @@ OPTIONS = (
         one_of(*LOG_FORMATS),
         "human",
         "FORMAT",
-        "Format of the log: human; text, which adds term, role and index to each line; or json, one object a line.",
+        "Format of the log: human; text, which adds term, role and index to each line; or json, one object per line.",
     ),
     Option(
         "otlp",
         no_or_collector,
         OFF,
         "URL",
-        "Collector that takes traces by OTLP over HTTP, as http://127.0.0.1:4318; off for no traces.",
+        "URL of an OTLP/HTTP trace collector, such as http://127.0.0.1:4318; off for no traces.",
     ),
     Option(
         "trace-sampling",
         fraction,
         "0.01",
         "FRACTION",
-        "Part of the commands that is traced, from 0 to 1. Commands of clients that trace them are always traced.",
+        "Fraction of commands to trace, from 0 to 1. A command that its client traces is always traced.",
     ),
 )
 

@@ -147,7 +147,9 @@ class Service:
 
     def _end(self, member: Member) -> None:
         timeout_s = self.settings.stop_timeout_ms / 1000
-        logger.info("{}: shutting down, within {:g} s; a second signal ends it at once", self._signal, timeout_s)
+        logger.info(
+            "{}: shutting down, within {:g} s; send a second signal to exit immediately", self._signal, timeout_s
+        )
         systemd.notify("shutting down", systemd.STOPPING)
         if not member.end(timeout_s):
             logger.warning("some requests were not answered within {:g} s", timeout_s)
@@ -155,9 +157,9 @@ class Service:
     def _despair_of_disk(self) -> None:
         """End the process in a thread, because the disk holds up the loop."""
         if self.settings.sync is not ALWAYS:
-            logger.warning("the disk still stores the last writes; a second signal ends it at once, and may lose them")
+            logger.warning("still flushing the last writes; a second signal exits immediately and may lose them")
             return
-        logger.error("the disk does not complete the last writes, and the daemon ends; nothing acknowledged is lost")
+        logger.error("the disk stalled on the last writes, exiting; nothing acknowledged is lost")
         if self._log is not None:
             self._log.close()
         os._exit(FAILED)
@@ -173,7 +175,7 @@ class Service:
         if self._crash:
             written = crash_file.write(self.settings.data_dir, self._crash)
             if written is not None:
-                logger.info("what the member was doing is in {}", written)
+                logger.info("wrote a crash dump to {}", written)
         if self._log is not None:
             self._log.sum_up()
         if self._failure is None:
@@ -183,7 +185,7 @@ class Service:
             why = f"{self._failure}; check the disk of {self.settings.data_dir}, then start this member again"
         else:
             why = describe(self._failure)
-        logger.error("the node has failed, and the daemon ends: {}", why)
+        logger.error("the node has failed, exiting: {}", why)
         systemd.notify("failed")
         return UNUSABLE_DIRECTORY if isinstance(self._failure, StorageError) else FAILED
 

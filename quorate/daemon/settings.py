@@ -133,7 +133,7 @@ def settle(given: Mapping[str, Given]) -> Settings:
         SettingsError: a setting is missing or invalid.
     """
     values = {option.attribute: _value(option, given[option.name]) for option in OPTIONS}
-    for name, what in (("name", "the id of this member"), ("data-dir", "the directory of its data")):
+    for name, what in (("name", "the id of this member"), ("data-dir", "this member's data directory")):
         if values[BY_NAME[name].attribute] is None:
             raise MissingSetting(name, what)
     _check(values, given)
@@ -180,7 +180,7 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
         raise ConflictingSettings(
             ("witness", "peers"),
             f"witness ({given['witness'].source}) is for a member that joins, but peers ({given['peers'].source}) "
-            "founds a new cluster; list its witnesses in the option witnesses, the same on all members",
+            "bootstraps a new cluster; list its witnesses in the witnesses option, the same on all members",
         )
     if values["witnesses"] and peers:
         try:

@@ -89,7 +89,7 @@ def _as_text(key: str, value: Any, file: Path) -> str:
         return ",".join(f"{id}={address}" for id, address in value.items())
     if key in LISTS and isinstance(value, list):
         return ",".join(str(part) for part in value)
-    raise InvalidSetting(key, value, "a text, a number, or true or false", f"{IN_FILE}{file}")
+    raise InvalidSetting(key, value, "a string, a number, or true or false", f"{IN_FILE}{file}")
 
 
 def _is_rather_a_setting(id: str, value: Any) -> bool:

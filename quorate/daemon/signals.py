@@ -14,7 +14,7 @@ from gevent import get_hub
 
 ENDING = (signal.SIGTERM, signal.SIGINT)
 TWICE_S = 0.1  # `timeout` and some supervisors send one signal to the process and to its group
-INSTRUCTION = b"quorate: ended at once by a second signal; nothing that was acknowledged is lost\n"
+INSTRUCTION = b"quorate: exiting immediately on a second signal; nothing that was acknowledged is lost\n"
 
 
 def prepare() -> None:

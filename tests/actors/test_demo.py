@@ -24,7 +24,7 @@ def test_it_shows_a_leader_lost_and_nothing_else():
     assert "✗" not in shown
     assert shown.count("✓") == 7
     assert re.search(r"✓ all \d+ acknowledged writes can be read", shown)
-    assert "Everything held: no acknowledged write was lost." in shown
+    assert "All checks passed: no acknowledged write was lost." in shown
     for step in range(1, 9):
         assert f"\n{step}. " in shown
 
@@ -62,7 +62,7 @@ def test_a_lost_write_is_noticed():
 
     assert passed is False
     assert "✗ lost: key 007" in shown
-    assert "Something did not hold" in shown
+    assert "A check failed" in shown
 
 
 class Fickle(KeyValue):

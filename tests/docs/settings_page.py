@@ -21,15 +21,15 @@ HEAD = """\
 ## Settings of `quorate serve`
 
 Every setting can be a flag (`--data-dir`), an environment variable (`QUORATE_DATA_DIR`) or a line of the file that
-`--config` names (`data-dir`). The first of these counts. `quorate config show`, with the same flags, prints what is
-in effect and where each value comes from. An unknown key in the file is refused, and so is a value out of its bounds;
-the error names both.
+`--config` names (`data-dir`). A flag overrides a variable, which overrides the file.
+`quorate config show`, with the same flags, prints the effective settings and where each comes from. Unknown keys in the
+file and out-of-range values are rejected.
 
-A relative path begins at the directory in which the daemon starts, also one in the file, and `~` is the home directory.
-`quorate config show` prints paths whole.
+Relative paths, including those in the file, are resolved against the daemon's working directory, and `~` is the home
+directory. `quorate config show` prints absolute paths.
 
-Give all members the same settings. Those of client sessions (`max-sessions`, `session-…`, `reply-bytes`) are in force
-everywhere as the leader has them, so they would change with each leader.
+Give all members the same settings. For client sessions (`max-sessions`, `session-…`, `reply-bytes`), every member uses
+the current leader's values, so values that differ would change with each leader.
 
 | setting | default | |
 |---|---|---|
@@ -48,9 +48,9 @@ two: 300 and 50.
 LIMITS = """
 ## Limits
 
-Beyond a limit there is a typed error, never a silent loss.
+Exceeding a limit raises a typed error; nothing is lost silently.
 
-| what | at most |
+| limit | maximum |
 |---|---|
 """
 
@@ -113,23 +113,23 @@ def page():
     text += LIMITS
     limits = {
         "members": MAX_MEMBERS,
-        "characters of a member's id, of an address": f"{MAX_ID_LENGTH}, {MAX_ADDRESS_LENGTH}",
+        "characters in a member id; in an address": f"{MAX_ID_LENGTH}; {MAX_ADDRESS_LENGTH}",
         "a key": size(kv_commands.MAX_KEY_BYTES),
         "a value": size(kv_commands.MAX_VALUE_BYTES),
         "a command of your own state machine": f"{size(config.max_entry_bytes)} (`max_entry_bytes`)",
-        "commands that are not committed yet": f"{size(config.max_uncommitted_bytes)} (`max_uncommitted_bytes`)",
+        "uncommitted commands": f"{size(config.max_uncommitted_bytes)} (`max_uncommitted_bytes`)",
         "keys that one `prefix` or `range` returns": f"{kv_ranges.MAX_LIMIT:,}, or {size(kv_ranges.MAX_ANSWER_BYTES)}",
         "a transaction": f"{kv_transactions.MAX_PARTS} conditions and as many operations in each list, "
         f"{size(kv_transactions.MAX_TRANSACTION_BYTES)}; its gets return {size(kv_transactions.MAX_ANSWER_BYTES)}",
         "leases": f"{kv_leases.MAX_LEASES:,}, each of {kv_leases.MIN_TTL_MS / 1000} seconds "
         f"to {kv_leases.MAX_TTL_MS // 86_400_000} days",
-        "changes that a watch may begin with": f"the last {kv_history.MAX_CHANGES:,}, or {size(kv_history.MAX_BYTES)}",
-        "requests under way, of one client and of all": f"{clients.requests:,} and {clients.all_requests:,}; "
+        "history from which a watch can start": f"the last {kv_history.MAX_CHANGES:,}, or {size(kv_history.MAX_BYTES)}",
+        "requests in flight, per client and in total": f"{clients.requests:,} and {clients.all_requests:,}; "
         f"{size(clients.request_bytes)} and {size(clients.all_request_bytes)}",
-        "watches, of one client and of all at a member": f"{clients.watches:,} and {clients.all_watches:,}",
+        "watches, per client and per member": f"{clients.watches:,} and {clients.all_watches:,}",
         "clients connected to a member": f"{clients.connections:,}",
         "values in a query": f"{clients.frame_values:,}",
-        "answers that a client does not read": size(clients.answer_bytes),
+        "unread responses per client": size(clients.answer_bytes),
     }
     text += "".join(f"| {what} | {most} |\n" for what, most in limits.items())
     return text + SIZING.format(empty=size(2 * SEGMENT_BYTES))

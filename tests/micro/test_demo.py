@@ -75,7 +75,7 @@ def program(folder, *lines):
 
 def test_micropython_is_the_one_on_path_or_else_that_of_the_checkout(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    with pytest.raises(micropython.NoMicroPython, match="there is no MicroPython; install version 1.25"):
+    with pytest.raises(micropython.NoMicroPython, match="MicroPython was not found; install version 1.25"):
         micropython.find(fetched=tmp_path)
 
     fetched = Path(program(tmp_path / "amd64", "echo micropython 1 25"))

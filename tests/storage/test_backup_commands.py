@@ -87,7 +87,7 @@ def test_people_are_told_what_was_made(made, tmp_path):
     ran = run("restore", tmp_path / "backup", tmp_path / "new", "--members", "n1=host:1, n2")
     assert f"{tmp_path / 'new' / 'n1'}, {tmp_path / 'new' / 'n2'}: cluster " in ran.stderr
     ran = run("snapshot", "import", made / "cluster.backup", tmp_path / "n7")
-    assert "'n7' begins after entry " in ran.stderr
+    assert "'n7' starts after entry " in ran.stderr
     assert run("wal", "verify", tmp_path / "n7").exit_code == 0
 
 

@@ -131,9 +131,7 @@ def test_who_names_the_directory_of_a_cluster_is_told_of_those_in_it(command, li
     ran = CliRunner().invoke(module.command, [name, str(folder.parent), *(word.format(folder) for word in more)])
 
     assert (ran.exit_code, ran.stdout) == (2, "")
-    assert f"{folder.parent} is not a data directory, but contains some: name one of them, as in {folder}" in (
-        ran.stderr
-    )
+    assert f"{folder.parent} is not a data directory, but contains some; choose one, such as {folder}" in (ran.stderr)
 
 
 @pytest.mark.parametrize("missing", ["all", "one"])

@@ -100,7 +100,7 @@ def test_what_cannot_be_recovered_is_refused_with_the_way_out(made, tmp_path):
     refused(
         run("recover", made / "data" / "n3", new, "--yes"), 2, "'n3' is a witness and stores no commands: name the "
     )
-    refused(run("recover", made / "data", new, "--yes"), 2, "contains some: name one of them")
+    refused(run("recover", made / "data", new, "--yes"), 2, "contains some; choose one")
     refused(run("recover", tmp_path / "none", new, "--yes"), 2, "none: No such file or directory")
     refused(run("recover", made / "data" / "n1", made, "--yes"), 2, "exists and is not an empty directory")
     refused(run("recover", made / "data" / "n1", new, "--yes", "--gap", 5), 2, "gap")
@@ -177,12 +177,12 @@ def answered(text, survivor, new):
 @pytest.mark.system
 def test_it_asks_before_it_makes_anything(made, tmp_path):
     survivor, new = made / "data" / "n1", tmp_path / "new"
-    refused(run("recover", survivor, new), 2, "there is no terminal to ask for confirmation; use --yes")
+    refused(run("recover", survivor, new), 2, "cannot ask for confirmation without a terminal; use --yes")
 
     code, told = answered(b"n\n", survivor, new)
     assert (code, new.exists()) == (2, False)
-    assert f"Make a new cluster in {new}? [y/N]" in told
-    assert told.endswith("quorate: nothing was made\n")
+    assert f"Create a new cluster in {new}? [y/N]" in told
+    assert told.endswith("quorate: nothing was created\n")
 
     code, told = answered(b"y\n", survivor, new)
     assert code == 0, told

@@ -63,7 +63,7 @@ def test_servers_get_their_keys_as_a_file_that_the_daemon_reads(files):
     said = files.create("b=192.168.1.12", "--witness", "b", "--server", "n1=192.168.1.2", "--server", "n2=192.168.1.3")
 
     assert files.key("n1", "b") == files.key("b", "n1") != files.key("n2", "b") == files.key("b", "n2")
-    assert "Add to --peers of each: b=udp://192.168.1.12:7400; and to --witnesses: b" in said
+    assert "On each server, add to --peers: b=udp://192.168.1.12:7400; and to --witnesses: b" in said
 
 
 def test_a_board_that_comes_later_is_added_everywhere_and_waits_to_join(files):
@@ -108,7 +108,7 @@ def test_boards_for_a_cluster_that_runs_wait_to_be_added(files):
         (["a=192.168.1.14"], "exists, and nothing is overwritten"),
         (["d=192.168.1.11"], "is the address of several members"),
         (["d=192.168.1.14", "--server", "n1=192.168.1.2"], "can only be a witness"),
-        (["d=192.168.1.14", "--witness", "e"], "there is no such board"),
+        (["d=192.168.1.14", "--witness", "e"], "not one of the boards being created"),
         (["d=192.168.1.14", "d=192.168.1.15"], "d is named twice"),
         (["d"], "must be ID=HOST"),
         (["../d=192.168.1.14"], "must be ID=HOST"),
@@ -116,7 +116,7 @@ def test_boards_for_a_cluster_that_runs_wait_to_be_added(files):
         (["d=a4:cf:12:0b:5e:04"], "must be ID=HOST"),
         (["d=192.168.1.14", "--channel", "6"], "must be like a=a4:cf:12:0b:5e:01"),
         (["d=a4:cf:12:0b:5e:04", "--channel", "6"], "use --channel for all boards, or for none"),
-        (["d=a4:cf:12:0b:5e:04", "--channel", "6", "--server", "n1=192.168.1.2"], "servers do not speak ESP-NOW"),
+        (["d=a4:cf:12:0b:5e:04", "--channel", "6", "--server", "n1=192.168.1.2"], "servers do not support ESP-NOW"),
         ([], "name at least one board"),
     ],
 )

@@ -137,7 +137,7 @@ def test_keys_that_are_not_text(shell):
     assert shell.json("cas", *named, "1", "2") == {"ok": True, **known, "stored": True}
     assert shell.json("delete", *named) == {"ok": True, **known, "deleted": True}
     assert shell("delete", *named, code=1) == "there was no key \\xff\\x00k\n"
-    assert "'k' is not base64" in shell("get", "--key-base64", "k", code=2)
+    assert "'k' is not valid base64" in shell("get", "--key-base64", "k", code=2)
 
     typed = os.fsdecode(b"\xffk")  # as a shell gives it
     shell("put", typed, "1")
@@ -169,9 +169,9 @@ def test_a_backup_of_the_running_cluster(shell, tmp_path):
     assert shell.json("backup", str(file), code=2)["error"] == "FileIsThere"
     assert f"{file}: entry " in shell.run("backup", str(file), "--force").stderr
     assert f"{tmp_path / 'no'}: No such file or directory" in shell("backup", str(tmp_path / "no" / "folder"), code=2)
-    assert "name the FILE for its backup, too" in shell("backup", str(tmp_path), code=2)
-    assert "leave them or DIRECTORY out" in shell("backup", "data/n1", str(file), code=2)
-    assert "name it before FILE" in shell("backup", str(file), "--machine", "actors:KeyValue", code=2)
+    assert "also give the FILE to write the backup to" in shell("backup", str(tmp_path), code=2)
+    assert "cannot be used with DIRECTORY" in shell("backup", "data/n1", str(file), code=2)
+    assert "give DIRECTORY before FILE" in shell("backup", str(file), "--machine", "actors:KeyValue", code=2)
 
     made = CliRunner().invoke(cli, ["restore", str(file), str(tmp_path / "new"), "--members", "n1"])
     assert made.exit_code == 0, made.output
@@ -185,7 +185,7 @@ def test_a_misspelt_variable_is_named_and_a_similar_one_suggested(shell):
 
     assert result.stdout == "ok\n"
     assert result.stderr == (
-        "quorate: nothing reads the environment variable QUORATE_ENDPOINT; did you mean QUORATE_ENDPOINTS?\n"
+        "quorate: unknown environment variable QUORATE_ENDPOINT; did you mean QUORATE_ENDPOINTS?\n"
     )
 
 
@@ -300,7 +300,7 @@ def test_status_and_members(shell, nodes, tmp_path, closing, monkeypatch):
     assert told["ok"]
     assert [node["role"] for node in told["nodes"]].count("leader") == 1
     other = Shell("--endpoints", f"{leader.port.address},127.0.0.1:1")
-    assert "not reached" in other("status", code=1, env={"COLUMNS": "200"})
+    assert "unreachable" in other("status", code=1, env={"COLUMNS": "200"})
     assert other.json("status", code=1)["nodes"][1]["problem"]
 
     assert shell.json("transfer")["leader"] != leader.id
@@ -310,9 +310,9 @@ def test_status_and_members(shell, nodes, tmp_path, closing, monkeypatch):
     there = ("--address", joining.transport.address)
     assert "give --client-endpoint, or both" in shell("member", "add", "n4", code=2)
     nowhere = ("--client-endpoint", "127.0.0.1:1", "--timeout", "0.1")
-    assert "; does it run, with this --client-listen" in shell("member", "add", "n4", *nowhere, code=3)
+    assert "; check that it is running with this --client-listen" in shell("member", "add", "n4", *nowhere, code=3)
     asked = ("member", "add", "n4", "--client-endpoint", joining.port.address)
-    assert "n4 does not know its address for other members; give it with --address" in shell(*asked, code=2)
+    assert "n4 does not know its own peer address; give it with --address" in shell(*asked, code=2)
     assert "is n4" in shell("member", "add", "n5", *there, "--client-endpoint", joining.port.address, code=5)
     added = shell("member", "add", "n4", "--learner", *there, "--client-endpoint", joining.port.address)
     assert added == "n4 is a learner\n"
@@ -331,10 +331,10 @@ def test_status_and_members(shell, nodes, tmp_path, closing, monkeypatch):
 
 def test_status_tells_whom_the_leader_does_not_hear(shell, nodes):
     silent = next(node for node in nodes if node is not leading(nodes))
-    wait_until(lambda: not _remark(shell, "does not hear"))
+    wait_until(lambda: not _remark(shell, "no contact with"))
     silent.stop()
 
-    wait_until(lambda: (_remark(shell, f"does not hear {silent.id}, for ") or "").startswith(leading(nodes).id))
+    wait_until(lambda: (_remark(shell, f"no contact with {silent.id} for ") or "").startswith(leading(nodes).id))
     shell("put", "k", "1")
     wait_until(lambda: _remark(shell, "makes no progress"))
     assert _remark(shell, "makes no progress").startswith(f"{silent.id}: ")

@@ -110,7 +110,7 @@ def test_what_a_file_holds_is_shown_but_for_secrets(keys, tmp_path):
         (["allow", "allowed", "n2", "--role", "king", "--key-file", "n1.key"], "'king' is not one of"),
         (["allow", "allowed", "n2", "--key-file", "n1.key"], "Missing option '--role'"),
         (["allow", "allowed", "n2", "--role", "peer"], "give either --key"),
-        (["allow", "allowed", "n2", "--role", "peer", "--key", "abc"], "a public key has 40 characters"),
+        (["allow", "allowed", "n2", "--role", "peer", "--key", "abc"], "expected a 40-character public key"),
         (["allow", "allowed", "n2", "--role", "peer", "--key-file", "n3.key"], "n3.key: No such file"),
         (["allow", "broken", "n2", "--role", "peer", "--key-file", "n1.key"], "line 1: it must have three parts"),
         (["revoke", "allowed", "tom"], "neither a name nor a key 'tom'; the names are n1"),

@@ -39,7 +39,7 @@ def add(cluster, *ids):
             until(lambda others=others: FEATURE_LEVEL in [one.status["feature_level"] for one in others], "the level")
             place = cluster.members[id].client_address
             refusal = cluster.command("member", "add", id, "--client-endpoint", place, code=5)
-            assert f"its program supports feature levels up to 1, and the cluster is at {FEATURE_LEVEL}" in refusal
+            assert f"its version supports feature levels up to 1, and the cluster is at {FEATURE_LEVEL}" in refusal
             cluster.kill(id)
             del cluster.programs[id]
             cluster.wait_to_join(id)

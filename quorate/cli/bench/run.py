@@ -55,7 +55,7 @@ def cluster(folder: Path | None) -> Iterator[str]:
     """Run three daemons until the context ends; yields their endpoints, separated by commas.
 
     Args:
-        folder: for their data directories, which are deleted at the end; None for the directory for temporary files.
+        folder: for their data directories, which are deleted at the end; None for the temporary directory.
 
     Raises:
         BenchmarkFailed: they do not start.
@@ -99,7 +99,7 @@ def measure(
         progress: called with the completed part, 0 to 1.
 
     Raises:
-        BenchmarkFailed: a client process has failed, or there were no answers.
+        BenchmarkFailed: a client process failed, or there were no answers.
     """
     shares = [outstanding // clients + (i < outstanding % clients) for i in range(clients)]
     processes = [
@@ -150,9 +150,9 @@ def _line(process: subprocess.Popen[bytes]) -> dict[str, Any]:
     try:
         report: dict[str, Any] = json.loads(line)
     except ValueError:
-        raise BenchmarkFailed("a client process has failed") from None
+        raise BenchmarkFailed("a client process failed") from None
     if "error" in report:
-        raise BenchmarkFailed(f"a client process has failed: {report['error']}")
+        raise BenchmarkFailed(f"a client process failed: {report['error']}")
     return report
 
 

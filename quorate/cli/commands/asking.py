@@ -66,7 +66,7 @@ def connected(
 ) -> Iterator[Client]:
     """Yield a client by the options of a command, and more settings; an error ends the command with its exit code."""
     if bool(key_file) != bool(server_key):
-        raise click.UsageError("give --key-file and --server-key together: the client's key, and the keys of the nodes")
+        raise click.UsageError("--key-file (the client's key) and --server-key (the nodes' keys) must be used together")
     for problem in misspelt(VARIABLES):
         complain(problem)
     kind = Client if "gevent" in sys.modules else _PlainClient
@@ -90,7 +90,7 @@ def misspelt(known: Iterable[str]) -> Iterator[str]:
 
             ours = [each.removeprefix(PREFIX) for each in known]
             for near in get_close_matches(name.removeprefix(PREFIX), ours, n=1, cutoff=ALIKE):
-                yield f"nothing reads the environment variable {name}; did you mean {PREFIX}{near}?"
+                yield f"unknown environment variable {name}; did you mean {PREFIX}{near}?"
 
 
 def with_key(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -108,7 +108,7 @@ def _decoded(key: str) -> bytes:
     try:
         return base64.b64decode(key, validate=True)
     except (binascii.Error, ValueError):
-        raise click.UsageError(f"{key!r} is not base64, as --key-base64 says") from None
+        raise click.UsageError(f"{key!r} is not valid base64, which --key-base64 requires") from None
 
 
 class _PlainClient(Client):
@@ -203,7 +203,7 @@ _OPTIONS = (
         default="127.0.0.1:7201",
         show_default=True,
         metavar="HOST:PORT,...",
-        help="The client addresses of one or more members; they name the others.  [QUORATE_ENDPOINTS]",
+        help="Client addresses of one or more members; the rest are discovered.  [QUORATE_ENDPOINTS]",
     ),
     click.option(
         "--key-file",
@@ -218,7 +218,7 @@ _OPTIONS = (
         multiple=True,
         metavar="KEY",
         help="The public key of the nodes: one for all nodes, or one for each endpoint, in the same order."
-        "  [QUORATE_SERVER_KEY, separated by blanks]",
+        "  [QUORATE_SERVER_KEY, separated by spaces]",
     ),
     click.option(
         "--timeout",

@@ -19,9 +19,9 @@ from .asking import connected, fail, with_client_options
 OF_CLIENTS = ("endpoints", "key_file", "server_key", "timeout")
 
 
-@click.command("backup", short_help="Write the data of a cluster, or of one member, to a file.")
+@click.command("backup", short_help="Back up a cluster, or one member, to a file.")
 @click.argument("places", metavar="[DIRECTORY] FILE", nargs=-1, required=True, type=click.Path(path_type=Path))
-@machine_option("needed with DIRECTORY, if the log has commands after the newest snapshot")
+@machine_option("required with DIRECTORY if the log has commands after the latest snapshot")
 @FORCE
 @with_client_options
 def command(
@@ -34,7 +34,7 @@ def command(
     timeout: float,
     as_json: bool,
 ) -> None:
-    """Write the data of a running cluster to FILE, or that of the member with the data directory DIRECTORY.
+    """Back up a running cluster, or the member whose data directory is DIRECTORY, to FILE.
 
     \b
       quorate backup monday.backup --endpoints db1:7201
@@ -43,22 +43,22 @@ def command(
 
     FILE contains the state and the sessions of all clients. It appears only when it is complete.
 
-    A running cluster is asked for every write that it has acknowledged, as of one moment, and goes on meanwhile. If it
-    uses keys, this needs a key with the role admin. --timeout is the time to find a member that has everything; sending
-    it may take longer.
+    The backup of a running cluster is a point-in-time copy with every acknowledged write; the cluster keeps serving
+    meanwhile. If it uses keys, this needs a key with the admin role. --timeout limits the search for an up-to-date
+    member; the transfer may take longer.
 
     With DIRECTORY, the member may be running or down; its directory is only read. The backup holds what this member
     knows. It may lack writes that the other members acknowledged, and it may contain writes that the cluster has not
     committed. If the log has commands after the newest snapshot, --machine must name the state machine of the cluster,
-    which applies them. If only old programs have used DIRECTORY, it does not record the limits of client sessions; the
-    command then assumes the defaults.
+    which applies them. If only old versions have used DIRECTORY, it does not record the client session limits, and the
+    defaults are assumed.
 
     \b
     Exit codes:
       0  FILE is complete
       1  DIRECTORY is damaged
       2  there is nothing to back up, --machine is needed, or a file cannot be read or written
-      3  no member had everything in time, or one was lost before it had sent it
+      3  no up-to-date member was found in time, or the transfer was interrupted
       5  refused; a retry would be refused too
     """
     *directories, file = places
@@ -68,9 +68,9 @@ def command(
         )
     if not directories:
         if machine is not None:
-            raise click.UsageError("--machine is for the data directory of a member; name it before FILE")
+            raise click.UsageError("--machine applies only to a data directory; give DIRECTORY before FILE")
         if file.is_dir():
-            raise click.UsageError(f"{file} is a directory; name the FILE for its backup, too")
+            raise click.UsageError(f"{file} is a directory; also give the FILE to write the backup to")
         with connected(endpoints, key_file, server_key, as_json) as client:
             try:
                 written = client.backup(file, timeout, force=force)
@@ -79,7 +79,7 @@ def command(
     else:
         context = click.get_current_context()
         if any(context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in OF_CLIENTS):
-            raise click.UsageError("--endpoints and its like are for a running cluster; leave them or DIRECTORY out")
+            raise click.UsageError("--endpoints and the other client options cannot be used with DIRECTORY")
         from actors.storage.member_backup import backup_directory  # a running cluster is backed up quicker without it
 
         with ended_by_errors(directories[0], file), progress("reading") as told:

@@ -43,7 +43,7 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
 @click.option("--outstanding", callback=depths, default="1,64,512", show_default=True, metavar="N,...",
               help="Number of requests in flight; one measurement for each number.")  # fmt: skip
 @click.option("--seconds", type=NumberRange(0.1, 3600), default=3.0, show_default=True, metavar="SECONDS",
-              help="Duration of each measurement, after a warm-up of a fifth of that.")  # fmt: skip
+              help="Duration of each measurement; the warm-up adds 20%.")  # fmt: skip
 @click.option("--reads", is_flag=True, help="Measure linearizable reads instead of writes.")
 @click.option("--value-bytes", type=click.IntRange(0, 1024 * 1024), default=128, show_default=True, metavar="BYTES",
               help="Size of each value.")  # fmt: skip
@@ -51,10 +51,10 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
               help="Number of client processes that share the requests.")  # fmt: skip
 @click.option("--endpoints", metavar="HOST:PORT,...",
               help="Measure a running cluster without keys, instead of three daemons on this machine. "
-                   "This writes to it, under keys that begin with the number of requests.")  # fmt: skip
+                   "This writes to it, under keys prefixed with the --outstanding value.")  # fmt: skip
 @click.option("--dir", "folder", type=PathType(exists=True, file_okay=False), metavar="DIR",
-              help="Directory for the data of the daemons; its disk is measured.  "
-                   "[default: the directory for temporary files]")  # fmt: skip
+              help="Directory for the daemons' data, on the disk to measure.  "
+                   "[default: the temporary directory]")  # fmt: skip
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 @signals_as_exceptions()
 def command(
@@ -71,7 +71,7 @@ def command(
 
     Starts three daemons on this machine, which sync every write, and clients in processes of their own. A client sends
     the next request as soon as one is answered, so the given number is always in flight. Latencies are those that
-    clients see. Results depend on the machine: compare only numbers of the same run.
+    clients see. Results depend on the machine: only compare numbers from the same run.
 
     \b
       quorate bench
@@ -81,7 +81,7 @@ def command(
     Exit codes:
       0  all measurements succeeded
       1  a measurement failed
-      2  wrong command line
+      2  usage error
     """
     found: list[Measured] = []
     console = Console(stderr=True)

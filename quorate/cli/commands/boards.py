@@ -22,13 +22,13 @@ PORT = 7400  # where none is given
 
 @click.group("boards")
 def command() -> None:
-    """Create the files with which MicroPython boards form a cluster.
+    """Create the configuration files for a cluster of MicroPython boards.
 
     \b
       quorate boards create --directory mesh a=192.168.1.11 b=192.168.1.12 c=192.168.1.13
 
-    Boards reach each other, and servers, by UDP, or each other by ESP-NOW. Each pair shares a secret key, by which both
-    know the datagrams of the other. Keys do not encrypt: who can listen in the network can read what is sent.
+    Boards talk to each other over UDP or ESP-NOW, and to servers over UDP. Each pair shares a secret key that
+    authenticates its datagrams. Traffic is not encrypted: anyone on the network can read it.
     """
 
 
@@ -48,11 +48,11 @@ def command() -> None:
     multiple=True,
     help="A server of the cluster, with the address of its --listen-udp; can be repeated.",
 )
-@click.option("--join", is_flag=True, help="The cluster runs already, and the boards wait to be added to it.")
+@click.option("--join", is_flag=True, help="Make the boards wait to be added to a running cluster.")
 @click.option(
     "--channel",
     type=click.IntRange(1, 13),
-    help="Boards with an ESP32 reach each other by ESP-NOW on this channel; HOST is the hardware address of each.",
+    help="Use ESP-NOW on this channel (ESP32 only); HOST is then each board's MAC address.",
 )
 def create(
     boards: tuple[str, ...],
@@ -62,13 +62,13 @@ def create(
     join: bool,
     channel: int | None,
 ) -> None:
-    """Create the settings of boards, with a new key for each pair.
+    """Create each board's configuration, with a new key for each pair of members.
 
     Each board gets the file DIRECTORY/ID/board.json, which must be copied to it, and each server the file
     DIRECTORY/ID/board-keys for its option --board-keys. The port is 7400 if none is given. Only you can read the files.
 
-    Called again with the same directory, this adds members: copy all files again, start the new boards, then add them
-    to the cluster. What you have changed in the files stays.
+    To add members, run it again with the same directory: copy all files again, start the new boards, then add them to
+    the cluster. Your edits to the files are kept.
 
     In a cluster with servers, boards can only be witnesses:
 
@@ -85,10 +85,10 @@ def create(
     \b
     Exit codes:
       0  created
-      2  wrong command line, or a member exists already; nothing has changed
+      2  usage error, or a member exists already; nothing has changed
     """
     if channel and servers:
-        raise click.UsageError("servers do not speak ESP-NOW: leave out --channel, or --server")
+        raise click.UsageError("servers do not support ESP-NOW; remove --channel or --server")
     new: dict[str, NewMember] = {}
     for given, is_server in [(text, False) for text in boards] + [(text, True) for text in servers]:
         id, member = _by_radio(given, channel, witnesses) if channel else _member(given, is_server, witnesses)
@@ -99,7 +99,7 @@ def create(
         raise click.UsageError("name at least one board, as ID=HOST")
     for id in witnesses:
         if id not in new or new[id].is_server:
-            raise click.UsageError(f"--witness {id}: there is no such board among the new ones")
+            raise click.UsageError(f"--witness {id}: not one of the boards being created")
     try:
         mesh = Mesh(directory)
         is_new = mesh.is_new
@@ -120,11 +120,11 @@ def _explain_servers(boards: dict[str, NewMember], found: bool) -> None:
     click.echo(f"Start each server with --listen-udp 0.0.0.0:{PORT} and its file as --board-keys.")
     if found:
         peers = ",".join(f"{id}={member.address}" for id, member in boards.items())
-        click.echo(f"Add to --peers of each: {peers}; and to --witnesses: {','.join(boards)}")
+        click.echo(f"On each server, add to --peers: {peers}; and to --witnesses: {','.join(boards)}")
         return
     for id, member in boards.items():
         told = f"--witness --address {member.address} --incarnation …"
-        click.echo(f"Once {id} runs: quorate member add {id} {told}, as its status() says.")
+        click.echo(f"Once {id} is running: quorate member add {id} {told} (from its status()).")
 
 
 def _member(text: str, is_server: bool, witnesses: tuple[str, ...]) -> tuple[str, NewMember]:

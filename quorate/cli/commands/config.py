@@ -37,8 +37,8 @@ def show(as_json: bool, **flags: Any) -> None:
     Takes the same flags, environment variables and file. Flags override environment variables, which override the file,
     which overrides the defaults. Keys are never shown, only the paths of their files.
 
-    This only checks the settings. Whether the key files, the data directory, the state machine and the ports can be
-    used shows when the daemon starts, and so does a setting that only a new directory or a daemon without keys needs.
+    This only checks the settings. The key files, the data directory, the state machine and the ports are checked when
+    the daemon starts. So are the settings required only for a new directory or for a daemon without keys.
 
     \b
       quorate config show --config node.toml

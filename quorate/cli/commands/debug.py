@@ -22,9 +22,9 @@ _cluster = click.option(
 
 @click.group("debug")
 def command() -> None:
-    """Look into running daemons, and change how much they log.
+    """Inspect running daemons and change their log level.
 
-    If the cluster uses keys, this needs a key with the role admin.
+    If the cluster uses keys, this needs a key with the admin role.
 
     \b
       quorate debug dump --endpoints db1:7201 > n1.json
@@ -32,9 +32,9 @@ def command() -> None:
 
     \b
     Exit codes:
-      0  all asked daemons have answered
-      1  one of them has not; the others have
-      2  wrong command line
+      0  every daemon answered
+      1  at least one daemon did not answer
+      2  usage error
     """
 
 
@@ -42,13 +42,11 @@ def command() -> None:
 @_cluster
 @asks
 def dump(client: Client, timeout: float, as_json: bool, cluster: bool) -> None:
-    """Print what helps to find out why a daemon does what it does, as JSON.
+    """Print a daemon's internal state as JSON, for troubleshooting.
 
-    That is its status and settings, what waits in its mailboxes, what is under way to each follower, its timers, the
-    stacks of its threads, when its event loop was blocked, and its last 1,000 events. Keys, values and secret keys are
-    never in it.
-
-    A member that fails leaves the same in its data directory, in crash.json.
+    The dump has its status and settings, its mailbox queues, the messages in flight to each follower, its timers,
+    thread stacks, event loop stalls, and its last 1,000 events. It never contains stored keys, values or secret keys. A
+    member that fails writes the same dump to crash.json in its data directory.
     """
     found = client.debug_dump(timeout, cluster=_asks_all(cluster))
     nodes = [
@@ -64,7 +62,7 @@ def dump(client: Client, timeout: float, as_json: bool, cluster: bool) -> None:
 @_cluster
 @asks
 def log_level(client: Client, timeout: float, as_json: bool, level: str | None, cluster: bool) -> None:
-    """Log from LEVEL on, until the daemon restarts. Without LEVEL, show the level in force."""
+    """Set the log level until the daemon restarts. Without LEVEL, show the current level."""
     found = client.log_level(level, timeout, cluster=_asks_all(cluster))
     if as_json:
         nodes = [{"endpoint": each.endpoint, "problem": each.problem, "level": each.value} for each in found]
@@ -72,7 +70,7 @@ def log_level(client: Client, timeout: float, as_json: bool, level: str | None, 
     else:
         for each in found:
             if each.problem is None:
-                click.echo(f"{each.endpoint} logs from {one_line(each.value)} on")
+                click.echo(f"{each.endpoint} logs at level {one_line(each.value)}")
             else:
                 complain(f"{each.endpoint}: {each.problem}")
     sys.exit(0 if _is_complete(found) else NO)

@@ -24,8 +24,8 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes) -> None:
     Exit codes:
       0  deleted
       1  there was no such key
-      2  wrong command line
-      3  not done in time; nothing has changed
+      2  usage error
+      3  timed out; nothing was changed
       4  outcome unknown: it may have been deleted, or may still be
       5  refused; a retry would be refused too
     """

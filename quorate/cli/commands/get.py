@@ -27,18 +27,20 @@ STDOUT = "-"
     type=click.Choice([LINEARIZABLE, LEASE, STALE]),
     default=LINEARIZABLE,
     show_default=True,
-    help="linearizable: the newest value, confirmed by a majority; lease: the same without asking a majority, if "
-    "clocks can be trusted; stale: what one node has.",
+    help="linearizable: the newest value, confirmed by a majority; lease: the same without the quorum round trip, if "
+    "clocks can be trusted; stale: one node's local value.",
 )
 @click.option("--node", metavar="ID", help="Node to ask, with --consistency stale.  [default: any]")
 @click.option("--prefix", is_flag=True, help="Print all keys that begin with KEY; an empty KEY matches every key.")
-@click.option("--raw", is_flag=True, help="Print the exact bytes of the value, without a line end, even to a terminal.")
+@click.option(
+    "--raw", is_flag=True, help="Print the exact bytes of the value, without a trailing newline, even to a terminal."
+)
 @click.option(
     "-o",
     "--output",
     metavar="FILE",
     type=PathType(str, dir_okay=False, allow_dash=True),
-    help="Write the exact bytes of the value to FILE. Without such a key, FILE stays as it is.",
+    help="Write the exact bytes of the value to FILE. If the key does not exist, FILE is left unchanged.",
 )
 @asks
 def command(
@@ -54,12 +56,12 @@ def command(
 ) -> None:
     """Print the value of KEY.
 
-    Files and pipes receive the bytes and a line end; with --raw or -o FILE, exactly the bytes. On a terminal, control
+    Files and pipes receive the bytes and a newline; with --raw or -o FILE, exactly the bytes. On a terminal, control
     characters are escaped unless --raw is given.
 
-    With --prefix, each key is a line "KEY VALUE", in order of the keys, with unprintable characters escaped. Many keys
-    take several reads, of at most 1,000 keys or 1 MiB each, and each is printed at once. --json prints one object in
-    the end; its "revision" is that of the last read.
+    With --prefix, each key is a line "KEY VALUE", in key order, with unprintable characters escaped. Results are read
+    in pages of at most 1,000 keys or 1 MiB, and printed as they arrive. --json prints one object at the end; its
+    "revision" is that of the last read.
 
     \b
       quorate get color
@@ -70,7 +72,7 @@ def command(
     Exit codes:
       0  found
       1  there is no such key
-      2  wrong command line, or FILE cannot be written
+      2  usage error, or FILE cannot be written
       3  no answer in time
       5  refused; a retry would be refused too
     """

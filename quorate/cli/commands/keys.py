@@ -23,12 +23,12 @@ from . import tables
 from .settings_options import refuse
 
 FILE = PathType(dir_okay=False)
-AGAIN = "Copy the list to all hosts, and make every member read it again: kill -HUP its process."
+AGAIN = "Copy the list to all hosts, then reload it on every member with kill -HUP."
 
 
 @click.group("keys")
 def command() -> None:
-    """Create keys, and manage the list of allowed ones.
+    """Create keys and manage the allow-list.
 
     Every member and client has a file with its secret key. The file never leaves its host, and only its owner may read
     it. One allow-list, the same on all members, has the public keys and their roles:
@@ -96,7 +96,7 @@ def show(file: Path, as_json: bool) -> None:
     \b
     Exit codes:
       0  shown
-      2  FILE is neither, or others than its owner can read the secret key
+      2  FILE is neither, or the secret key is readable by other users
     """
     with _errors_in_one_line():
         try:
@@ -151,7 +151,7 @@ def allow(allowed: Path, name: str, roles: tuple[str, ...], key: str | None, key
         raise click.UsageError("give either --key or --key-file")
     if key is not None and not is_key(key):
         raise click.BadParameter(
-            "a public key has 40 characters, as quorate keys generate prints them", param_hint="--key"
+            "expected a 40-character public key, as printed by quorate keys generate", param_hint="--key"
         )
     with _errors_in_one_line():
         public = KeyPair.load(key_file).public if key_file is not None else str(key)

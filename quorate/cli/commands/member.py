@@ -16,7 +16,7 @@ from raft.errors import InvalidChange
 from . import tables
 from .asking import as_cell, asks, tell
 
-_AT_NEW_NODE = "does it run, with this --client-listen, and with the key of --node-key if there are keys?"
+_AT_NEW_NODE = "check that it is running with this --client-listen and, if keys are used, that --node-key is its key"
 LOOK_S = 2.0  # for finding the leader before a member is added or removed
 
 
@@ -24,7 +24,7 @@ LOOK_S = 2.0  # for finding the leader before a member is added or removed
 def command() -> None:
     """Show and change the members of a cluster.
 
-    If the cluster uses keys, changes need a key with the role admin.
+    If the cluster uses keys, changes need a key with the admin role.
 
     \b
       quorate member list
@@ -34,8 +34,8 @@ def command() -> None:
     \b
     Exit codes:
       0  done
-      2  wrong command line
-      3  not done in time; nothing has changed
+      2  usage error
+      3  timed out; nothing was changed
       4  outcome unknown: it may have been done, or may still be
       5  refused; a retry would be refused too
     """
@@ -62,7 +62,7 @@ def list_members(client: Client, timeout: float, as_json: bool) -> None:
         tell(as_json, {"members": members}, "")
         return
     table = Table()
-    for column in ("member", "part", "leads", "priority", "address"):
+    for column in ("member", "role", "leads", "priority", "address"):
         table.add_column(column, overflow="fold")
     for member in members:
         part = f"{member['part']}, witness" if member["witness"] else member["part"]
@@ -79,10 +79,10 @@ def list_members(client: Client, timeout: float, as_json: bool) -> None:
 @click.option(
     "--address",
     metavar="HOST:PORT",
-    help="Address for other members, if the node does not report one; udp://HOST:PORT of a board.",
+    help="Peer address, if the node does not report one; for a board, udp://HOST:PORT.",
 )
 @click.option("--incarnation", metavar="HEX",
-              help="Incarnation of its storage, from its status, if the node cannot be asked.")  # fmt: skip
+              help="Incarnation of its storage, from its status, if the node cannot be queried.")  # fmt: skip
 @click.option("--learner", is_flag=True, help="Add it as a learner, which receives the log but does not vote.")
 @click.option(
     "--witness",
@@ -106,10 +106,10 @@ def add(
     witness: bool,
     priority: int,
 ) -> None:
-    """Add the node ID, which must run with --join.
+    """Add node ID, which must be running with --join.
 
-    The node first receives the data, then becomes a voter. If that takes longer than --timeout, the command ends with
-    exit code 4, and the leader continues.
+    The node first receives the data, then becomes a voter. If that takes longer than --timeout, the command exits with
+    code 4, and the leader continues the change.
 
     \b
       quorate member add n4 --client-endpoint db4:7201
@@ -127,7 +127,7 @@ def add(
             )
         witness = witness or bool(joining.get("made_as_witness"))
         if address is None:
-            raise click.UsageError(f"{id} does not know its address for other members; give it with --address")
+            raise click.UsageError(f"{id} does not know its own peer address; give it with --address")
     if incarnation is None or address is None:
         raise click.UsageError("give --client-endpoint, or both --address and --incarnation")
     try:
@@ -142,7 +142,7 @@ def add(
 @click.argument("id")
 @asks
 def remove(client: Client, timeout: float, as_json: bool, id: str) -> None:
-    """Remove the member ID, which may be down, or the leader.
+    """Remove member ID, even if it is down or is the leader.
 
     ID can also be written as `quorate member list` prints it, with unprintable characters escaped.
     """
@@ -187,7 +187,7 @@ def _leader(client: Client, timeout: float) -> dict[str, Any]:
     statuses = client.status(timeout, cluster=True)
     leading = [found.node for found in statuses if found.node is not None and found.node["role"] == "leader"]
     if not leading:
-        answers = {found.endpoint: found.problem or "does not lead" for found in statuses}
+        answers = {found.endpoint: found.problem or "not the leader" for found in statuses}
         raise Unavailable("no leader was found", timeout, answers)
     return max(leading, key=lambda node: int(node["term"]))
 
@@ -196,7 +196,7 @@ def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout:
     """Return the status of a node that waits to be added."""
     found = client.status_of(endpoint, timeout, server_key=key)
     if found.node is None:
-        raise Unavailable("the new node was not reached", timeout, {endpoint: str(found.problem)}, _AT_NEW_NODE)
+        raise Unavailable("cannot reach the new node", timeout, {endpoint: str(found.problem)}, _AT_NEW_NODE)
     if found.node["id"] != id:
         raise InvalidChange(id, f"the node at {endpoint} is {found.node['id']}")
     return found.node
@@ -207,8 +207,8 @@ def _check_program(client: Client, timeout: float, joining: dict[str, Any]) -> N
     with suppress(Unavailable):  # the cluster checks this too
         level, supported = _leader(client, timeout)["feature_level"], joining["supported_level"]
         if supported < level:
-            reason = f"its program supports feature levels up to {supported}, and the cluster is at {level}"
-            raise InvalidChange(joining["id"], f"{reason}: start it with the program that the members run")
+            reason = f"its version supports feature levels up to {supported}, and the cluster is at {level}"
+            raise InvalidChange(joining["id"], f"{reason}: upgrade it to the version that the members run")
 
 
 def _ids(configuration: dict[str, Any]) -> list[str]:

@@ -41,7 +41,7 @@ GAP = click.option(
     type=int,
     default=SKIPPED,
     metavar="N",
-    help="How many indexes and terms to skip, and at least how many revisions and leases.  "
+    help="Number of indexes and terms to skip; revisions and lease ids skip at least as many.  "
     f"[default and minimum: {SKIPPED:,}]",
 )
 HELP_ON_MACHINES = "as in --machine actors:KeyValue, or --machine my_module:MyMachine"
@@ -158,11 +158,11 @@ def _no_data_directory(directory: Path, error: Exception) -> str:
     """Explain that this is not a data directory; if it contains some, as that of a cluster does, suggest one."""
     members = sorted(file.parent for file in directory.glob(f"*/{IDENTITY}")) if directory.is_dir() else []
     if members:
-        return f"{directory} is not a data directory, but contains some: name one of them, as in {members[0]}"
+        return f"{directory} is not a data directory, but contains some; choose one, such as {members[0]}"
     if isinstance(error, OSError):
         if directory.is_dir():
             return f"{error.filename}: {error.strerror}"
-        return f"{directory}: {error.strerror}; name the data directory of a node, as in data/n1"
+        return f"{directory}: {error.strerror}; give a node's data directory, such as data/n1"
     return f"{directory}: {error}"
 
 

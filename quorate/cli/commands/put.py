@@ -30,8 +30,8 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, value: st
     \b
     Exit codes:
       0  stored
-      2  wrong command line
-      3  not done in time; nothing has changed
+      2  usage error
+      3  timed out; nothing was changed
       4  outcome unknown: it may have been stored, or may still be
       5  refused; a retry would be refused too
     """

@@ -30,13 +30,13 @@ from .offline import (
 )
 
 
-@click.command("recover", short_help="Make a new cluster from one survivor when a majority is lost.")
+@click.command("recover", short_help="Create a new cluster from one survivor when a majority is lost.")
 @click.argument("survivor", type=DIRECTORY)
 @click.argument("directory", type=DIRECTORY)
 @members_option(
     "The members of the new cluster, with addresses.  [default: the survivor, at its old address]", required=False
 )
-@machine_option("needed unless it is the key-value store")
+@machine_option("required unless it is the key-value store")
 @GAP
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @JSON
@@ -49,7 +49,7 @@ def command(
     yes: bool,
     as_json: bool,
 ) -> None:
-    """Make a new cluster in DIRECTORY from the stopped member with the data directory SURVIVOR.
+    """Create a new cluster in DIRECTORY from SURVIVOR, the data directory of a stopped member.
 
     \b
       quorate recover data/n1 recovered
@@ -57,9 +57,9 @@ def command(
 
     This is the last resort after a majority of the members is lost for good. If they may come back, wait for them: a
     majority continues by itself and loses nothing. If several members are left, choose the one with the highest term
-    and, among those, the highest entry. The command prints both before it asks for confirmation.
+    and, among those, the highest log index. The command prints both before it asks for confirmation.
 
-    Writes that the lost members acknowledged without the survivor are lost. The whole log of the survivor counts, even
+    Writes that the lost members acknowledged without the survivor are lost. The survivor's whole log is kept, even
     entries that the cluster had not committed. SURVIVOR is only read; keep it until the new cluster works.
 
     The new cluster has an id of its own and refuses members of the old one, which must join with empty directories.
@@ -98,9 +98,9 @@ def _say_losses(node: str, stored: Snapshot) -> None:
 def _ask(directory: Path) -> None:
     """End the command unless the user confirms."""
     if not sys.stdin.isatty():
-        end(UNUSABLE, "nothing was made: there is no terminal to ask for confirmation; use --yes to confirm")
-    if not click.confirm(f"Make a new cluster in {directory}?", err=True):
-        end(UNUSABLE, "nothing was made")
+        end(UNUSABLE, "nothing was created: cannot ask for confirmation without a terminal; use --yes to confirm")
+    if not click.confirm(f"Create a new cluster in {directory}?", err=True):
+        end(UNUSABLE, "nothing was created")
 
 
 def _say_next_steps(directory: Path, snapshot: Snapshot) -> None:

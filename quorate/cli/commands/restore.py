@@ -13,40 +13,40 @@ from actors.storage.bootstrap import restore
 from .offline import DIRECTORY, FILE, GAP, JSON, ended_by_errors, machine_option, members_option, progress, say_cluster
 
 
-@click.command("restore", short_help="Make a new cluster from a backup.")
+@click.command("restore", short_help="Create a new cluster from a backup.")
 @click.argument("file", type=FILE)
 @click.argument("directory", type=DIRECTORY)
 @members_option(
     "The members of the new cluster; with addresses, unless all nodes run in one process.",
     required=True,
 )
-@machine_option("needed if it has a method skip_numbers, and for a key-value store that is empty")
+@machine_option("required if it defines skip_numbers, and for an empty key-value store")
 @GAP
 @JSON
 def command(
     file: Path, directory: Path, members: dict[str, str], machine: Callable[[], Any] | None, gap: int, as_json: bool
 ) -> None:
-    """Make a new cluster from the backup FILE: a data directory for each member, in DIRECTORY.
+    """Create a new cluster from the backup FILE: a data directory for each member, in DIRECTORY.
 
     \b
       quorate restore monday.backup new --members n1,n2,n3
 
-    A program then continues with LocalCluster(directory="new").
+    To open the result from Python, use LocalCluster(directory="new").
 
     The new cluster has the state and the client sessions of the backup. Writes after the backup are lost. It has an id
     of its own and refuses members of the old cluster, which must join with empty directories. Make sure that the old
     cluster serves no clients.
 
     Indexes, terms, revisions and leases continue after a gap of 100,000,000. Revisions and leases also skip ahead to
-    this host's clock, in microseconds, so that none is given out again, even if another backup was restored before.
+    this host's clock, in microseconds, so that none is reused, even if another backup was restored before.
     Make sure that the clock is right. A client that watches keys from an earlier revision gets the error Compacted and
     must read them again.
 
     DIRECTORY must be empty or not exist. It appears only when it is complete. All members are voters; add witnesses and
-    learners when the cluster runs.
+    learners once the cluster is running.
 
-    Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a backup, 2 when a newer program has written
-    it, the members are invalid, or a file cannot be read or written.
+    Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a backup, 2 when a newer version of Quorate
+    wrote it, the members are invalid, or a file cannot be read or written.
     """
     with ended_by_errors(file, directory), progress("restoring") as told:
         snapshot = restore(file, directory, members, told, machine=machine, gap=gap)

@@ -47,17 +47,17 @@ def command(maelstrom: bool, **flags: Any) -> None:
     variable, and a variable the file. quorate config show prints the settings and where each comes from.
 
     The first SIGTERM or Ctrl-C shuts down cleanly: the member hands over leadership, answers pending requests and syncs
-    its data. The second ends it at once. SIGHUP reads the allow-list again. systemd is notified when the member can
+    its data. A second signal exits immediately. SIGHUP reloads the allow-list. systemd is notified when the member can
     serve (Type=notify).
 
     \b
     Exit codes:
       0         clean shutdown
-      1         the node failed while it ran; the last line says why
-      2         wrong settings or keys
-      3         the data directory is in use, damaged, not ours, or too new
+      1         the node failed while running; the last log line says why
+      2         invalid settings or keys
+      3         the data directory is in use, damaged, foreign, or too new
       4         a port is in use
-      130, 143  ended at once, by a second Ctrl-C or SIGTERM, or while it started
+      130, 143  killed by a second Ctrl-C or SIGTERM, or by one during startup
     """
     given = gathered(flags)
     service: Service | MaelstromService

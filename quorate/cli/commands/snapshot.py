@@ -122,7 +122,7 @@ def verify(directory: Path) -> None:
 @FORCE
 @JSON
 def export(directory: Path, file: Path, force: bool, as_json: bool) -> None:
-    """Copy the newest snapshot of DIRECTORY to FILE, and check it meanwhile.
+    """Copy the newest snapshot of DIRECTORY to FILE, verifying it while copying.
 
     FILE appears only when it is complete. It lacks the commands after the snapshot; quorate backup includes them.
 
@@ -148,13 +148,13 @@ def export(directory: Path, file: Path, force: bool, as_json: bool) -> None:
         say(f"{file}: entry {written.snapshot.index:,}, {written.size_bytes:,} bytes")
 
 
-@command.command("import", short_help="Begin a new member from a snapshot.")
+@command.command("import", short_help="Seed a new member from a snapshot.")
 @click.argument("file", type=FILE)
 @click.argument("directory", type=DIRECTORY)
 @click.option("--node", help="The id of the new member.  [default: the name of DIRECTORY]")
 @JSON
 def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> None:
-    """Create the data directory DIRECTORY for a new member that begins with the snapshot FILE instead of an empty log.
+    """Create DIRECTORY for a new member that starts from the snapshot FILE instead of an empty log.
 
     Then add the member to the cluster from which the snapshot was taken, as in LocalCluster.add("n4"). The leader sends
     it only what came after the snapshot, so a large state need not travel over the network.
@@ -163,8 +163,8 @@ def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> Non
     replace a member that has lost its directory, and with it its votes and acknowledgements, remove it first and take a
     new snapshot. To make a new cluster after a majority is lost, use quorate restore.
 
-    Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a snapshot, 2 when this member cannot begin
-    with it, or a file cannot be read or written.
+    Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a snapshot, 2 when this member cannot start
+    from it, or a file cannot be read or written.
     """
     with ended_by_errors(file, directory), progress("importing") as told:
         check_is_vacant(directory)
@@ -173,7 +173,7 @@ def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> Non
     if as_json:
         click.echo(json.dumps({"directory": str(directory), "node": node, "index": snapshot.index}))
     else:
-        say(f"{directory}: {node!r} begins after entry {snapshot.index:,}")
+        say(f"{directory}: {node!r} starts after entry {snapshot.index:,}")
 
 
 def _names(disk: ReadableDirectory) -> list[str]:

@@ -38,25 +38,25 @@ _COLUMNS = ("node", "endpoint", "role", "term", "commit", "applied", "lag", "con
 @click.option("--cluster", is_flag=True, help="Ask all members, not only --endpoints.  [default without --endpoints]")
 @asks
 def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster: bool) -> None:
-    """Show the role and log of each node, and what is wrong.
+    """Show each node's role, log position and problems.
 
     \b
     Columns:
       lag      entries of the leader that the node has not applied
-      contact  time since the node certainly had everything acknowledged
+      contact  time since the node was last known to be up to date
       disk     size of its data directory
 
     Problems follow below the table, one per line. They include problems of members that were not asked, as far as the
-    leader knows them. --watch with --json prints one object per second, each in a line.
+    leader knows them. --watch with --json prints one object per second, one per line.
 
     \b
       quorate status --endpoints db1:7201,db2:7201,db3:7201
 
     \b
     Exit codes:
-      0  all asked nodes answer, and one of them leads
-      1  an asked node does not answer, or none of them leads
-      2  wrong command line
+      0  every queried node answered, and one is the leader
+      1  a queried node did not answer, or none is the leader
+      2  usage error
     """
     source = click.get_current_context().get_parameter_source("endpoints")
     cluster = cluster or source is ParameterSource.DEFAULT
@@ -137,7 +137,7 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
 def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
     node, endpoint = each.node, as_cell(each.endpoint)
     if node is None:
-        return ["?", endpoint, "[red]not reached[/red]", *"-" * 6]
+        return ["?", endpoint, "[red]unreachable[/red]", *"-" * 6]
     if node["role"] == "down":
         return [as_cell(node["id"]), endpoint, "[red]down[/red]", *"-" * 6]
     leads = node is leading
@@ -177,7 +177,7 @@ def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster
         yield [
             as_cell(id),
             as_cell(address) if is_board(address) else "not known yet",
-            "[red]not heard[/red]" if _is_missed(follower, leading) else role,
+            "[red]no contact[/red]" if _is_missed(follower, leading) else role,
             *"---",
             f"{max(0, leading['commit_index'] - follower['match_index']):,}",
             _ago(follower["silent_ms"]),
@@ -194,18 +194,18 @@ def _role(node: dict[str, Any]) -> str:
 def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
     node = each.node
     if node is None:
-        return [each.problem or "not reached"]
+        return [each.problem or "unreachable"]
     problems = []
     if node.get("why_not_ready"):
         problems.append(node["why_not_ready"])
     if node.get("disk_full"):
         problems.append("the disk is full")
     if node.get("snapshot_failure"):
-        problems.append(f"the log grows, because its state machine gives no snapshot: {node['snapshot_failure']}")
+        problems.append(f"the log keeps growing because snapshots fail: {node['snapshot_failure']}")
     if node.get("diverged"):
         problems.append(f"replicas have diverged: the state of {', '.join(node['diverged'])} differs; see the runbook")
     if node.get("transfer"):
-        problems.append(f"hands over to {node['transfer']}")
+        problems.append(f"transferring leadership to {node['transfer']}")
     sessions = node.get("sessions")
     if node["role"] == "leader" and sessions and sessions["open"] >= CROWDED * sessions["most"]:
         problems.append(f"{sessions['open']:,} of at most {sessions['most']:,} client sessions are in use")
@@ -214,7 +214,7 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
     followers = [] if leading is None else leading["followers"]
     if node is leading:
         problems += [
-            f"does not hear {follower['id']}, for {_ago(follower['silent_ms'])}"
+            f"no contact with {follower['id']} for {_ago(follower['silent_ms'])}"
             for follower in followers
             if _is_missed(follower, node)
         ]

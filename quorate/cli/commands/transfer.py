@@ -15,16 +15,16 @@ from .asking import asks, tell
 def command(client: Client, timeout: float, as_json: bool, target: str | None) -> None:
     """Transfer leadership to TARGET, or to the best successor.
 
-    Writes wait meanwhile, for about an election timeout at most. If the cluster uses keys, this needs a key with the
-    role admin.
+    Writes pause for up to about one election timeout. If the cluster uses keys, this needs a key with the
+    admin role.
 
     \b
       quorate transfer n2
 
     \b
     Exit codes:
-      0  another member leads
-      2  wrong command line
+      0  leadership was transferred
+      2  usage error
       3  no leader was found in time
       4  outcome unknown
       5  refused, or the target did not take over

@@ -52,7 +52,7 @@ def verify(directory: Path, as_json: bool) -> None:
     acknowledged; the node removes it. A damaged snapshot counts as damage even if an older one can take its place.
 
     Exit code 0 when all is intact (with or without a torn tail), 1 when something is damaged, 2 when DIRECTORY is not a
-    data directory or a newer program has written it.
+    data directory or a newer version of Quorate wrote it.
     """
     damage: DamagedStorage | None = None
     found: Recovered | None = None
@@ -164,14 +164,14 @@ def dump(directory: Path, as_json: bool) -> None:
         _end_by_damage(directory)
 
 
-@command.command(short_help="Skip a command that stops every member.")
+@command.command(short_help="Skip a command that crashes every member.")
 @click.argument("directory", type=DIRECTORY)
 @click.argument("receipts", metavar="RECEIPT...", nargs=-1, required=True)
 @click.option("--without", metavar="ID", multiple=True, help="A member that is lost, or never received the entry.")
 def skip(directory: Path, receipts: tuple[str, ...], without: tuple[str, ...]) -> None:
     """Make the stopped member of DIRECTORY skip a command that its state machine cannot apply.
 
-    Each member logs a RECEIPT when it stops at the command. Pass those of all members, which show that none has applied
+    Each member logs a RECEIPT when it stops at the command. Pass every member's receipt, as proof that none has applied
     it. Do this in every member's directory before you start any of them.
 
     Exit code 0, or 1 when the directory is damaged, or 2 when nothing was changed for another reason.

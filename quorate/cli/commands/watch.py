@@ -29,7 +29,7 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, prefix: b
 
     Lines are "REVISION put KEY VALUE" or "REVISION delete KEY", with unprintable characters escaped. With --json each
     line is an object; "value" is null for a deletion. The watch survives restarts of nodes and changes of leader, and
-    prints every change exactly once. --timeout limits only the start.
+    prints every change exactly once. --timeout applies only to setting it up.
 
     \b
       quorate watch color
@@ -37,12 +37,12 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, prefix: b
 
     \b
     Exit codes:
-      2    wrong command line
+      2    usage error
       3    no answer in time
-      4    outcome unknown: the cluster may not have started to count changes
+      4    outcome unknown: the cluster may not have started tracking revisions
       5    refused, for instance because changes from revision N on are gone
-      130  ended by Ctrl-C
-      141  the reader of the output has closed it
+      130  interrupted by Ctrl-C
+      141  the output pipe was closed
     """
     wanted = {"prefix": key} if prefix else {"key": key}
     with client.watch(**wanted, from_revision=from_revision, timeout=timeout) as watch:

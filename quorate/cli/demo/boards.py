@@ -105,7 +105,7 @@ class _Play:
 
     async def play(self) -> None:
         """Run all steps."""
-        self._report.step("Five boards start", "Each is a MicroPython process that runs the program of a board:")
+        self._report.step("Five boards start", "Each is a MicroPython process that runs the same code as a real board:")
         for board in self._boards:
             await board.start()
             self._console.print(f"  {board.id}: process {board.pid}", style="dim", highlight=False)
@@ -116,7 +116,7 @@ class _Play:
 
         self.writers = [asyncio.create_task(self._write_on(board)) for board in self._boards]
         await self._write()
-        self._report.step("All five take writes", "Those that do not lead send them to the leader.")
+        self._report.step("All five take writes", "Followers forward them to the leader.")
         self._report.check(True, f"{len(self._acknowledged)} writes were acknowledged: a majority has them in flash")
         await self._pause()
 
@@ -146,7 +146,7 @@ class _Play:
 
     async def _come_back(self, victims: list[BoardProcess]) -> None:
         names = " and ".join(victim.id for victim in victims)
-        self._report.step(f"{names} return", "They start from their flash, and receive what they missed.")
+        self._report.step(f"{names} return", "They restart from flash and catch up.")
         for victim in victims:
             await victim.start()
         await self._write()
@@ -158,7 +158,7 @@ class _Play:
         await self._pause()
 
     async def _read_back(self) -> None:
-        self._report.step("Everything is read back", "For each read a majority confirms that the value is the newest.")
+        self._report.step("Everything is read back", "Each read is linearizable: a majority confirms it.")
         wanted = self._acknowledged | self._unknown
         read = await self._read(list(wanted))
         lost = [key for key, value in self._acknowledged.items() if read[key] != value]

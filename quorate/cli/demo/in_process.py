@@ -42,9 +42,9 @@ def run(console: Console, *, machine: Callable[[], KeyValue] = KeyValue, pace_s:
         finally:
             demo.stop()  # before the cluster closes, which would make the writes fail
     if demo.passed:
-        console.print("\n[bold green]Everything held: no acknowledged write was lost.[/]")
+        console.print("\n[bold green]All checks passed: no acknowledged write was lost.[/]")
     else:
-        console.print("\n[bold red]Something did not hold; see above.[/]")
+        console.print("\n[bold red]A check failed; see above.[/]")
     return demo.passed
 
 
@@ -63,7 +63,7 @@ class _Demo:
         cluster = self._cluster
         self._step(
             "Three nodes start",
-            "Each waits for a random time. The first whose time is up asks the others for their votes.",
+            "Each has a random election timeout. The first to time out asks the others for their votes.",
         )
         self._pause()
 
@@ -81,8 +81,8 @@ class _Demo:
         self._crash_amid_writes(first)
         self._step(
             f"{first} crashes",
-            f"It had just received {CAUGHT} more writes and answered none. The client repeats them under the same "
-            f"numbers, so that none takes effect twice. Another {CAUGHT} arrive now and wait for a new leader.",
+            f"It had just received {CAUGHT} more writes and answered none. The client retries them with the same "
+            f"sequence numbers, so none takes effect twice. Another {CAUGHT} arrive now and wait for a new leader.",
         )
 
         second = cluster.wait_for_leader(PATIENCE_S)
@@ -90,9 +90,9 @@ class _Demo:
         gevent.joinall(self._writers, timeout=PATIENCE_S)
         self._step(f"{second} is elected", "Two of three are still a majority.")
         self.check(second != first, f"another node leads, {took_s:.2f} s after the crash")
-        self.check(self._term(second) > first_term, f"its term is above {first_term}, the one of {first}")
+        self.check(self._term(second) > first_term, f"its term is higher than {first}'s term {first_term}")
         answered = all(writer.ready() for writer in self._writers)
-        self.check(answered, "all writes that met the crash or waited were answered")
+        self.check(answered, "all writes in flight during the failover were answered")
         self._pause()
 
         self._write(WRITES)

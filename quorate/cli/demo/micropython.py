@@ -35,7 +35,7 @@ def find(given: str | None = None, fetched: Path = FETCHED) -> str:
         found = next((str(run) for run in sorted(fetched.glob("*/run"))), None)
     oldest = ".".join(map(str, OLDEST))
     if found is None:
-        missing = "there is no MicroPython" if given is None else f"{given} is no program"
+        missing = "MicroPython was not found" if given is None else f"{given} is not an executable"
         raise NoMicroPython(
             f"{missing}; install version {oldest} or newer (on Debian 13: apt install micropython), "
             "or name one with --micropython PATH"

@@ -137,9 +137,7 @@ class _Play:
 
     def _come_back(self, first: DaemonProcess) -> None:
         first.start()
-        self._report.step(
-            f"{first.id} returns", "It starts from the directory that the kill has left, and receives what it missed."
-        )
+        self._report.step(f"{first.id} returns", "It restarts from its data directory and catches up.")
         self._write(WRITES, "Writing")
         self.writer.kill()
         with self._console.status(f"{first.id} catches up ..."):
@@ -150,9 +148,7 @@ class _Play:
 
     def _read_back(self) -> None:
         wanted = self._acknowledged
-        self._report.step(
-            "The client reads everything back", "For each read a majority confirms that the value is the newest."
-        )
+        self._report.step("The client reads everything back", "Each read is linearizable: a majority confirms it.")
         read = Pool(READERS).map(lambda key: self._client.get(key, timeout=PATIENCE_S), wanted)
         lost = [key for key, value in zip(wanted, read, strict=True) if value != wanted[key].encode()]
         self.found |= {"acknowledged": len(wanted), "lost": len(lost)}
@@ -161,9 +157,7 @@ class _Play:
         self._pause()
 
     def _end_all(self) -> None:
-        self._report.step(
-            "Clean shutdown", "On SIGTERM the leader hands over; all three sync, and end with exit code 0."
-        )
+        self._report.step("Clean shutdown", "On SIGTERM the leader hands over; all three sync and exit with code 0.")
         codes = {daemon.id: daemon.stop(PATIENCE_S) for daemon in self._daemons}
         shown = ", ".join(f"{id}: {code}" for id, code in codes.items())
         self._report.check(set(codes.values()) == {0}, f"exit codes {shown}")

@@ -28,7 +28,7 @@ TERMINATED = 143  # by SIGTERM, as in shells
 
 @click.command("explore")
 @click.option("--nodes", type=click.IntRange(1, 4), default=3, show_default=True, help="Members of the cluster.")
-@click.option("--max-terms", type=click.IntRange(1, 8), default=2, show_default=True, help="Terms that may start.")
+@click.option("--max-terms", type=click.IntRange(1, 8), default=2, show_default=True, help="Maximum number of terms.")
 @click.option(
     "--max-timeouts", type=click.IntRange(0, 16), default=3, show_default=True, help="Election timeouts that may fire."
 )
@@ -41,7 +41,7 @@ TERMINATED = 143  # by SIGTERM, as in shells
     type=click.IntRange(0, 8),
     default=1,
     show_default=True,
-    help="Crashes. A crashed node may restart with what was durable.",
+    help="Crashes. A crashed node may restart from its durable state.",
 )
 @click.option(
     "--max-drops",
@@ -59,7 +59,7 @@ TERMINATED = 143  # by SIGTERM, as in shells
     type=click.IntRange(0, 3),
     default=0,
     show_default=True,
-    help="Also start from every disk content that this many earlier terms can leave, not only from empty disks.",
+    help="Besides empty disks, start from every disk state that this many earlier terms can produce.",
 )
 @click.option(
     "--append-entries", type=click.IntRange(1, 8), default=2, show_default=True, help="Entries per append, at most."
@@ -98,8 +98,8 @@ def command(
 
     Unlike any number of random runs, a complete exploration leaves nothing out: within its bounds, no order of
     messages, timeouts, disk writes and crashes breaks a promise. A violation comes with the shortest path to it, as a
-    trace. The search is breadth-first: the wider the bounds, the longer it takes until an entry is committed.
-    "elections" and "committed" show how far it came. With narrow bounds it gets deeper.
+    trace. The search is breadth-first: the wider the bounds, the longer it takes to reach a committed entry.
+    "elections" and "committed" show how far it got. Narrower bounds let it search deeper.
 
     \b
     One minute:                quorate sim explore --max-states 5000000
@@ -110,7 +110,7 @@ def command(
 
     With --checkpoint, progress is saved every minute and at the end, however it ends; the same command resumes it.
 
-    Exit codes: 0 no violation, 1 a promise was broken, 2 wrong usage or an unusable checkpoint, 130 interrupted.
+    Exit codes: 0 no violation, 1 a promise was broken, 2 usage error or an unusable checkpoint, 130 interrupted.
     """
     from transport_sim.explore import checkpoint as checkpoints
     from transport_sim.explore import trace

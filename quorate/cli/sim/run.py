@@ -43,7 +43,7 @@ WIDE_ENOUGH = 100  # columns from which the progress bar shows totals, too
     "--climate",
     type=click.Choice(["calm", "lan", "wan", "flaky", "hostile"]),
     help="Fault profile: how frequent and severe the faults are, from almost none to worse than in any real cluster.  "
-    "[default: drawn for each seed]",
+    "[default: chosen at random for each seed]",
 )
 @storage_option
 @click.option(
@@ -85,7 +85,7 @@ def command(
 
     The seed and these options determine a run completely: a seed that fails once fails again, on any machine.
 
-    Exit codes: 0 every promise held, 1 a promise was broken, 2 wrong usage, 130 interrupted.
+    Exit codes: 0 every promise held, 1 a promise was broken, 2 usage error, 130 interrupted.
     """
     try:
         kinds = parse_kinds(faults)

@@ -41,7 +41,7 @@ SHOWN_FAULTS = 8
 @click.option(
     "--climate",
     type=click.Choice(["calm", "lan", "wan", "flaky", "hostile"]),
-    help="See `quorate sim run`.  [default: drawn for each seed]",
+    help="See `quorate sim run`.  [default: chosen at random for each seed]",
 )
 @storage_option
 @click.option(
@@ -60,7 +60,7 @@ SHOWN_FAULTS = 8
     type=Positive(),
     default=300,
     show_default=True,
-    help="Real seconds after which a run counts as hanging, which is a failure.",
+    help="Wall-clock seconds after which a run is considered hung and fails.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
 def command(
@@ -87,8 +87,8 @@ def command(
       quorate sim replay soak/seed-123.ndjson
       quorate sim shrink soak/seed-123.ndjson --output small.ndjson
 
-    Exit codes: 0 every promise held, 1 a promise was broken, in this or an earlier session of the same soak, 2 wrong
-    usage or an unusable directory, 130 interrupted.
+    Exit codes: 0 every promise held, 1 a promise was broken, in this or an earlier session of the same soak, 2 usage
+    error or an unusable directory, 130 interrupted.
     """
     from rich.console import Console
 

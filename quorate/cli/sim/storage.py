@@ -12,6 +12,6 @@ storage_option = click.option(
     default=MIXED,
     show_default=True,
     callback=lambda context, option, value: None if value == MIXED else value,
-    help="Storage on the simulated disks: a fast model, the real code byte by byte, or mixed: drawn for each seed.",
+    help="Storage on the simulated disks: a fast model, the real code byte by byte, or mixed: random for each seed.",
 )
 """Its value is the argument `storage` of `Simulation`; None draws it from the seed."""

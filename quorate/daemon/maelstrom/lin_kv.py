@@ -33,7 +33,7 @@ def command_in(body: dict[str, Any]) -> bytes:
     except KeyError as missing:
         raise Failure(MALFORMED_REQUEST, f"a {body['type']} needs {missing.args[0]!r}") from None
     except OutOfBounds as error:
-        raise Failure(MALFORMED_REQUEST, f"{error}, written as JSON") from None
+        raise Failure(MALFORMED_REQUEST, f"{error}, when encoded as JSON") from None
     except RecursionError:
         raise Failure(MALFORMED_REQUEST, "it is nested too deeply") from None
 

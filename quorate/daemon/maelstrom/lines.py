@@ -64,7 +64,7 @@ class Lines:
     def write(self, line: bytes) -> None:
         """Write a line, including its end, soon."""
         if self._waiting and self._size + len(line) > self._waiting_bytes:
-            self._drop("a line because Maelstrom does not read the earlier ones")
+            self._drop("a line because Maelstrom is not reading stdout")
             return
         self._waiting.append(line)
         self._size += len(line)

@@ -86,7 +86,7 @@ class MaelstromService:
             return STOPPED
         if isinstance(self._failure, CannotStart):
             raise self._failure
-        logger.error("the node has failed, and the process ends: {}", describe(self._failure))
+        logger.error("the node has failed, exiting: {}", describe(self._failure))
         return UNUSABLE_DIRECTORY if isinstance(self._failure, StorageError) else FAILED
 
     def _read(self) -> None:

@@ -93,7 +93,7 @@ function notice() {
 }
 
 const WHY = {
-  [BUSY]: "serves the maximum number of pages, and has no room for this one.",
+  [BUSY]: "is already serving the maximum number of pages.",
   [ENDED]: "has shut down.",
   [SILENT]: "has been silent for a while: it may hang, or the network may be slow.",
 };
@@ -101,7 +101,7 @@ const WHY = {
 function lost() {
   const id = home.status.id;
   const others = [...sources].filter(([, source]) => source !== home && source.live);
-  const why = WHY[home.state] ?? "is lost: it cannot be reached.";
+  const why = WHY[home.state] ?? "cannot be reached.";
   const sentence = `${id}, which served this page, ${why} The page keeps trying. `;
   if (!others.length) return [sentence];
   const links = others.flatMap(([other, { base }], i) => [i ? ", " : "", link(base, other)]);
@@ -111,7 +111,7 @@ function lost() {
 function elsewhere() {
   const address = home.status?.http_peers[home.status.id];
   if (!address || isOwnPlace()) return [];
-  return ["The other members answer this page only at the address that they know: ", link(`http://${address}`, address), "."];
+  return ["To see the other members, open this page at its address in --http-peers: ", link(`http://${address}`, address), "."];
 }
 
 function footer() {

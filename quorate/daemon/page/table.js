@@ -4,7 +4,7 @@ import { byId, element, link } from "./dom.js";
 import { lagInWords } from "./bars.js";
 import { ago, number, roleInWords, sign, size } from "./words.js";
 
-const COLUMNS = ["node", "role", "term", "committed", "applied", "lag", "heard", "disk"];
+const COLUMNS = ["node", "role", "term", "committed", "applied", "lag", "contact", "disk"];
 
 /** Fills the table. */
 export function fillTable(cluster) {

@@ -16,7 +16,7 @@ export function verdict(cluster) {
 }
 
 function electing({ term, members }) {
-  if (members.every(({ part }) => part === "no member")) return { weight: "care", words: "This node waits to be added to a cluster" };
+  if (members.every(({ part }) => part === "no member")) return { weight: "care", words: "This node is waiting to be added to a cluster" };
   const candidates = members.filter(({ role, standing }) => standing === "speaks" && role === "candidate").map(({ id }) => id);
   const who = candidates.length ? `: ${row(candidates)} asks for votes` : "";
   return { weight: "grave", words: `No leader in term ${term}${who}` };

@@ -115,7 +115,7 @@ def test_a_cluster_serves_loses_its_leader_and_ends_in_good_order(daemons, closi
     assert third.ask("/readyz") == (503, "not ready: it is shutting down\n")
     third.signal(signal.SIGINT)
     assert third.wait() == 130
-    assert third.told.splitlines()[-1].startswith("quorate: ended at once by a second signal")
+    assert third.told.splitlines()[-1].startswith("quorate: exiting immediately on a second signal")
     follower.signal(signal.SIGCONT)
     until(lambda: "no leader is known" in follower.ask("/readyz")[1], "has it missed its leader")
     follower.signal(signal.SIGINT)

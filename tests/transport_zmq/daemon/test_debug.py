@@ -20,8 +20,8 @@ def test_the_log_level_changes_while_a_daemon_runs_and_a_dump_shows_no_data(tmp_
     client = closing(Client(daemon.client_address))
     client.put("secret1", "secret2", timeout=T)
 
-    assert debug(daemon, "log-level") == (0, f"{daemon.client_address} logs from info on\n")
-    assert debug(daemon, "log-level", "trace") == (0, f"{daemon.client_address} logs from trace on\n")
+    assert debug(daemon, "log-level") == (0, f"{daemon.client_address} logs at level info\n")
+    assert debug(daemon, "log-level", "trace") == (0, f"{daemon.client_address} logs at level trace\n")
     client.put("secret1", "secret3", timeout=T)
     code, printed = debug(daemon, "dump")
     assert debug(daemon, "log-level", "warning", "--json")[0] == 0
@@ -39,7 +39,7 @@ def test_the_log_level_changes_while_a_daemon_runs_and_a_dump_shows_no_data(tmp_
 
     daemon.stop()
     lines = [json.loads(text) for text in daemon.told.splitlines()]
-    changes = [at for at, line in enumerate(lines) if line["message"].startswith("the log level changes")]
+    changes = [at for at, line in enumerate(lines) if line["message"].startswith("log level changed")]
     events = [{line.get("event") for line in part} for part in (lines[: changes[0]], lines[changes[0] : changes[1]])]
     assert ["Applied" in each for each in events] == [False, True]
     assert {line["level"] for line in lines[changes[1] + 1 :]} <= {"warning", "error"}

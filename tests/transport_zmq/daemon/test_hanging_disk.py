@@ -20,5 +20,5 @@ def test_it_says_so_and_sigterm_ends_it(tmp_path, closing, in_namespaces):
         assert daemon.stop() == 1
         put.kill()
 
-    assert "ERROR   n1: the disk does not complete the last writes, and the daemon ends" in daemon.told.splitlines()[-1]
+    assert "ERROR   n1: the disk stalled on the last writes, exiting" in daemon.told.splitlines()[-1]
     assert put.wait(T)

@@ -54,7 +54,7 @@ def test_what_programs_ask(server):
     assert get(server, "/livez")[0] == 503
     assert get(server, "/readyz?verbose")[::2] == (503, b"not ready: the node is down\n")
     assert get(server, "/")[0] == 200
-    assert get(server, "/nothing")[::2] == (404, b"not found; there are /, /events, /livez, /readyz, /status\n")
+    assert get(server, "/nothing")[::2] == (404, b"not found; available paths: /, /events, /livez, /readyz, /status\n")
 
 
 def test_head_is_get_without_the_body(server):

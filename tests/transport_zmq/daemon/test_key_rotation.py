@@ -38,10 +38,12 @@ class Keys:
 
 def reload(daemons):
     for daemon in daemons:
-        read = daemon.told.count("the allow-list was read again")
+        read = daemon.told.count("reloaded the allow-list")
         daemon.signal(signal.SIGHUP)
-        until(lambda daemon=daemon, read=read: daemon.told.count("the allow-list was read again") > read)
-        assert " more in " not in daemon.told.rpartition("was read again")[2].partition("\n")[0], "it was held back"
+        until(lambda daemon=daemon, read=read: daemon.told.count("reloaded the allow-list") > read)
+        assert " more in " not in daemon.told.rpartition("reloaded the allow-list")[2].partition("\n")[0], (
+            "it was held back"
+        )
 
 
 @pytest.mark.contract("C4")

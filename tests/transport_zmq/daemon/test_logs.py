@@ -36,7 +36,7 @@ from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
         (RefusalEnded("n1"), "INFO no longer refused"),
         (Removed("n1", "n2"), "WARNING n2 says: it was removed from the cluster; add it again"),
         (AcknowledgedLost("n1", "n2", 9, 5, True), "ERROR n2 has lost entries that it had acknowledged; remove"),
-        (AcknowledgedLost("n1", "n2", 9, 5, False), "WARNING n2 has lost entries that it had acknowledged; they are"),
+        (AcknowledgedLost("n1", "n2", 9, 5, False), "WARNING n2 has lost entries that it had acknowledged; resend"),
         (FollowerHealth("n1", "n2", True), "WARNING n2 makes no progress"),
         (FollowerHealth("n1", "n2", False), "INFO n2 makes progress again"),
         (SpaceChanged("n1", True), "WARNING the disk is full"),

@@ -60,20 +60,20 @@ def test_a_member_joins_over_curve_and_a_key_is_taken_away_while_all_run(tmp_pat
     good_list = allowed.read_text(encoding="utf-8")
     revoke(allowed, "ann")
     first.signal(signal.SIGHUP)
-    until(lambda: "the allow-list was read again" in first.told)
+    until(lambda: "reloaded the allow-list" in first.told)
     with pytest.raises(RaftError):
         client.put("k", "w", timeout=0.5)
     assert sum(first.status["transport"]["refused"].values()) > 0
 
     allowed.write_text("no list", encoding="utf-8")
     first.signal(signal.SIGHUP)
-    until(lambda: "line 1: it must have three parts" in first.told and "stays in force" in first.told)
+    until(lambda: "line 1: it must have three parts" in first.told and "keeping the previous list" in first.told)
     assert first.is_ready
 
     # A key that is allowed again is good again; and who was removed is not ready any more.
     allowed.write_text(good_list, encoding="utf-8")
     first.signal(signal.SIGHUP)
-    until(lambda: first.told.count("the allow-list was read again") == 2)
+    until(lambda: first.told.count("reloaded the allow-list") == 2)
     endpoints = [first.client_address, second.client_address]
     both = closing(Client(endpoints, keys=keys, server_keys=[server, KeyPair.load(tmp_path / "n2").public]))
     both.remove("n1", timeout=T)
@@ -105,7 +105,7 @@ def test_a_node_that_fails_ends_the_daemon_with_code_1_and_says_why(tmp_path, cl
     assert {line["node"] for line in lines} == {"n1"}
     assert any(line.get("event") == "RoleChanged" and line["role"] == "leader" for line in lines)
     assert lines[-1]["level"] == "error"
-    assert "the node has failed, and the daemon ends: RuntimeError: this command is too much" in lines[-1]["message"]
+    assert "the node has failed, exiting: RuntimeError: this command is too much" in lines[-1]["message"]
     assert "machines.py:6 in apply" in lines[-1]["message"]
 
     crash = json.loads((daemon.data / "crash.json").read_text(encoding="utf-8"))
@@ -141,7 +141,7 @@ def test_an_error_with_a_lone_surrogate_ends_the_daemon_like_any_other(tmp_path,
         closing(Client(daemon.client_address, machine=None)).propose(b"\xff", timeout=2, session=False)
 
     assert daemon.wait() == 1
-    assert r"the daemon ends: ValueError: no such command: \udcff" in daemon.told
+    assert r"exiting: ValueError: no such command: \udcff" in daemon.told
     assert (daemon.data / "crash.json").exists()
 
 

@@ -95,9 +95,9 @@ def test_the_leader_is_killed_and_every_page_shows_the_next_one(daemons, browser
     commit = leader.status["commit_index"]
     until(lambda: page.text("#committed") == f"{commit}")
     # Another member may have told what is committed: what the leader tells of itself is a message of its own.
-    until(lambda: page.row(leader.id) | {"heard": "", "disk": ""} == {
+    until(lambda: page.row(leader.id) | {"contact": "", "disk": ""} == {
         "node": leader.id, "role": "★ leader", "term": f"{term}", "committed": f"{commit}", "applied": f"{commit}",
-        "lag": "leads", "heard": "", "disk": "",
+        "lag": "leads", "contact": "", "disk": "",
     })  # fmt: skip
     page.until("#ticker", f"{leader.id} is elected in term {term}", f"{survivor.id} follows {leader.id} in term {term}")
     page.until("#ring-told", f"{leader.id}: leader", f"{other.id}: follower")
@@ -123,7 +123,7 @@ def test_the_leader_is_killed_and_every_page_shows_the_next_one(daemons, browser
     assert page.run("return document.title") == f"▲ {next_leader.id} leads, term {next_term} · Quorate"
 
     # Who watched the killed one is told so, and where to go.
-    lost.until("#notice", f"{leader.id}, which served this page, is lost", survivor.id, other.id)
+    lost.until("#notice", f"{leader.id}, which served this page, cannot be reached", survivor.id, other.id)
     links = [link.get_attribute("href") for link in lost.elements("#notice a")]
     assert sorted(links) == sorted(f"http://{daemon.http}/" for daemon in (survivor, other))
     assert not page.elements("#notice:not([hidden])")

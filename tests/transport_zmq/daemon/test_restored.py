@@ -165,7 +165,7 @@ def test_who_is_started_with_the_disk_of_the_lost_cluster_is_told_so_and_what_he
     served(restored)
 
     until(lambda: "belongs to another cluster" in forgotten.ask("/readyz")[1], forgotten.told)
-    assert "the one that `quorate restore` has made" in forgotten.ask("/readyz")[1]
+    assert "the one that `quorate restore` created" in forgotten.ask("/readyz")[1]
 
     forgotten.kill()
     forgotten.data.rename(tmp_path / "lost-n3")

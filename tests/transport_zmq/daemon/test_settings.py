@@ -221,7 +221,7 @@ def test_at_most_half_of_the_founders_are_witnesses_and_all_founders_name_them()
         with pytest.raises(InvalidSetting) as caught:
             settled(peers=three, witnesses=witnesses)
         assert "at most half of the members in peers" in str(caught.value)
-    with pytest.raises(ConflictingSettings, match="in the option witnesses"):
+    with pytest.raises(ConflictingSettings, match="in the witnesses option"):
         settled(peers=three, witness="true")
 
 
@@ -254,7 +254,7 @@ def test_a_value_of_a_kind_that_no_option_has_is_refused(tmp_path):
     file = tmp_path / "node.toml"
     file.write_text("snapshot-entries = [1]\n", encoding="utf-8")
 
-    with pytest.raises(InvalidSetting, match="a text, a number, or true or false"):
+    with pytest.raises(InvalidSetting, match="a string, a number, or true or false"):
         gather({"config": str(file)}, {})
 
 

@@ -99,7 +99,7 @@ def test_the_second_of_two_signals_is_the_end(seconds, first, second, code):
         errors = started.communicate(timeout=20)[1]
 
     assert started.returncode == code
-    assert errors == "quorate: ended at once by a second signal; nothing that was acknowledged is lost\n"
+    assert errors == "quorate: exiting immediately on a second signal; nothing that was acknowledged is lost\n"
 
 
 def test_the_second_signal_works_although_the_reader_of_the_log_has_gone():
@@ -160,7 +160,7 @@ def test_a_hangup_while_python_still_imports_does_not_end_a_daemon(tmp_path, slo
         assert started.stdout.readline() == "it imports\n"
         daemon.signal(signal.SIGHUP)
         started.stdin.close()
-        until(lambda: "there is no allow-list to read again" in daemon.told or not daemon.runs, "was SIGHUP heard")
+        until(lambda: "there is no allow-list to reload" in daemon.told or not daemon.runs, "was SIGHUP heard")
         assert daemon.stop() == 0
 
 

@@ -162,7 +162,7 @@ def test_there_are_only_so_many_watchers_and_the_next_is_told_so(served, closing
     code, head, body = get(served, "/events")
     assert (code, body) == (
         503,
-        b"16 pages watch this node, and no more can; close one of them, or read /status\n",
+        b"16 pages are watching this node, which is the limit; close one, or read /status\n",
     )
     assert "Retry-After: 5" in head
     assert get(served, "/status")[0] == 200
@@ -310,7 +310,7 @@ def test_a_port_for_other_machines_is_announced_loudly(closing, logged):
     http.close()
     (line,) = [line for line in logged if "HTTP" in line]
     assert line.startswith(
-        f"WARNING HTTP at 0.0.0.0:{http.address.port} can be reached from other machines and has no keys"
+        f"WARNING HTTP at 0.0.0.0:{http.address.port} can be reached from other machines without authentication"
     )
 
 

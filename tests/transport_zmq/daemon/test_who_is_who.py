@@ -91,7 +91,7 @@ def test_two_members_that_have_lost_their_disks_found_no_empty_cluster(serving):
     serving.start("n1", "n2")
     for id in ("n1", "n2"):
         serving.why_not(id, DISK_LOST)
-    serving.why_not("n3", "n1 runs with another data directory than before, n2 runs with .*`quorate recover`")
+    serving.why_not("n3", "n1 now runs with another data directory, n2 now runs with .*`quorate recover`")
     has_run(serving.members["n1"], LONG_AFTER_S)
     serving.nobody_ready()
     serving.command("put", KEY, "nobody takes it", code=3, timeout=1)
