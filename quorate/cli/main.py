@@ -50,7 +50,7 @@ SIM_COMMANDS = {
 }
 SHELLS = ("bash", "fish", "zsh")
 COMPLETE_VARIABLE = "_QUORATE_COMPLETE"  # set by the completion script of a shell when it asks for suggestions
-INTERRUPTED = 130  # the exit code of shells for Ctrl-C
+INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 
 
 def main() -> None:
@@ -72,7 +72,7 @@ def main() -> None:
 
 
 def _end(error: OSError) -> NoReturn:
-    """End the command, because its output cannot be written."""
+    """Exit because the output cannot be written."""
     from quorate.cli import output
 
     output.end(error)
@@ -91,7 +91,7 @@ def _show(error: click.ClickException) -> None:
 
 
 def _advice(error: click.ClickException) -> str:
-    """Say how a command takes a value that begins with "-", if that may be what an unknown option is."""
+    """Suggest `--` if an unknown option might be a value that starts with "-"."""
     if not isinstance(error, click.NoSuchOption) or error.possibilities or error.ctx is None:
         return ""
     command = error.ctx.command
@@ -102,7 +102,7 @@ def _advice(error: click.ClickException) -> str:
 
 
 def _shadowed_package() -> str | None:
-    """Describe the package of ours that another one hides or has overwritten, if any: their names are common."""
+    """Return an error if one of our packages is shadowed or overwritten; their names are common ones."""
     home = Path(__file__).resolve().parents[2]
     for name in PACKAGES:
         spec = importlib.util.find_spec(name)
@@ -128,18 +128,15 @@ class _Subcommands(click.Group):
         self._summaries = summaries
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the names of all commands."""
         return sorted([*super().list_commands(ctx), *self._modules])
 
     def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
-        """Return the command of this name, or None."""
         if name not in self._modules:
             return super().get_command(ctx, name)
         command: click.Command = importlib.import_module(self._modules[name]).command
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write a line for each command."""
         with formatter.section("Commands"):
             formatter.write_dl(self._lines())
 
@@ -154,16 +151,14 @@ class _Subcommands(click.Group):
         return super().resolve_command(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run the command that the arguments name."""
         try:
             result = super().invoke(ctx)
-            print(end="", flush=True)  # what cannot be written must show here, not at Python's end
-        except BrokenPipeError as error:  # click would end with 1, which means "no"
+            print(end="", flush=True)  # surface write errors here rather than at interpreter exit
+        except BrokenPipeError as error:  # click would exit with 1, which means "no"
             _end(error)
         return result
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        """Return the commands and options that begin with a text."""
         from click.shell_completion import CompletionItem
 
         known = [CompletionItem(name, help=text) for name, text in self._lines() if name.startswith(incomplete)]

@@ -1,4 +1,4 @@
-"""The type of command-line options that are numbers with a fraction."""
+"""The click type for floating-point options."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ class NumberRange(click.FloatRange):
     """A number within bounds. Unlike `click.FloatRange`, it rejects nan."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Convert the text of an option; anything but a number in range is wrong usage."""
         number = float(super().convert(value, param, ctx))
         if math.isnan(number):
             self.fail("must be a number, not nan", param, ctx)

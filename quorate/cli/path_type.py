@@ -12,11 +12,10 @@ from actors.paths import with_home
 
 
 class PathType(click.Path):
-    """A path, in which ~ is the home directory: no shell says so for `--option=~/path` and in variables."""
+    """A path with ~ expanded, which shells do not do in `--option=~/path` or in variables."""
 
     def __init__(self, path_type: type[str] | type[Path] = Path, **options: Any) -> None:
         super().__init__(path_type=path_type, **options)
 
     def convert(self, value: Any, parameter: click.Parameter | None, context: click.Context | None) -> Any:
-        """Return the path."""
         return super().convert(with_home(os.fspath(value)), parameter, context)

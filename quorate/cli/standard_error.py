@@ -1,7 +1,7 @@
 """The standard error of a daemon, which may be a pipe that nobody reads, a stopped terminal, a full disk, or closed.
 
-What cannot be written soon is lost, and that is no error. Otherwise a daemon that cannot start would hang while it says
-why, or end with another exit code.
+Output that cannot be written in time is silently dropped. Otherwise a daemon that fails to start could hang while
+printing the error, or exit with the wrong code.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from contextlib import suppress
 from typing import Any
 
 NUMBER = 2
-PATIENCE_S = 2.0  # until a write is given up
+PATIENCE_S = 2.0  # write timeout
 
 
 def set_up() -> None:
-    """Replace `sys.stderr`. Call it before anything else opens a file, which could get the number of a closed one."""
+    """Replace `sys.stderr`. Call it before anything else opens a file, which could take descriptor 0, 1 or 2."""
     while (opened := os.open(os.devnull, os.O_RDWR)) <= NUMBER:
         pass
     os.close(opened)
@@ -31,17 +31,17 @@ def set_up() -> None:
 def _opened() -> int:
     """Return the descriptor to write to.
 
-    A terminal is called writable when it has room for one byte, so it needs a descriptor that does not block. That must
-    be a new one: the shell shares the mode of the standard error.
+    A terminal is reported writable when it can take one byte, so it needs a non-blocking descriptor. That must be a new
+    one, because stderr's flags are shared with the shell.
     """
     try:
         return os.open(os.ttyname(NUMBER), os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
-    except OSError:  # no terminal, or that of another user
+    except OSError:  # not a terminal, or another user's
         return NUMBER
 
 
 class _Patient(io.RawIOBase):
-    """Takes everything, and writes what can be written."""
+    """Accepts every write, and drops what cannot be written in time."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -58,8 +58,8 @@ class _Patient(io.RawIOBase):
     def write(self, data: Any) -> int:
         left = memoryview(data)
         size = len(left)
-        with suppress(OSError):  # nobody is there to be told
-            while left and (taken := self._write_some(left[: select.PIPE_BUF])):  # a pipe takes so much without a wait
+        with suppress(OSError):  # there is nowhere to report it
+            while left and (taken := self._write_some(left[: select.PIPE_BUF])):  # more could block on a pipe
                 left = left[taken:]
         return size
 

@@ -12,7 +12,7 @@ ANY_HOST = ("0.0.0.0", "::")
 
 
 def reachable(address: Address) -> str:
-    """Return a listening address as one to connect to; empty if others cannot connect to it."""
+    """Return a listen address as a string to dial; empty for a wildcard host or port 0."""
     return "" if address.host in ANY_HOST or address.port == 0 else str(address)
 
 
@@ -20,8 +20,6 @@ class ClientAddresses(Mapping[str, str]):
     """The client addresses of the members, by id, as far as they are known.
 
     Args:
-        member: the id of this member.
-        listen: the address on which it listens for clients.
         configured: addresses from the settings, which take precedence.
         transport: receives the addresses of the others.
     """
@@ -50,11 +48,9 @@ class ClientAddresses(Mapping[str, str]):
             raise KeyError(member) from None
 
     def __iter__(self) -> Iterator[str]:
-        """Yield the ids of members with a known address."""
         return (
             member for member in {**self._fixed, **self._transport.client_addresses} if self.get(member) is not None
         )
 
     def __len__(self) -> int:
-        """Return the number of known addresses."""
         return sum(1 for _ in self)

@@ -1,4 +1,4 @@
-"""The file in the data directory that tells what a member was doing when it failed."""
+"""The crash dump that a failed member leaves in its data directory."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ WRITE_S = 2.0  # the disk may be what has failed
 
 
 def write(directory: Path, dump: bytes) -> Path | None:
-    """Replace the file; return its path, or None if the disk does not take it soon."""
+    """Replace the file; return its path, or None if the write fails or times out."""
     path = directory / CRASH
     written = []
 

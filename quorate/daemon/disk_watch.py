@@ -10,11 +10,10 @@ HANGS_S = 5.0
 
 
 class DiskWatch:
-    """Looks at the disk after turns of the node; heartbeats cause some even if nobody writes.
+    """Checks the disk after the node's batches; heartbeats produce batches even when idle.
 
     Args:
-        directory: the data directory.
-        hangs_s: returns how long the disk has owed a write without completing any.
+        hangs_s: returns how long writes have been pending with none completing.
     """
 
     def __init__(self, directory: object, hangs_s: Callable[[], float]) -> None:
@@ -23,7 +22,7 @@ class DiskWatch:
         self._told = False
 
     def look(self) -> None:
-        """Log what has changed."""
+        """Log if the disk has stalled or recovered since the last call."""
         hangs = self._hangs_s() > HANGS_S
         if hangs == self._told:
             return

@@ -1,4 +1,4 @@
-"""Errors that keep a daemon from starting, each in one line with the way out, and the exit codes."""
+"""Errors that keep a daemon from starting, each in one line with the remedy, and the exit codes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ FAILED = 1
 WRONG_SETTINGS = 2
 UNUSABLE_DIRECTORY = 3
 CANNOT_LISTEN = 4
-MOST_SHOWN = 1000  # characters of a value in an error
+MOST_SHOWN = 1000  # longer values are truncated in error messages
 
 
 class SettingsError(PortableError):
@@ -23,8 +23,6 @@ class InvalidSetting(SettingsError):
     """An option has an invalid value.
 
     Attributes:
-        option: its name.
-        value: the given value.
         bound: what is allowed, in words.
         source: where the value was given.
     """
@@ -38,11 +36,7 @@ class InvalidSetting(SettingsError):
 
 
 class MissingSetting(SettingsError):
-    """A required option is not set.
-
-    Attributes:
-        option: its name.
-    """
+    """A required option is not set."""
 
     def __init__(self, option: str, what: str) -> None:
         super().__init__(
@@ -55,7 +49,6 @@ class MissingLibrary(SettingsError):
     """An option needs a library that is not installed.
 
     Attributes:
-        option: its name.
         extra: the extra of the distribution that installs it.
     """
 
@@ -66,11 +59,7 @@ class MissingLibrary(SettingsError):
 
 
 class ConflictingSettings(SettingsError):
-    """Two options exclude each other, or one needs the other.
-
-    Attributes:
-        options: their names.
-    """
+    """Two options exclude each other, or one needs the other."""
 
     def __init__(self, options: tuple[str, ...], problem: str) -> None:
         super().__init__(problem)
@@ -81,7 +70,6 @@ class UnknownSetting(SettingsError):
     """The settings file has an unknown key.
 
     Attributes:
-        key: the key.
         nearest: the option that was probably meant, or None.
     """
 
@@ -95,11 +83,7 @@ class UnknownSetting(SettingsError):
 
 
 class SettingsFileError(SettingsError):
-    """The settings file cannot be read.
-
-    Attributes:
-        path: of the file.
-    """
+    """The settings file cannot be read."""
 
     def __init__(self, path: object, why: str) -> None:
         super().__init__(f"{path}: {why}")
@@ -107,11 +91,10 @@ class SettingsFileError(SettingsError):
 
 
 def _shown(value: object) -> str:
-    """Return a value as an error shows it: in one line, cut if it is very long."""
+    """Format a value for an error message: on one line, truncated if very long."""
     text = repr(value)
     return text if len(text) <= MOST_SHOWN else f"{text[:MOST_SHOWN]}…"
 
 
 def variable(option: str) -> str:
-    """Return the environment variable of an option."""
     return "QUORATE_" + option.upper().replace("-", "_")

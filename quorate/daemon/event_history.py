@@ -12,7 +12,7 @@ from raft.events.observer import INFO
 from raft.membership import Configuration
 
 MOST_EVENTS = 200  # a healthy cluster has few, so these may cover days
-MOST_CHARACTERS = 300  # of a text in an event
+MOST_CHARACTERS = 300  # per string in an event
 STARTED = "Started"
 ENDING = "Ending"
 
@@ -21,10 +21,10 @@ class EventHistory:
     """Keeps the newest events of one node; an `Observer`.
 
     Args:
-        on_event: called after each event; must neither wait nor raise.
+        on_event: called after each event; must not block or raise.
 
     Attributes:
-        level: of the events that it wants.
+        level: the most detailed event level to observe.
         run: random; event numbers can only be compared if this is equal.
         newest: number of the newest event, 0 if there is none.
     """
@@ -38,12 +38,11 @@ class EventHistory:
         self._events: deque[dict[str, Any]] = deque(maxlen=MOST_EVENTS)
 
     def observe(self, event: object) -> None:
-        """Add an event of the node."""
         names = getattr(type(event), "FIELDS", ())
         self._add(type(event).__name__, {name: _plain(getattr(event, name)) for name in names if name != "node"})
 
     def note(self, what: str) -> None:
-        """Add something that is not an event of the node: that the daemon starts or ends."""
+        """Record a daemon event (start or shutdown), as opposed to a node event."""
         self._add(what, {})
 
     def after(self, number: int) -> list[dict[str, Any]]:

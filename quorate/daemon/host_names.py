@@ -2,8 +2,8 @@
 
 A browser lets a page read answers from the page's own host name only. The owner of a name can redirect it to this port
 after somebody has opened a page of theirs, and the page then reads everything here (DNS rebinding; etcd:
-CVE-2018-1099). The request still has the attacker's name in its `Host` header. So the port answers only under names
-that no stranger can own.
+CVE-2018-1099). The request still has the attacker's name in its `Host` header. So the port accepts only names that an
+attacker cannot register.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 ANY = "*"
 
-# Endings of names that nobody can register: RFC 6761 and 8375, ICANN's "internal", appendix G of RFC 6762, and the
+# Suffixes that nobody can register: RFC 6761 and 8375, ICANN's "internal", appendix G of RFC 6762, and the
 # services of Kubernetes.
 _PRIVATE = (
     "localhost",
@@ -32,17 +32,17 @@ _PRIVATE = (
 class HostNames:
     """The names of this host.
 
-    IP addresses, names without a dot and names with a private ending always belong to it.
+    IP addresses, names without a dot and names with a private suffix are always accepted.
 
     Args:
-        names: more of them; "*" for any.
+        names: additional names; "*" for any.
     """
 
     def __init__(self, names: Iterable[str] = ()) -> None:
         self._names = frozenset(name.lower().removesuffix(".") for name in names)
 
     def knows(self, host: str) -> bool:
-        """Return whether to answer a request with this `Host` header; only programs leave the header out."""
+        """Return whether to answer a request with this `Host` header; only non-browser clients omit it."""
         name = name_in(host)
         return (
             not host
@@ -55,7 +55,7 @@ class HostNames:
 
 
 def name_in(host: str) -> str:
-    """Return the name or the address in a header `Host`, without the port."""
+    """Return the name or the address in a `Host` header, without the port."""
     name, colon, port = host.strip().lower().rpartition(":")
     has_port = colon and (port.isdigit() or not port) and (":" not in name or name.endswith("]"))
     return (name if has_port else host.strip().lower()).removesuffix(".")

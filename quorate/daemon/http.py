@@ -1,6 +1,6 @@
 """The HTTP port: the live page, `/events`, `/livez`, `/metrics`, `/readyz` and `/status`.
 
-It is read-only, and has no keys.
+It is read-only and unauthenticated.
 """
 
 from __future__ import annotations
@@ -42,18 +42,18 @@ class HttpServer:
     """Answers HTTP requests.
 
     Args:
-        address: to listen on; port 0 picks a free port.
-        state: tells whether the member is alive and ready.
+        address: the listen address; port 0 picks a free port.
+        state: reports whether the member is alive and ready.
         status: returns the status of the member as a JSON object.
         streams: serve `/events`.
         others: the HTTP addresses of all members, as far as known, as `host:port`. Their pages may read this port, and
             pages from here read theirs.
         names: the host names under which to answer.
-        statistics: count refused requests.
-        metrics: returns the metrics as Prometheus reads them; None to serve none.
+        statistics: counts refused requests.
+        metrics: returns the metrics in the Prometheus text format; None to serve none.
 
     Attributes:
-        address: to which it listens, with the chosen port.
+        address: the bound address, with the actual port.
     """
 
     def __init__(
@@ -100,7 +100,7 @@ class HttpServer:
             )
 
     def close(self) -> None:
-        """Close the port and all connections; harmless if it is not open."""
+        """Close the port and all connections; a no-op if already closed."""
         self._streams.close()
         if self._server is not None:
             self._server.stop(timeout=0.5)
@@ -158,7 +158,7 @@ class HttpServer:
         return "421 Misdirected Request", _TEXT, _UNKNOWN_HOST.format(shown)
 
     def _is_of_stranger(self, environment: dict[str, Any]) -> bool:
-        """Return whether a page of another origin asks. It could not read the stream, but would take one of them."""
+        """Return whether the request is from a foreign origin, which cannot read a stream but would use up a slot."""
         origin = environment.get("HTTP_ORIGIN", "")
         if origin:
             return origin not in self._origins and origin.partition("://")[2] != environment.get("HTTP_HOST", "")
@@ -193,5 +193,5 @@ class HttpServer:
         return "200 OK", "application/json", json.dumps(self._tell()) + "\n"
 
 
-# Headers of answers with an error, by status.
+# Extra headers for error responses, by status.
 _ADVICE = {"405": [("Allow", ", ".join(METHODS)), ("Connection", "close")], "503": [("Retry-After", "5")]}

@@ -25,10 +25,7 @@ class Room:
     """The open connections. At the limit, a new one replaces the one that has been silent for longest.
 
     Args:
-        statistics: count connections that are cut off.
-
-    Attributes:
-        statistics: see above.
+        statistics: counts dropped connections.
     """
 
     def __init__(self, statistics: Statistics) -> None:
@@ -37,7 +34,6 @@ class Room:
         self._streams: set[Handler] = set()  # `Streams` limits their number
 
     def enter(self, handler: Handler) -> None:
-        """Admit a connection."""
         if len(self._handlers) + len(self._streams) >= MAX_CONNECTIONS:
             oldest = next((each for each in self._handlers if not each.is_answered), next(iter(self._handlers)))
             self.leave(oldest)
@@ -50,7 +46,7 @@ class Room:
         self._streams.add(handler)
 
     def leave(self, handler: Handler) -> None:
-        """Forget a connection; harmless if it has left already."""
+        """Forget a connection; a no-op if it is already gone."""
         self._handlers.pop(handler, None)
         self._streams.discard(handler)
 
@@ -73,7 +69,6 @@ class Handler(WSGIHandler):
         self._limit = Alarm(CONNECTION_S, self._time_is_up)
 
     def handle(self) -> None:
-        """Answer requests until the connection ends."""
         self._room.enter(self)
         self._limit.set()
         try:
@@ -84,15 +79,13 @@ class Handler(WSGIHandler):
             self._room.leave(self)
 
     def handle_one_response(self) -> None:
-        """Answer a request."""
         self.is_answered = True
         super().handle_one_response()
         self.is_answered = False
         if not self.close_connection:
-            gevent.sleep(0)  # the next question may be here already, and then to read it lets nobody else run
+            gevent.sleep(0)  # a pipelined request would be read without yielding, starving other greenlets
 
     def handle_error(self, t: Any, v: Any, tb: Any) -> None:
-        """Handle an exception that the answer has raised."""
         if self._is_cut:
             self.close_connection = True  # `cut` has reported it
         else:
@@ -104,7 +97,7 @@ class Handler(WSGIHandler):
         self._room.keep(self)
 
     def cut(self, reason: str, detail: str) -> None:
-        """End the connection from outside; whoever reads or writes on it finds it closed."""
+        """Close the connection from another greenlet; pending reads and writes see it as closed."""
         self._room.statistics.refuse(reason, detail, f"{self.client_address[0]}:{self.client_address[1]}")
         self._hang_up()
 
@@ -142,23 +135,18 @@ class Server(WSGIServer):
     """An HTTP server with the limits of this module.
 
     Args:
-        address: to listen on.
-        answer: the WSGI application.
-        statistics: count connections that are cut off.
-
-    Attributes:
-        room: the open connections.
+        statistics: counts dropped connections.
     """
 
     handler_class = Handler
     max_accept = 1  # so a request that has arrived is answered before the next connection may replace its own
 
     def __init__(self, address: tuple[str, int], answer: Callable[..., Any], statistics: Statistics) -> None:
-        super().__init__(address, answer, spawn=Pool(), log=None, error_log=None)  # `stop` ends everything in the pool
+        super().__init__(address, answer, spawn=Pool(), log=None, error_log=None)  # `stop` kills everything in the pool
         self.room = Room(statistics)
 
     def update_environ(self) -> None:
-        """Set what answers know of the server; gevent would ask the name server for the name of the address."""
+        """Set SERVER_NAME up front, or gevent would do a reverse DNS lookup."""
         self.environ.setdefault("SERVER_NAME", self.address[0])
         super().update_environ()
 

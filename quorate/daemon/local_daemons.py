@@ -1,7 +1,6 @@
 """Daemons on this machine, each a process that runs `quorate serve`.
 
-They are started with the standard library: gevent's `subprocess` would take the exit codes of all children of this
-program.
+They are started with the standard library: gevent's `subprocess` would reap all children of this process.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from actors.runtime.affinity import main_greenlet
 IDS = ("n1", "n2", "n3")
 PORTS_EACH = 3  # for members, clients and HTTP
 LOCALHOST = "127.0.0.1"
-LOOKED_EVERY_S = 0.001  # interval of checks whether a process has ended
+LOOKED_EVERY_S = 0.001  # polling interval while waiting for a process to exit
 SIGNALLED = 128  # a shell reports a signal as this plus its number
 
 
@@ -33,15 +32,9 @@ class DaemonProcess:
     """One member. Its data directory outlives its processes.
 
     Args:
-        id: of the member.
-        folder: for its data directory and its log.
-        ports: to listen on: for members, for clients, for HTTP.
+        folder: where its data directory and log go.
+        ports: the peer, client and HTTP ports.
         peers, http_peers: the values of the options `--peers` and `--http-peers`.
-
-    Attributes:
-        id: see above.
-        client_address, http_address: on which it listens.
-        log: the file with its log.
     """
 
     def __init__(self, id: str, folder: Path, ports: list[int], peers: str, http_peers: str) -> None:
@@ -57,16 +50,15 @@ class DaemonProcess:
 
     @property
     def pid(self) -> int:
-        """The id of its process; 0 if it was never started."""
+        """The process id; 0 if never started."""
         return 0 if self._process is None else self._process.pid
 
     @property
     def runs(self) -> bool:
-        """Whether its process runs."""
         return self._process is not None and self._process.poll() is None
 
     def start(self) -> None:
-        """Start a process, without the signals of this terminal and the settings of this environment."""
+        """Start the process in its own session, without this environment's QUORATE_ variables."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
         with open(self.log, "ab") as log:
             self._process = subprocess.Popen(
@@ -79,13 +71,13 @@ class DaemonProcess:
             )
 
     def kill(self) -> None:
-        """End the process with SIGKILL, if it runs, and wait for its end."""
+        """Send SIGKILL if the process is running, and wait for it to exit."""
         if self._process is not None and self.runs:
             self._process.kill()
             self._process.wait()
 
     def stop(self, timeout_s: float) -> int | None:
-        """Send SIGTERM and return the exit code, or None if the process has not ended in time."""
+        """Send SIGTERM and return the exit code, or None if the process does not exit in time."""
         if self._process is None:
             return None
         if self.runs:
@@ -107,12 +99,12 @@ def three(folder: Path) -> list[DaemonProcess]:
 
 @contextmanager
 def signals_as_exceptions() -> Iterator[None]:
-    """Let a signal end this program as an error would, so that it ends its daemons; also a decorator.
+    """Turn signals into exceptions, so that cleanup code stops the daemons. Also usable as a decorator.
 
     SIGINT raises `KeyboardInterrupt`; SIGTERM and SIGHUP raise `SystemExit`. An ignored signal stays ignored, as under
-    `nohup`. The main greenlet gets the exception when it waits next: raised at once, that could come between the start
-    of a process and the moment when it is recorded. Only the first signal counts: a terminal that closes sends two, and
-    the second would interrupt the cleanup.
+    `nohup`. The main greenlet gets the exception when it next yields: raised immediately, it could land between
+    starting a process and recording it. Only the first signal counts: a closing terminal sends two, and the second
+    would interrupt the cleanup.
     """
     loop, main = gevent.get_hub().loop, main_greenlet()  # a handler might interrupt the creation of the hub
     earlier = itertools.count()
@@ -132,7 +124,6 @@ def signals_as_exceptions() -> Iterator[None]:
 
 
 def free_ports(count: int) -> list[int]:
-    """Return this many free ports of this machine."""
     held = [socket.create_server((LOCALHOST, 0)) for _ in range(count)]
     ports = [each.getsockname()[1] for each in held]
     for each in held:

@@ -42,7 +42,7 @@ def set_up(node: str, level: str, form: str) -> ProcessLog:
     """Send the log to stderr; the caller closes it at the end.
 
     Args:
-        node: the id of the member, which every line has.
+        node: the id of the member, included in every line.
         level: one of `options.LOG_LEVELS`.
         form: one of `options.LOG_FORMATS`.
     """
@@ -56,33 +56,31 @@ class EventLog:
     Args:
         level: one of `options.LOG_LEVELS`.
         problem: returns why a member cannot be found; empty if it can.
-        directory: the data directory of the node.
 
     Attributes:
-        level: of the events that it wants.
+        level: the most detailed event level to observe.
     """
 
     def __init__(self, level: str, problem: Callable[[str], str] = lambda id: "", directory: object = "") -> None:
         self._directory = directory
         self._problem = problem
         self._members = ""  # as last logged
-        self._in_vain: set[object] = set()  # what has been logged of campaigns since a leader was known
+        self._in_vain: set[object] = set()  # campaign events logged since the last known leader
         self.set_level(level)
 
     def set_level(self, level: str) -> None:
-        """Want the events for another level of the log."""
+        """Observe the events that a log level needs."""
         self.level = _OBSERVED.get(level, ESSENTIAL)
 
     def observe(self, event: object, trace_id: str = "") -> None:
         """Log an event: as a sentence if an operator may have to act, else as its name and fields.
 
         Args:
-            event: of the node.
-            trace_id: of the trace to which it belongs; empty for none.
+            trace_id: the trace that the event belongs to; empty for none.
         """
         kind = type(event)
         if kind is SnapshotFailed:
-            return  # the supervisor has logged it, with the place in the state machine's code
+            return  # the supervisor has logged it, with the source location in the state machine
         fields = {name: getattr(event, name) for name in getattr(kind, "FIELDS", ()) if name != "node"}
         extra = {name: value if isinstance(value, int) else _shown(value) for name, value in fields.items()}
         if trace_id:
@@ -121,11 +119,11 @@ class EventLog:
         return None
 
     def _is_news(self, event: object) -> bool:
-        """Return whether an ordinary event says something new. A member without a leader campaigns again and again."""
+        """Return whether an event is worth logging at INFO; a leaderless member campaigns repeatedly."""
         match event:
             case ConfigurationChanged():
                 earlier, self._members = self._members, _shown(event.configuration)
-                return self._members != earlier  # else the cluster has learned more about them, as when it begins
+                return self._members != earlier  # otherwise only their details changed, as at bootstrap
             case RoleChanged(leader=None):
                 return False  # the campaign, or the lost leadership, is logged
             case RoleChanged():
@@ -143,7 +141,7 @@ def _severity(event: object) -> str:
 
 
 def _named(kind: type, fields: dict[str, object]) -> str:
-    """Return the name of an event in words, and its fields except for the node, which every line has."""
+    """Return the name of an event in words, and its fields except for the node, included in every line."""
     what = _WORDS.sub(" ", kind.__name__).lower()
     return f"{what}: {', '.join(f'{name} {_shown(value)}' for name, value in fields.items() if value != '')}"
 

@@ -11,7 +11,7 @@ from .errors import InvalidSetting
 
 
 class MachineFactory:
-    """Makes state machines of a class that is given by its name.
+    """Creates state machines from a class name.
 
     Args:
         name: MODULE:NAME, see `actors.machine.import_machine`.
@@ -33,5 +33,4 @@ class MachineFactory:
             raise InvalidSetting("machine", name, bound, source) from error
 
     def make(self) -> StateMachine:
-        """Return a fresh state machine."""
         return make_machine(self._class)

@@ -66,30 +66,27 @@ if TYPE_CHECKING:
 
 SEED_BITS = 30
 ANSWER_TIMEOUTS = 2  # election timeouts within which a connected board answers
-LIMITS = SessionLimits()  # in force until the log sets others, so not an option
-_DERIVED = ("config", "machine_source", "files")  # settings that repeat others
+LIMITS = SessionLimits()  # apply until the log sets limits, so not configurable
+_DERIVED = ("config", "machine_source", "files")  # derived from other settings
 
 
 class Member:
     """One member of a cluster with everything that it needs.
 
     Args:
-        settings: of the daemon.
         on_down: called when the node has stopped, with the error that stopped it, or None.
-        log: of this process; None if it belongs to somebody else.
+        log: the process log; None if the caller manages logging.
 
     Raises:
         SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the library
             for traces is missing.
         KeyFileError: the keys cannot be used.
-        DirectoryInTheWay: the data directory has other files than those of a member.
+        DirectoryInTheWay: the data directory contains foreign files.
         StorageError, OSError: the identity in the data directory cannot be read.
 
     Attributes:
-        settings: see above.
-        supervisor: runs the node.
-        state: whether the member is alive and ready, and figures about it.
-        loop_watch: knows when the event loop was blocked; None if nobody watches it.
+        state: liveness, readiness and statistics.
+        loop_watch: records event loop stalls; None until it is started.
     """
 
     def __init__(
@@ -143,7 +140,7 @@ class Member:
             may_wait=True,
             limits=LIMITS,
         )
-        self._look_s = 0.0  # when to look after the others and the disk again
+        self._look_s = 0.0  # when to next check the peers and the disk
         self._disk_watch = DiskWatch(settings.data_dir, lambda: self._storage.hangs_s)
         self._actor: NodeActor | None = None
         self.supervisor = Supervisor(settings.name, self._spawn, lambda id: None)
@@ -225,12 +222,12 @@ class Member:
         return all_answered
 
     def reload_keys(self) -> None:
-        """Read the allow-list and the keys of boards again. What cannot be read stays in force as it was."""
+        """Reload the allow-list and the board keys. If a file cannot be read, its previous contents stay in effect."""
         if self._security is None and self._board_keys is None:
             logger.warning("there is no allow-list to reload: this member has no keys")
             return
         self._reloads += 1
-        which = f"(reload {self._reloads})"  # the log holds back equal lines, and the operator waits for this one
+        which = f"(reload {self._reloads})"  # the log suppresses repeats, and the operator waits for this line
         boards, security = self._board_keys, self._security
         if boards is not None and _reloaded(boards, f"keeping the previous board keys {which}"):
             self._transport.keys_changed()
@@ -242,7 +239,7 @@ class Member:
             logger.info("reloaded the allow-list {}", which)
 
     def set_log_level(self, level: str | None) -> str:
-        """Log from a level on, until the next start; return the level in force. None changes nothing.
+        """Set the log level until the next restart, and return the current level. None only queries it.
 
         Raises:
             NotAnswerable: there is no such level.
@@ -262,7 +259,7 @@ class Member:
         return level
 
     def dump(self) -> bytes:
-        """Return what helps to find out why the member does what it does, as JSON, without what users have stored."""
+        """Return the member's internal state as JSON for troubleshooting, without user data."""
         given = vars(self.settings).items()
         settings = {name: without_passwords(str(value)) for name, value in given if name not in _DERIVED}
         found = {
@@ -365,10 +362,9 @@ class _Observers:
     """Passes the events of a node to the log, the supervisor, the live pages, the dump, the metrics and the traces.
 
     Attributes:
-        log: one of them.
-        recorder: the one for the dump, which takes all there are.
-        metrics: of the node; None if nobody could read them.
-        tracing: of the node; None if nothing is traced.
+        recorder: keeps recent events for the dump.
+        metrics: None if neither HTTP nor statsd is enabled.
+        tracing: None if tracing is off.
     """
 
     def __init__(self, supervisor: Supervisor, log: EventLog, history: EventHistory) -> None:
@@ -381,7 +377,7 @@ class _Observers:
 
     @property
     def level(self) -> int:
-        """The highest level that one of them wants. Those of metrics and traces are not above that of the pages."""
+        """The most detailed level that any observer needs. Metrics and traces never need more than the live page."""
         return max(self.log.level, self._history.level, self.recorder.level)
 
     def observe(self, event: object) -> None:
@@ -392,9 +388,9 @@ class _Observers:
         self.recorder.observe(event)
         trace_id = ""
         if self.tracing is not None and level <= self.tracing.level:
-            trace_id = self.tracing.trace_id(event)  # of a trace that the event may end
+            trace_id = self.tracing.trace_id(event)  # read first: the event may end the trace
             self.tracing.observe(event)
-            trace_id = trace_id or self.tracing.trace_id(event)  # of one that it has begun
+            trace_id = trace_id or self.tracing.trace_id(event)  # or it may have started one
         if level <= self.log.level:
             self.log.observe(event, trace_id)
         if level <= self._history.level:
@@ -404,7 +400,7 @@ class _Observers:
 
 
 def _metrics(settings: Settings) -> Metrics | None:
-    """Return what measures the member; None if nobody could read it."""
+    """Return the member's metrics; None if neither HTTP nor statsd is enabled."""
     if settings.http is None and settings.statsd is None:
         return None
     return Metrics(
@@ -416,7 +412,7 @@ def _metrics(settings: Settings) -> Metrics | None:
 
 
 def _spans(settings: Settings) -> Spans | None:
-    """Return what makes the spans of this member; None without traces.
+    """Return the member's span factory; None if tracing is off.
 
     Raises:
         MissingLibrary: OpenTelemetry is not installed.
@@ -469,7 +465,7 @@ def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boa
 
 
 def _reloaded(file: AllowList | BoardKeys, otherwise: str) -> bool:
-    """Read a file again; return whether that has worked."""
+    """Reload a file; return whether that succeeded."""
     try:
         file.reload()
     except KeyFileError as error:
@@ -491,7 +487,7 @@ def _beginning(settings: Settings, stored: Identity | None) -> Configuration | N
         ConflictingSettings: a board is not a witness.
     """
     if stored is not None and settings.sync is NEVER:
-        return None  # it has forgotten its promises as a founding member (contract D6)
+        return None  # it has forgotten its promises as an initial member (contract D6)
     if stored is not None:
         return Configuration.decode(stored.first) if stored.first else None
     if settings.join:
@@ -510,7 +506,7 @@ def _beginning(settings: Settings, stored: Identity | None) -> Configuration | N
 
 
 def _is_witness(settings: Settings, stored: Identity | None) -> bool:
-    """Return whether the member has no state machine, by its data directory or else by the settings."""
+    """Return whether the member is a witness, according to its data directory or else the settings."""
     if stored is not None and not settings.witness:
         return stored.is_witness
     return settings.witness or settings.name in settings.witnesses

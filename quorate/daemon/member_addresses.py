@@ -1,7 +1,7 @@
-"""The addresses of the other members: a daemon remembers them, has the cluster agree on them, and logs who is missing.
+"""Peer addresses: a daemon persists them, replicates changes to them, and logs unreachable members.
 
-`actors.address_book` keeps the hints and proofs. This module acts on that after turns of the node, but only now and
-then; in an idle cluster only heartbeats cause turns.
+`actors.address_book` keeps the hints and proofs. This module acts on them periodically, after the node's batches;
+in an idle cluster only heartbeats produce batches.
 """
 
 from __future__ import annotations
@@ -38,12 +38,8 @@ class MemberAddresses:
     """Keeps the address book of one member up to date.
 
     Args:
-        settings: of the daemon.
-        founders: the configuration with which the cluster was founded, if this member was a founder.
-        listens: the listening address, for others to connect to if no other is given; empty if unknown.
-
-    Attributes:
-        book: the addresses of the members.
+        founders: the bootstrap configuration, if this is an initial member.
+        listens: the listen address, advertised if no other is given; empty if unknown.
     """
 
     def __init__(self, settings: Settings, founders: Configuration | None, listens: str) -> None:
@@ -61,7 +57,7 @@ class MemberAddresses:
         self._asks = False  # whether a change of addresses is in flight
         self._disputes: dict[tuple[str, str, str], float] = {}  # when each began; 0 once it was logged
         self._alone_since_s: float | None = None
-        self._missing = ""  # the missing members, and since when it is just these
+        self._missing = ""  # the missing members, and when that set last changed
         self._missing_since_s = 0.0
         self._told = ""  # the missing members, as last logged
         self._told_s = 0.0
@@ -71,8 +67,6 @@ class MemberAddresses:
         """Decide on the addresses of the others, and save them, before the node sends anything.
 
         Args:
-            actor: the node.
-            transport: to the others.
             is_outside: returns whether the cluster has not added this member, or no longer wants it.
         """
         self._actor, self._transport, self._is_outside = actor, transport, is_outside
@@ -85,7 +79,7 @@ class MemberAddresses:
         transport.follow(actor.configuration)
 
     def look(self) -> None:
-        """Do what is due; call it now and then, after turns of the node."""
+        """Run the periodic checks; call it between the node's batches."""
         if self._actor is None or self._transport is None:
             return
         if self.book.settle(*self._actor.committed_on_disk):
@@ -105,7 +99,7 @@ class MemberAddresses:
             self._saving.wait(SAVED_WITHIN_S)
 
     def missing(self) -> str:
-        """Return the voters that this member cannot find, with addresses and the way out; empty if there are none."""
+        """Return the voters that this member cannot find, with addresses and the remedy; empty if there are none."""
         if self._actor is None or self._transport is None:
             return ""
         configuration = self._actor.configuration
@@ -134,7 +128,7 @@ class MemberAddresses:
         return "" if self.book.has_heard(id) and not self._is_silent(id) else f"does not answer at {where}"
 
     def _is_silent(self, id: str) -> bool:
-        """Return whether a connected member should have said something: to its leader, or to one who campaigns."""
+        """Return whether a connected member has been silent for too long, as seen by a leader or a candidate."""
         if self._actor is None or self._transport is None:
             return False
         silent_s = self._transport.silence_s(id)
@@ -151,7 +145,7 @@ class MemberAddresses:
             logger.warning("cannot save the addresses of --peers in {}: {}", self._directory, error)
 
     def _bring_up_to_date(self, actor: NodeActor, transport: PeerTransport) -> None:
-        """Have the cluster agree on the addresses of members that have moved."""
+        """Propose the new addresses of members that have moved."""
         configuration = actor.configuration
         if configuration.joint or configuration != actor.committed[1]:
             return
@@ -172,7 +166,7 @@ class MemberAddresses:
         actor.actor_ref.tell(ChangeMembership(moved.changes, done))
 
     def _tell_disputes(self, disputes: list[tuple[str, str, str]]) -> None:
-        """Log once which members claim the same address. Two members that swap places do so for a moment."""
+        """Log once which members claim the same address. Two members that swap addresses do so briefly."""
         now_s = time.monotonic()
         self._disputes = {dispute: self._disputes.get(dispute, now_s) for dispute in disputes}
         for (member, address, other), since_s in self._disputes.items():
@@ -187,7 +181,7 @@ class MemberAddresses:
                 )
 
     def _miss_leader(self, now_s: float) -> None:
-        """Log the missing members: first after some patience, then when they have changed, or less and less often."""
+        """Log the missing members: after a grace period, then on every change, or with exponential backoff."""
         patience_s = PATIENCE_TIMEOUTS * self._timeout_s
         if self._alone_since_s is None:
             self._alone_since_s = self._told_s = now_s

@@ -14,14 +14,7 @@ from .state import State
 
 
 class DaemonMetrics:
-    """Tells the figures that the parts of a daemon keep anyway; a `Source`.
-
-    Args:
-        state: of the daemon.
-        statistics: of its network.
-        transport: to its peers.
-        clients: its port for clients.
-    """
+    """A `Source` that exports the counters which the daemon's components already keep."""
 
     def __init__(self, state: State, statistics: Statistics, transport: PeerTransport, clients: ClientPort) -> None:
         self._state = state
@@ -30,7 +23,6 @@ class DaemonMetrics:
         self._clients = clients
 
     def samples(self) -> Iterator[Sample]:
-        """Yield the present values."""
         statistics, clients = self._statistics, self._clients
         yield Sample("server_ready", not self._state.why_not_ready())
         sessions = self._state.sessions()
@@ -51,7 +43,7 @@ class DaemonMetrics:
         yield Sample("network_received_bytes_total", statistics.bytes_received)
         yield Sample("network_sent_frames_total", statistics.frames_sent)
         yield Sample("network_received_frames_total", statistics.frames_received)
-        for reason in REASONS:  # all from the beginning, so that the first refusal is an increase
+        for reason in REASONS:  # export zeros too, so that the first refusal shows as an increase
             yield Sample("network_frames_refused_total", statistics.refused[reason], (reason,))
         for reason, count in statistics.dropped.items():
             yield Sample("network_frames_dropped_total", count, (reason,))

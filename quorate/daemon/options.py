@@ -1,6 +1,6 @@
-"""The options of a daemon: name, default, help text, and the function that reads the value.
+"""The options of a daemon: name, default, help text, and the parser.
 
-Each can be a flag, an environment variable or a line of a file. All of these are texts, which are read here.
+Each can be a flag, an environment variable or a line of a file. All arrive as strings and are parsed here.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ _FRACTION = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,18})?")
 
 
 class Unreadable(PortableError):
-    """A text is not a valid value of an option.
+    """A string is not a valid value for an option.
 
     Attributes:
         bound: what is valid, in words that follow "must be".
-        shown: the text, or "***" for a secret.
+        shown: the string, or "***" for a secret.
     """
 
     def __init__(self, bound: str, shown: str) -> None:
@@ -58,11 +58,10 @@ class Option(NamedTuple):
     """One option.
 
     Attributes:
-        name: of the flag, without the dashes.
-        read: returns the value of a text, or raises `Unreadable`.
-        default: as text; None if the option is required.
+        name: the flag, without dashes.
+        read: parses a string, or raises `Unreadable`.
+        default: a string; None if the option is required.
         metavar: placeholder of the value in the help.
-        help: describes the option.
     """
 
     name: str
@@ -73,20 +72,18 @@ class Option(NamedTuple):
 
     @property
     def attribute(self) -> str:
-        """The name as a Python attribute."""
         return self.name.replace("-", "_")
 
     def value_of(self, text: str) -> Any:
-        """Return the value of a text. Blanks around it do not count, unless there is a file with them in its name.
+        """Parse a string. Surrounding whitespace is stripped, unless a file with that exact name exists.
 
         Raises:
-            Unreadable: the text is not valid.
+            Unreadable: the string is not valid.
         """
         return self.read(text if self.metavar in PATHS and os.path.lexists(text) else text.strip())
 
 
 def member_id(text: str) -> str:
-    """Return the id of a member."""
     if 1 <= len(text) <= MAX_ID_LENGTH and text.isprintable() and not set(text) & set(" ,="):
         return text
     raise Unreadable(f"1 to {MAX_ID_LENGTH} characters, without spaces, commas and '='", text)
@@ -105,7 +102,7 @@ def path(text: str) -> Path:
 
 
 def no_or_path(text: str) -> Path | None:
-    """Return a path, or None for an empty text."""
+    """Return a path, or None for an empty string."""
     return path(text) if text else None
 
 
@@ -118,7 +115,7 @@ def address(text: str) -> Address:
 
 
 def no_or_board_keys(text: str) -> Path | None:
-    """Return the path of the keys of boards, or None for an empty text. A key in its place is never shown."""
+    """Return the path of the keys of boards, or None for an empty string. A key given instead is never shown."""
     if BOARD_KEY.fullmatch(text):
         raise Unreadable("the path of the file, not a key: this key is now exposed, so create a new one", "***")
     return no_or_path(text)
@@ -140,7 +137,7 @@ def no_or_reachable(text: str) -> str | None:
 
 
 def no_or_collector(text: str) -> str | None:
-    """Return the URL of a collector of traces, or None for "off". It must hold no secret: others can see it here."""
+    """Return the URL of a collector of traces, or None for "off". Credentials are rejected: settings are not secret."""
     if text.lower() == OFF:
         return None
     found = _COLLECTOR.fullmatch(text)
@@ -154,7 +151,7 @@ def no_or_collector(text: str) -> str | None:
 
 
 def reachable(text: str) -> str:
-    """Return an address that others can connect to, as text; empty if the text is."""
+    """Return an address that others can connect to, as text; empty for an empty string."""
     if text and (address(text).port == 0 or address(text).host in ("0.0.0.0", "::")):
         raise Unreadable("an address that others can connect to, with a host and a port of 1 to 65535", text)
     return text
@@ -173,7 +170,7 @@ def members(text: str) -> dict[str, str]:
 
 
 def peers(text: str, read: Callable[[str], str] = reachable) -> dict[str, str]:
-    """Return the addresses of members by id, from `n1=host:port,n2=host:port`; empty if the text is."""
+    """Return the addresses of members by id, from `n1=host:port,n2=host:port`; empty for an empty string."""
     found: dict[str, str] = {}
     for part in parts(text):
         id, equals, where = map(str.strip, part.partition("="))
@@ -192,12 +189,12 @@ def peers(text: str, read: Callable[[str], str] = reachable) -> dict[str, str]:
 
 
 def ids(text: str) -> tuple[str, ...]:
-    """Return ids of members from a comma-separated list, sorted; empty if the text is."""
+    """Return ids of members from a comma-separated list, sorted; empty for an empty string."""
     return tuple(sorted({member_id(part) for part in parts(text)}))
 
 
 def hosts(text: str) -> tuple[str, ...]:
-    """Return host names from a comma-separated list, or "*" for any; empty if the text is."""
+    """Return host names from a comma-separated list, or "*" for any; empty for an empty string."""
     names = tuple(parts(text))
     if all(name == ANY or _HOST.fullmatch(name) for name in names):
         return names
@@ -205,14 +202,12 @@ def hosts(text: str) -> tuple[str, ...]:
 
 
 def flag(text: str) -> bool:
-    """Return whether a text says yes."""
     if text.lower() in _YES + _NO:
         return text.lower() in _YES
     raise Unreadable("true or false", text)
 
 
 def sync_policy(text: str) -> SyncPolicy:
-    """Return the policy by which entries are synced."""
     try:
         return SyncPolicy.parse(text.lower())
     except InvalidPolicy as error:
@@ -220,7 +215,7 @@ def sync_policy(text: str) -> SyncPolicy:
 
 
 def metrics(text: str) -> str:
-    """Return a list of metrics, as it is but for a comma behind the last."""
+    """Validate a list of metrics and strip any trailing comma."""
     text = text.rstrip(", ")
     try:
         selected(text)
@@ -238,7 +233,7 @@ def class_name(text: str) -> str:
 
 
 def integer(smallest: int, largest: int) -> Callable[[str], int]:
-    """Return a function that reads an integer between two bounds."""
+    """Return a parser for an integer within inclusive bounds."""
 
     def read(text: str) -> int:
         digits = text.replace("_", "").removeprefix("-")
@@ -250,15 +245,12 @@ def integer(smallest: int, largest: int) -> Callable[[str], int]:
 
 
 def fraction(text: str) -> float:
-    """Return a number from 0 to 1."""
     if _FRACTION.fullmatch(text) and float(text) <= 1:
         return float(text)
     raise Unreadable("a number between 0 and 1, for example 0.01", text)
 
 
 def one_of(*words: str) -> Callable[[str], str]:
-    """Return a function that accepts one of these words."""
-
     def read(text: str) -> str:
         if text.lower() in words:
             return text.lower()

@@ -1,4 +1,4 @@
-"""Settings of the interpreter for a process that only serves one member."""
+"""Interpreter tuning for a process that only serves one member."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ import gc
 import sys
 
 SWITCH_S = 0.0005  # the disk thread waits at most this long for the loop to yield
-YOUNG_OBJECTS = 50_000  # a turn creates thousands of objects, and nearly all of them die without a collection
+YOUNG_OBJECTS = 50_000  # a batch creates thousands of objects, and nearly all of them die without a collection
 OLD_COLLECTIONS = 50
 
 
 def settle() -> None:
     """Make threads switch quickly and the garbage collector run rarely; call this when all modules are loaded.
 
-    The log and the state machine hold no garbage, and scanning them again and again would cost more than everything
+    The log and the state machine hold no garbage, and scanning them repeatedly would cost more than everything
     else that a busy member does.
     """
     faulthandler.enable()  # a crash of the interpreter or a library leaves the stacks of all threads on stderr

@@ -24,7 +24,7 @@ MOST_STREAMS = 16  # leaves the other connections to plain requests
 PUSH_S = 0.2  # changes within this time are pushed together
 BEAT_S = 5.0  # something is sent at least this often, so that a page notices when its node hangs
 SEND_S = 10.0  # a page that has not read within this time is disconnected
-BUFFER_BYTES = 64 * 1024  # kept by the kernel for a page that does not read
+BUFFER_BYTES = 64 * 1024  # kernel send buffer per stream
 RETRY_MS = 1000
 MOST_DIGITS = 16  # of an event number
 
@@ -47,10 +47,7 @@ class Streams:
     """Sends the status of a node and its events to live pages.
 
     Args:
-        tell: returns the status of the node as a JSON object; must neither wait nor raise.
-
-    Attributes:
-        history: the recent events.
+        tell: returns the status of the node as a JSON object; must not block or raise.
     """
 
     def __init__(self, tell: Callable[[], dict[str, Any]]) -> None:
@@ -74,8 +71,6 @@ class Streams:
         """Serve one page until it disconnects, or `close` is called.
 
         Args:
-            connection: to the page.
-            write: sends bytes to the page.
             last_seen: id of the last event that the page has received on an earlier stream; empty if none.
 
         Raises:
@@ -128,7 +123,7 @@ class _Stream:
     """The stream to one page.
 
     Attributes:
-        number: of the last event that was sent.
+        number: the number of the last event sent.
         lasting: the last status that was sent, without the fields that change all the time.
         woken: set when there is something to send, or the page has disconnected.
         gone: whether the page has disconnected. A page that sends more data counts as gone, too.
@@ -144,7 +139,6 @@ class _Stream:
         self._heard.start(self._went)
 
     def close(self) -> None:
-        """Stop watching the connection."""
         self._heard.stop()
         self._heard.close()
 

@@ -1,4 +1,4 @@
-"""The life of a daemon: it starts, or says in one line why not; it serves; it shuts down cleanly when asked."""
+"""The daemon's lifecycle: startup (or a one-line error), serving, and clean shutdown."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from .member import Member
 from .settings import Settings
 
 MOST_FILES = 65_536  # more are never needed
-LOOK_S = 0.05  # interval of checks whether the member is ready
-DISK_S = 5.0  # for the disk to complete the last writes
+LOOK_S = 0.05  # readiness polling interval
+DISK_S = 5.0  # timeout for the final flush
 
 _INSECURE = (
     "{} can be reached from other machines and there are no keys, so anyone could pose as a member; give every member "
@@ -38,11 +38,7 @@ _INSECURE = (
 
 
 class CannotStart(PortableError):
-    """The daemon cannot start.
-
-    Attributes:
-        code: the exit code.
-    """
+    """The daemon cannot start."""
 
     def __init__(self, problem: str, code: int) -> None:
         super().__init__(problem)
@@ -50,18 +46,11 @@ class CannotStart(PortableError):
 
 
 class Service:
-    """Runs one member until it fails or is asked to end.
-
-    Args:
-        settings: of the daemon.
-
-    Attributes:
-        settings: see above.
-    """
+    """Runs one member until it fails or is asked to stop."""
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self._over = Event()  # the member is asked to end, or the node has stopped
+        self._over = Event()  # shutdown was requested, or the node has stopped
         self._failure: BaseException | None = None
         self._signal = ""
         self._crash = b""
@@ -72,7 +61,7 @@ class Service:
         """Start, serve and shut down; return the exit code.
 
         Args:
-            log: of this process; None if it belongs to somebody else.
+            log: the process log; None if the caller manages logging.
 
         Raises:
             CannotStart: the daemon cannot start; everything is closed again.
@@ -103,7 +92,7 @@ class Service:
         finally:
             limit.cancel()
 
-    # Beginning
+    # Startup
 
     def _started(self) -> Member:
         member = None
@@ -133,13 +122,13 @@ class Service:
         systemd.notify(status, systemd.READY)
         logger.info("ready: {}", status)
 
-    # The end
+    # Shutdown
 
     def _went_down(self, error: BaseException | None) -> None:
         self._failure = error
-        self._over.set()  # first, so that the daemon ends even if there is no memory for a dump
+        self._over.set()  # first, so that the daemon exits even if there is no memory for a dump
         if error is not None and self._member is not None:
-            self._crash = self._member.dump()  # at once, before anything of it is gone
+            self._crash = self._member.dump()  # now, before its state is torn down
 
     def _ask_to_end(self, name: str) -> None:
         self._signal = name
@@ -155,7 +144,7 @@ class Service:
             logger.warning("some requests were not answered within {:g} s", timeout_s)
 
     def _despair_of_disk(self) -> None:
-        """End the process in a thread, because the disk holds up the loop."""
+        """Exit from a timer thread, because a stalled disk is blocking the event loop."""
         if self.settings.sync is not ALWAYS:
             logger.warning("still flushing the last writes; a second signal exits immediately and may lose them")
             return

@@ -1,4 +1,4 @@
-"""The settings of a daemon. A flag overrides the environment, that the file, and that the default."""
+"""The daemon's settings. Precedence: flags, then the environment, then the file, then defaults."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ class Settings:
 
     @property
     def session_limits(self) -> SessionLimits:
-        """The limits on what the cluster remembers of clients."""
+        """The client session limits."""
         return SessionLimits(
             timeout_ms=self.session_timeout_ms,
             sessions=self.max_sessions,
@@ -110,16 +110,15 @@ class Settings:
 
 
 def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, Given]:
-    """Return the text of every option and its source.
+    """Return the raw string of every option and its source.
 
     Args:
-        flags: texts by option; "config" is the settings file.
-        environment: of the process.
+        flags: strings by option name; "config" is the settings file.
 
     Raises:
         SettingsFileError: the file cannot be read.
         UnknownSetting: the file has an unknown key.
-        InvalidSetting: a value in the file is not a text, number, truth value, list or table.
+        InvalidSetting: a value in the file is not a string, number, boolean, list or table.
     """
     file = with_home(flags.get("config") or environment.get(FILE_VARIABLE, ""))
     in_file = settings_file.read(Path(file)) if file else {}
@@ -191,7 +190,7 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
 
 
 def _check_boards(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
-    """Check that boards can be reached if there are any, and that this member is none."""
+    """Check that boards can be reached if there are any, and that this member is not one."""
     boards = [id for id, address in values["peers"].items() if is_board(address)]
     if values["name"] in boards:
         raise InvalidSetting(

@@ -15,7 +15,7 @@ from .options import BY_NAME, Unreadable
 IN_FILE = "file "  # prefix of the source of a value in a file
 MAX_FILE_BYTES = 64 * 1024
 MOST_NESTED = 4  # no option needs a table in an array
-MOST_DOTS = 8  # in a name; the parser takes time and memory by the square of their number
+MOST_DOTS = 8  # in a name; the parser's time and memory are quadratic in their number
 MOST_LETTERS = 300  # in a name or a number; Python refuses to print numbers that are much longer
 LISTS = ("peers", "witnesses", "client-peers", "http-peers", "http-hosts")  # may be tables or arrays in a file
 
@@ -31,12 +31,12 @@ _TEXTS = re.compile(
 
 
 def read(file: Path) -> dict[str, str]:
-    """Return the options in a file, as texts.
+    """Return the options in a file, as strings.
 
     Raises:
         SettingsFileError: the file cannot be read, or is not valid TOML.
         UnknownSetting: it has an unknown key.
-        InvalidSetting: a value is not a text, number, truth value, list or table.
+        InvalidSetting: a value is not a string, number, boolean, list or table.
     """
     try:
         with open(file, "rb") as opened:
@@ -93,7 +93,7 @@ def _as_text(key: str, value: Any, file: Path) -> str:
 
 
 def _is_rather_a_setting(id: str, value: Any) -> bool:
-    """Return whether an entry of a table has the name of a setting, and a value that this can have."""
+    """Return whether a table entry looks like a misplaced setting: its name and its value both fit one."""
     option = BY_NAME.get(id.lower().replace("_", "-"))
     if option is None:
         return False

@@ -1,4 +1,4 @@
-"""Signals: the first SIGTERM or SIGINT starts a clean shutdown, the second ends the process at once."""
+"""Signals: the first SIGTERM or SIGINT starts a clean shutdown, the second exits immediately."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ INSTRUCTION = b"quorate: exiting immediately on a second signal; nothing that wa
 
 
 def prepare() -> None:
-    """Until `listen`, let SIGTERM end the process, in a container, too, and let SIGHUP wait.
+    """Until `listen` is called, make SIGTERM kill the process, even in a container, and block SIGHUP.
 
-    The first process of a container is sent no signal that it does not handle.
+    PID 1 in a container only receives signals that it has a handler for.
     """
     signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGHUP,))
     if os.getpid() == 1:
@@ -31,10 +31,10 @@ def prepare() -> None:
 def listen(on_end: Callable[[str], object], on_reload: Callable[[], object]) -> None:
     """Handle signals from now on.
 
-    These are handlers of Python, not of the loop, so that the second signal works even if the loop is blocked.
+    These are Python handlers, not event loop watchers, so that the second signal works even if the loop is blocked.
 
     Args:
-        on_end: called in the loop with the name of the first signal that ends the daemon.
+        on_end: called in the loop with the name of the first shutdown signal.
         on_reload: called in the loop for each SIGHUP.
     """
     loop = get_hub().loop
@@ -45,8 +45,8 @@ def listen(on_end: Callable[[str], object], on_reload: Callable[[], object]) -> 
         if number == first and time.monotonic() - asked_s < TWICE_S:
             return
         if first:
-            with suppress(OSError):  # whoever has read the log may be gone
-                if select.select((), (2,), (), 0)[1]:  # else nobody reads it, and the write would wait for that
+            with suppress(OSError):  # the log's reader may be gone
+                if select.select((), (2,), (), 0)[1]:  # otherwise the write would block
                     os.write(2, INSTRUCTION)
             os._exit(128 + number)
         first, asked_s = number, time.monotonic()

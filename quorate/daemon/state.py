@@ -1,4 +1,4 @@
-"""The state of a daemon: whether it is alive and ready, and figures about it."""
+"""The state of a daemon: liveness, readiness and statistics."""
 
 from __future__ import annotations
 
@@ -26,10 +26,7 @@ class State:
     """Reports the state of a daemon.
 
     Args:
-        settings: of the daemon.
-        statistics: of its network.
-        transport: to its peers.
-        missing: returns which members cannot be found, and the way out; empty if there are none.
+        missing: returns which members cannot be found, and the remedy; empty if there are none.
         is_witness: whether the member has no state machine.
 
     Attributes:
@@ -61,7 +58,7 @@ class State:
 
     @property
     def is_alive(self) -> bool:
-        """Whether the node runs. If anyone can ask, the loop runs too."""
+        """Whether the node is running. Being called at all shows that the event loop is."""
         return self._supervisor is not None and (self._supervisor.running or bool(self.ending))
 
     def why_not_ready(self) -> str:
@@ -106,7 +103,7 @@ class State:
         return is_refused or self.waits_to_be_added
 
     def facts(self) -> dict[str, Any]:
-        """Return what the status shows beside that of the node, as a JSON object."""
+        """Return the daemon's own fields of the status, as a JSON object."""
         refused = None if self._supervisor is None else self._supervisor.status().refused
         statistics = self._statistics
         why_not = self.why_not_ready()

@@ -16,7 +16,7 @@ def notify(status: str, *news: str) -> None:
     """Report the status of the daemon to systemd. A failure is logged, and changes nothing.
 
     Args:
-        status: for people. systemd reads each line as an instruction, so this is always sent as a single line.
+        status: human-readable. systemd reads each line as an instruction, so this is always sent as a single line.
         news: `READY` or `STOPPING`.
     """
     state = "\n".join([*news, f"STATUS={one_line(status)}"])

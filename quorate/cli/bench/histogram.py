@@ -24,13 +24,11 @@ class Histogram:
         self.add_buckets(buckets)
 
     def add(self, duration_s: float) -> None:
-        """Count one duration, in seconds."""
         bucket = 0 if duration_s <= SHORTEST_S else int(log(duration_s / SHORTEST_S) / _WIDTH)
         self._counts[bucket] = self._counts.get(bucket, 0) + 1
         self.total += 1
 
     def add_buckets(self, buckets: Iterable[tuple[int, int]]) -> None:
-        """Add the counts of another histogram."""
         for bucket, count in buckets:
             self._counts[bucket] = self._counts.get(bucket, 0) + count
             self.total += count
@@ -41,7 +39,7 @@ class Histogram:
         return sorted(self._counts.items())
 
     def percentile_s(self, percent: float) -> float | None:
-        """Return the duration in seconds that a percentage (0 to 100) do not exceed; None if there are none."""
+        """Return the given percentile (0 to 100) in seconds, or None if the histogram is empty."""
         left = max(1, ceil(self.total * percent / 100))
         for bucket, count in self.buckets:
             left -= count

@@ -36,11 +36,9 @@ class Settings:
     """The settings of a client process.
 
     Attributes:
-        endpoints: of the nodes, separated by commas.
-        name: of this process; no other one writes the same keys.
+        endpoints: comma-separated client addresses.
+        name: this process's key prefix, so that processes write disjoint keys.
         outstanding: number of requests in flight.
-        seconds: duration of the measurement.
-        value_bytes: size of each value.
         reads: whether to measure linearizable reads instead of writes.
     """
 
@@ -138,7 +136,6 @@ def run(settings: Settings) -> dict[str, Any]:
 
 
 def main() -> None:
-    """Run a client process from the command line."""
     gc.freeze()
     settings = Settings(**json.loads(sys.argv[1]))
     try:

@@ -29,7 +29,7 @@ SHOWN_EVERY_S = 0.25
 
 
 class BenchmarkFailed(Exception):
-    """The benchmark has failed; the text says why."""
+    """The benchmark has failed; the message says why."""
 
 
 @dataclass(frozen=True)
@@ -37,9 +37,8 @@ class Measured:
     """One measurement.
 
     Attributes:
-        outstanding: number of requests in flight, of all clients together.
-        operations_per_second: number of answers.
-        p50_ms, p99_ms: latency that 50 %, or 99 %, of the requests do not exceed.
+        outstanding: number of requests in flight, across all clients.
+        p50_ms, p99_ms: median and 99th percentile latency.
         failures: number of errors by name, including the warm-up.
     """
 
@@ -55,7 +54,7 @@ def cluster(folder: Path | None) -> Iterator[str]:
     """Run three daemons until the context ends; yields their endpoints, separated by commas.
 
     Args:
-        folder: for their data directories, which are deleted at the end; None for the temporary directory.
+        folder: parent of the data directories, which are deleted at the end; None for the temporary directory.
 
     Raises:
         BenchmarkFailed: they do not start.
@@ -87,16 +86,15 @@ def measure(
     reads: bool = False,
     progress: Callable[[float], object] = lambda part: None,
 ) -> Measured:
-    """Measure one number of requests in flight.
+    """Measure throughput and latency at one level of concurrency.
 
     Args:
-        endpoints: of the nodes, separated by commas.
-        outstanding: number of requests in flight, of all clients together.
+        endpoints: comma-separated client addresses.
+        outstanding: number of requests in flight, across all clients.
         clients: number of client processes, at most `outstanding`.
-        seconds: duration of the measurement, after a warm-up of a fifth of that.
-        value_bytes: size of each value.
+        seconds: duration of the measurement, excluding the warm-up.
         reads: whether to measure linearizable reads instead of writes.
-        progress: called with the completed part, 0 to 1.
+        progress: called with the completed fraction, 0 to 1.
 
     Raises:
         BenchmarkFailed: a client process failed, or there were no answers.
@@ -143,7 +141,6 @@ def _begin(settings: Settings) -> subprocess.Popen[bytes]:
 
 
 def _line(process: subprocess.Popen[bytes]) -> dict[str, Any]:
-    """Return the next line of a client process."""
     assert process.stdout is not None
     wait_read(process.stdout.fileno(), START_S + PATIENCE_S, BenchmarkFailed("a client process does not respond"))
     line = process.stdout.readline()

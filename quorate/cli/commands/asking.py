@@ -37,7 +37,7 @@ REFUSED = 5  # the request was refused, and a retry would be refused too
 
 PREFIX = "QUORATE_"
 VARIABLES = ("QUORATE_ENDPOINTS", "QUORATE_CLIENT_KEY_FILE", "QUORATE_SERVER_KEY")
-ALIKE = 0.8  # similarity of names from which on one is taken for the other, misspelt
+ALIKE = 0.8  # minimum similarity for a name to count as a misspelling
 
 
 def asks(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -64,7 +64,7 @@ def with_client_options(function: Callable[..., Any]) -> Callable[..., Any]:
 def connected(
     endpoints: str, key_file: Path | None, server_key: tuple[str, ...], as_json: bool, **settings: Any
 ) -> Iterator[Client]:
-    """Yield a client by the options of a command, and more settings; an error ends the command with its exit code."""
+    """Yield a client built from a command's options; on an error, print it and exit with the matching code."""
     if bool(key_file) != bool(server_key):
         raise click.UsageError("--key-file (the client's key) and --server-key (the nodes' keys) must be used together")
     for problem in misspelt(VARIABLES):
@@ -79,9 +79,10 @@ def connected(
 
 
 def misspelt(known: Iterable[str]) -> Iterator[str]:
-    """Yield a sentence about each environment variable that looks like one of ours and is none.
+    """Yield a warning for each environment variable that looks like a misspelling of one of ours.
 
-    Only similar names count: others may be of another program, or of Kubernetes, which names services in this way.
+    Only similar names count: the rest may belong to another program, or to Kubernetes, which sets QUORATE_* variables
+    for a service of that name.
     """
     known = set(known)
     for name in sorted(os.environ):
@@ -119,7 +120,7 @@ class _PlainClient(Client):
 
 
 def pause(seconds: float) -> None:
-    """Wait in the way that suits the client of this process."""
+    """Sleep, cooperatively if gevent is loaded."""
     gevent: Any = sys.modules.get("gevent", time)
     gevent.sleep(seconds)
 
@@ -147,7 +148,7 @@ def tell(as_json: bool, answer: dict[str, Any], text: str) -> None:
 
 
 def as_cell(text: object) -> str:
-    """Return a text for a table cell of rich, without markup and terminal control characters."""
+    """Escape markup and control characters for use in a rich table cell."""
     from rich.markup import escape
 
     return escape(one_line(text))

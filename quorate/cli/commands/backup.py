@@ -80,7 +80,7 @@ def command(
         context = click.get_current_context()
         if any(context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in OF_CLIENTS):
             raise click.UsageError("--endpoints and the other client options cannot be used with DIRECTORY")
-        from actors.storage.member_backup import backup_directory  # a running cluster is backed up quicker without it
+        from actors.storage.member_backup import backup_directory  # slow to import, and only needed here
 
         with ended_by_errors(directories[0], file), progress("reading") as told:
             written = backup_directory(directories[0], file, machine, force=force, told=told)

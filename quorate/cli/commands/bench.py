@@ -29,7 +29,6 @@ _COLUMNS = ("outstanding", "operations/s", "p50 ms", "p99 ms", "failed")
 
 
 def depths(context: click.Context, option: click.Parameter, text: str) -> list[int]:
-    """Return the numbers of a comma-separated list."""
     try:
         depths = [int(number) for number in parts(text)]
     except ValueError:

@@ -17,7 +17,7 @@ from transport_zmq.sockets.address import BOARD, Address
 
 from .settings_options import refuse
 
-PORT = 7400  # where none is given
+PORT = 7400  # the default
 
 
 @click.group("boards")
@@ -116,7 +116,7 @@ def create(
 
 
 def _explain_servers(boards: dict[str, NewMember], found: bool) -> None:
-    """Print what servers must be told of new boards."""
+    """Print how to configure the servers for the new boards."""
     click.echo(f"Start each server with --listen-udp 0.0.0.0:{PORT} and its file as --board-keys.")
     if found:
         peers = ",".join(f"{id}={member.address}" for id, member in boards.items())

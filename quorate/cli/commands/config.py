@@ -63,7 +63,7 @@ def show(as_json: bool, **flags: Any) -> None:
 
 
 def _shown(name: str, given: Given) -> str | None:
-    """Return the text of an option, and a path whole. A secret key instead of the path of its file is hidden."""
+    """Format an option's value, making paths absolute and hiding a secret key given in place of a path."""
     if given.text is None:
         return None
     try:

@@ -184,7 +184,7 @@ def revoke(allowed: Path, who: str) -> None:
 
 @contextmanager
 def _errors_in_one_line() -> Iterator[None]:
-    """Turn an error of keys into one line on stderr, and end the command."""
+    """Turn an error of keys into one line on stderr, and exit."""
     try:
         yield
     except TransportError as error:

@@ -193,7 +193,7 @@ def _leader(client: Client, timeout: float) -> dict[str, Any]:
 
 
 def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout: float) -> dict[str, Any]:
-    """Return the status of a node that waits to be added."""
+    """Return the status of a joining node."""
     found = client.status_of(endpoint, timeout, server_key=key)
     if found.node is None:
         raise Unavailable("cannot reach the new node", timeout, {endpoint: str(found.problem)}, _AT_NEW_NODE)
@@ -203,7 +203,7 @@ def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout:
 
 
 def _check_program(client: Client, timeout: float, joining: dict[str, Any]) -> None:
-    """Refuse a node whose program is too old for the cluster: it would remain a learner that understands nothing."""
+    """Reject a node whose version is too old for the cluster: it would stay a learner that cannot apply the log."""
     with suppress(Unavailable):  # the cluster checks this too
         level, supported = _leader(client, timeout)["feature_level"], joining["supported_level"]
         if supported < level:

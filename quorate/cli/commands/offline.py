@@ -83,7 +83,6 @@ def _members(context: click.Context, option: click.Parameter, text: str | None) 
 
 
 def members_option(text: str, required: bool) -> Callable[[Command], Command]:
-    """Return the option `--members`."""
     return click.option("--members", metavar="ID[=ADDRESS],…", callback=_members, required=required, help=text)
 
 
@@ -92,7 +91,7 @@ def members_option(text: str, required: bool) -> Callable[[Command], Command]:
 
 @contextmanager
 def opened(directory: Path) -> Iterator[ReadableDirectory]:
-    """Open a data directory for reading; an error ends the command as in `ended_by_reading`."""
+    """Open a data directory for reading; errors are handled as in `ended_by_reading`."""
     disk = ReadableDirectory(directory)
     try:
         with ended_by_reading(directory):
@@ -103,7 +102,7 @@ def opened(directory: Path) -> Iterator[ReadableDirectory]:
 
 @contextmanager
 def ended_by_reading(directory: Path) -> Iterator[None]:
-    """End the command if a data directory cannot be read: with exit code 1 if it is damaged, else with 2."""
+    """Exit if a data directory cannot be read: with exit code 1 if it is damaged, else with 2."""
     try:
         yield
     except DamagedStorage as error:
@@ -115,19 +114,14 @@ def ended_by_reading(directory: Path) -> Iterator[None]:
     except (NoDataDirectory, FileNotFoundError, NotADirectoryError) as error:
         end(UNUSABLE, _no_data_directory(directory, error))
     except BrokenPipeError:
-        raise  # it is that of the output
+        raise  # from stdout, not from the directory
     except OSError as error:
         end(UNUSABLE, f"{error.filename or directory}: {error.strerror or error}")
 
 
 @contextmanager
 def ended_by_errors(source: Path, target: Path) -> Iterator[None]:
-    """End the command on any error: with exit code 1 if something is damaged, else with 2.
-
-    Args:
-        source: the file or directory that is read.
-        target: the file or directory that is written.
-    """
+    """Exit on any error: with exit code 1 if something is damaged, else with 2."""
     try:
         yield
     except DamagedBackup as error:
@@ -155,7 +149,7 @@ def _newer(file: Path, error: NewerFormat) -> str:
 
 
 def _no_data_directory(directory: Path, error: Exception) -> str:
-    """Explain that this is not a data directory; if it contains some, as that of a cluster does, suggest one."""
+    """Explain that this is not a data directory, and suggest one of its children if they are."""
     members = sorted(file.parent for file in directory.glob(f"*/{IDENTITY}")) if directory.is_dir() else []
     if members:
         return f"{directory} is not a data directory, but contains some; choose one, such as {members[0]}"
@@ -167,7 +161,7 @@ def _no_data_directory(directory: Path, error: Exception) -> str:
 
 
 def end(code: int, problem: str) -> NoReturn:
-    """Print a problem and end the command."""
+    """Print a problem and exit."""
     say(f"quorate: {problem}")
     sys.exit(code)
 
@@ -176,7 +170,7 @@ def end(code: int, problem: str) -> NoReturn:
 
 
 def say(text: str) -> None:
-    """Print a line for people on stderr, with control characters escaped: names and contents of files may have some."""
+    """Print a line on stderr, escaping control characters that file names and contents may contain."""
     click.echo(one_line(text), err=True)
 
 
@@ -192,7 +186,7 @@ def say_cluster(directory: Path, snapshot: Snapshot, as_json: bool) -> None:
 
 @contextmanager
 def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
-    """Yield a function for the bytes done and the bytes in total; a terminal shows them as a progress bar."""
+    """Yield a callback taking (bytes done, bytes total), which draws a progress bar on a terminal."""
     from rich.console import Console  # only if needed, since this import is slow
     from rich.progress import Progress
 

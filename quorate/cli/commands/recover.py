@@ -96,7 +96,7 @@ def _say_losses(node: str, stored: Snapshot) -> None:
 
 
 def _ask(directory: Path) -> None:
-    """End the command unless the user confirms."""
+    """Exit unless the user confirms."""
     if not sys.stdin.isatty():
         end(UNUSABLE, "nothing was created: cannot ask for confirmation without a terminal; use --yes to confirm")
     if not click.confirm(f"Create a new cluster in {directory}?", err=True):

@@ -1,4 +1,4 @@
-"""The options of a daemon as options of click. All values stay text here; `daemon/settings.py` reads them."""
+"""The daemon's options as click options. Values stay strings here; `daemon/settings.py` parses them."""
 
 from __future__ import annotations
 
@@ -35,11 +35,7 @@ def with_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def gathered(flags: dict[str, Any]) -> dict[str, Given]:
-    """Return what every option is set to. If the settings cannot be read, the command ends with the reason.
-
-    Args:
-        flags: the options as click passes them.
-    """
+    """Return each option's raw value and source; exit with an error if the settings file cannot be read."""
     texts = {name.replace("_", "-"): _text(value) for name, value in flags.items() if value is not None}
     try:
         return gather(texts, os.environ)
@@ -48,12 +44,12 @@ def gathered(flags: dict[str, Any]) -> dict[str, Given]:
 
 
 def misspelt_variables() -> Iterator[str]:
-    """Yield a sentence about each environment variable that looks like an option and is none."""
+    """Yield a warning for each environment variable that looks like a misspelt option."""
     return misspelt([variable("config"), *(variable(option.name) for option in OPTIONS), *VARIABLES])
 
 
 def refuse(problem: object, code: int = WRONG_SETTINGS) -> NoReturn:
-    """End the command with the reason, in one line on stderr."""
+    """Print the problem as one line on stderr and exit."""
     click.echo(f"quorate: {one_line(problem)}", err=True)
     sys.exit(code)
 

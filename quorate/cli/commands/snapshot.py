@@ -185,7 +185,7 @@ def _described(directory: Path, damage: DamagedStorage) -> str:
 
 
 def _end(directory: Path, damage: list[DamagedStorage]) -> None:
-    """Print the damage and end the command. A node may start in spite of it, so the message does not say otherwise."""
+    """Print the damage and exit. A node may start in spite of it, so the message does not say otherwise."""
     for error in damage:
         say(f"quorate: {_described(directory, error)}")
     if damage:

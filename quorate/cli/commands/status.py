@@ -25,7 +25,7 @@ from . import tables
 from .asking import NO, as_cell, asks, pause
 
 EVERY_S = 1.0
-CROWDED = 0.9  # share of the maximum number of sessions from which on they are reported
+CROWDED = 0.9  # warn when this fraction of the session limit is in use
 _PROBLEMS = {
     "stuck": "makes no progress",
     "has_lost": "has lost data that it had acknowledged",
@@ -106,7 +106,6 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
     """Return a table with a row for each endpoint, and a line for each problem.
 
     Args:
-        found: the endpoints.
         cluster: whether to add the members that could not be asked.
     """
     nodes = [each.node for each in found if each.node is not None]
@@ -153,15 +152,15 @@ def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
 
 
 def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster: bool) -> Iterator[list[str]]:
-    """Yield a row for each member that cannot be asked, with what the leader knows of it.
+    """Yield a row for each member that cannot be queried, from the leader's view of it.
 
-    That is a board; or, for a moment after its start, a member whose client address the others have not heard yet.
+    These are boards, and members that have just started and whose client address is not yet known.
     """
     if leading is None:
         return
     configuration = leading["configuration"]
     asked = {each.node["id"] for each in found if each.node is not None}
-    are_all_known = any(each.node is None for each in found)  # one that is not reached may be any of them
+    are_all_known = any(each.node is None for each in found)  # an unreachable endpoint could be any member
     for follower in leading["followers"]:
         id = follower["id"]
         address = configuration["addresses"].get(id, "")

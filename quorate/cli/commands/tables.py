@@ -11,7 +11,7 @@ def console(*, markup: bool = True) -> Console:
     """Return a console for standard output.
 
     Args:
-        markup: whether texts may have tags of rich, such as [red].
+        markup: whether to interpret rich markup, such as [red].
     """
     found = Console(highlight=False, markup=markup)
     if not found.is_terminal:

@@ -199,7 +199,7 @@ def _kind(record: Record) -> str:
 
 
 def _end_by_damage(directory: Path) -> None:
-    """End the command if the log is damaged. It only looks so if its member is in the middle of a write."""
+    """Exit if the log is damaged. Reread it first, since a concurrent write can look like damage."""
 
     def check(disk: ReadableDirectory) -> None:
         for _ in walk(disk):

@@ -1,1 +1,1 @@
-"""`quorate demo --processes` and `--boards`: real processes that lose their leader before your eyes."""
+"""`quorate demo --processes` and `--boards`: failover with real processes."""

@@ -1,4 +1,4 @@
-"""Boards on this machine: MicroPython processes that run `micro/main.py`, and are asked at their prompts."""
+"""Local boards: MicroPython processes that run `micro/main.py` and are driven through their prompts."""
 
 from __future__ import annotations
 
@@ -25,20 +25,18 @@ class Refused(Exception):
 
 
 class NoResult(Exception):
-    """What was asked may have happened or not: the board says so, or it ended before it answered."""
+    """The outcome is unknown: the board reported that, or exited before answering."""
 
 
 class BoardProcess:
     """One board. Its files outlive its processes.
 
     Args:
-        id: of the member.
-        folder: its files, with `board.json`.
+        folder: its directory, with `board.json`.
         interpreter: the path of MicroPython.
 
     Attributes:
-        id: see above.
-        pid: the id of its process; None if it is down.
+        pid: None while the board is down.
     """
 
     def __init__(self, id: str, folder: Path, interpreter: str) -> None:
@@ -47,10 +45,10 @@ class BoardProcess:
         self._folder = folder
         self._interpreter = interpreter
         self._process: asyncio.subprocess.Process | None = None
-        self._turn_to_ask = asyncio.Lock()  # the prompt answers one question after another
+        self._turn_to_ask = asyncio.Lock()  # the prompt handles one request at a time
 
     async def start(self) -> None:
-        """Start a process, without the signals of this terminal."""
+        """Start the process in its own session, so that it gets no signals from this terminal."""
         with open(self._folder / "log", "ab") as log:
             self._process = await asyncio.create_subprocess_exec(
                 *(self._interpreter, "-m", "micro.main", BOARD_FILE),
@@ -77,10 +75,10 @@ class BoardProcess:
             try:
                 answer = (await asyncio.wait_for(process.stdout.readline(), ANSWERS_WITHIN_S)).decode().strip()
             except TimeoutError:
-                await self.kill()  # or its answer would be taken for that to the next question
+                await self.kill()  # a late answer would be mistaken for the next one
                 raise NoResult(f"{self.id} has not answered within {ANSWERS_WITHIN_S:g} s") from None
             if not answer and self._process is process:
-                self.pid = None  # it has ended by itself
+                self.pid = None  # the process exited
         try:
             return ast.literal_eval(answer)
         except (ValueError, SyntaxError):
@@ -89,7 +87,7 @@ class BoardProcess:
             raise NoResult(answer or f"{self.id} ended before it answered") from None
 
     async def kill(self) -> None:
-        """End the process with SIGKILL, if it runs, and wait for its end."""
+        """Send SIGKILL if the process is running, and wait for it to exit."""
         self.pid = None
         if self._process is not None and self._process.returncode is None:
             self._process.kill()
@@ -107,7 +105,6 @@ def mesh(ids: str, folder: Path, interpreter: str, **settings: object) -> list[B
 
 
 def _free_ports(count: int) -> list[int]:
-    """Return this many free UDP ports of this machine."""
     held = [socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(count)]
     for each in held:
         each.bind((LOCALHOST, 0))

@@ -17,12 +17,12 @@ from .board_process import BoardProcess, NoResult, Refused, mesh
 from .report import Report
 
 IDS = "abcde"
-MAP_BYTES = 64 * 1024  # room for every write of the demonstration
+MAP_BYTES = 64 * 1024  # enough for every write in the demo
 WRITES = 60  # before the kill, while two boards are down, and after their return
 REST_S = 0.05  # between two writes to the same board
 LOOK_S = 0.05
 PATIENCE_S = 30.0  # after this time a step counts as failed
-BY_SIGNAL = 128  # exit codes of shells: this and the number of the signal
+BY_SIGNAL = 128  # shells report a signal as 128 plus its number
 
 T = TypeVar("T")
 
@@ -31,7 +31,6 @@ def run(console: Console, interpreter: str, *, pace_s: float = 1.2) -> dict[str,
     """Show five boards: an election, writes, SIGKILL for the leader and another one, and their return.
 
     Args:
-        console: to print to.
         interpreter: the path of MicroPython, see `micropython.find`.
         pace_s: seconds to pause between the steps, so that people can read; 0 or more.
 
@@ -50,7 +49,7 @@ def run(console: Console, interpreter: str, *, pace_s: float = 1.2) -> dict[str,
 
 
 async def _until_signal(play: Coroutine[Any, Any, dict[str, Any]]) -> dict[str, Any]:
-    """Wait for the end; SIGTERM or SIGHUP bring it at once, because the boards would keep running."""
+    """Run the demo, cancelling it on SIGTERM or SIGHUP so that the boards are not left running."""
     task = asyncio.create_task(play)
     received: list[signal.Signals] = []
 
@@ -84,7 +83,7 @@ async def _run(report: Report, folder: Path, interpreter: str, pace_s: float) ->
 
 
 class _Failed(Exception):
-    """A step did not end in time; the text is the claim that does not hold."""
+    """A step timed out; the message is the failed check."""
 
 
 class _Play:
@@ -104,7 +103,6 @@ class _Play:
         self._longest_gap_s = 0.0
 
     async def play(self) -> None:
-        """Run all steps."""
         self._report.step("Five boards start", "Each is a MicroPython process that runs the same code as a real board:")
         for board in self._boards:
             await board.start()
@@ -181,7 +179,7 @@ class _Play:
         await asyncio.sleep(self._pace_s)
 
     async def _write_on(self, board: BoardProcess) -> None:
-        """Write to one board, while it runs, one value after another."""
+        """Keep writing to one board, one value at a time."""
         number = 0
         while self._writes_on:
             key = f"{board.id}{number}"
@@ -189,7 +187,7 @@ class _Play:
             try:
                 await board.ask(f"put({key!r}, {value!r})")
             except Refused:
-                pass  # it had no effect: the same key comes again
+                pass  # no effect, so retry the same key
             except NoResult:
                 self._unknown[key] = value
                 number += 1
@@ -202,7 +200,7 @@ class _Play:
             await asyncio.sleep(REST_S)
 
     async def _write(self) -> None:
-        """Wait until so many more writes are acknowledged."""
+        """Wait for `WRITES` more acknowledged writes."""
         wanted = len(self._acknowledged) + WRITES
 
         async def are_written() -> bool:
@@ -229,7 +227,7 @@ class _Play:
         """Wait until a condition is true, and return its result.
 
         Raises:
-            _Failed: the time is up.
+            _Failed: on timeout.
         """
         deadline = time.monotonic() + PATIENCE_S
         with self._console.status(f"{what} ..."):

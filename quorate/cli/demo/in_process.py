@@ -18,7 +18,7 @@ from raft.machines.kv import KeyValue
 
 NODES = 3
 WRITES = 100  # before the crash, and again after it
-CAUGHT = 5  # writes that are under way during the crash, and as many that begin just after it
+CAUGHT = 5  # writes in flight during the crash; as many again start right after it
 PATIENCE_S = 10.0  # a step that takes longer has failed
 
 
@@ -26,8 +26,7 @@ def run(console: Console, *, machine: Callable[[], KeyValue] = KeyValue, pace_s:
     """Show a cluster of three: an election, writes, a crash of the leader, and its return.
 
     Args:
-        console: where to print.
-        machine: makes the replicated state machine.
+        machine: the state machine factory.
         pace_s: seconds to pause after each of the eight steps, so that people can read; 0 or more.
 
     Returns:
@@ -59,7 +58,6 @@ class _Demo:
         self._writers: list[gevent.Greenlet[..., None]] = []
 
     def play(self) -> None:
-        """Show all steps."""
         cluster = self._cluster
         self._step(
             "Three nodes start",

@@ -10,14 +10,14 @@ from pathlib import Path
 from raft.errors import PortableError
 
 PACKAGES = Path(__file__).resolve().parents[3]  # the folder that has `micro` and `raft`
-FETCHED = PACKAGES / ".micropython"  # what `tests/micropython/fetch` brings to a checkout
+FETCHED = PACKAGES / ".micropython"  # where `tests/micropython/fetch` installs it
 OLDEST = (1, 25)
 ASK_VERSION = "import sys; print(sys.implementation.name, *sys.implementation.version[:2])"
 ANSWERS_WITHIN_S = 20.0
 
 
 class NoMicroPython(PortableError):
-    """There is no MicroPython that can run boards; the text says how to get one."""
+    """There is no MicroPython that can run boards; the message says how to get one."""
 
 
 def find(given: str | None = None, fetched: Path = FETCHED) -> str:
@@ -25,7 +25,7 @@ def find(given: str | None = None, fetched: Path = FETCHED) -> str:
 
     Args:
         given: its path, or its name on PATH; None to look for one.
-        fetched: where a checkout has its own.
+        fetched: the checkout's own copy, used if there is none on PATH.
 
     Raises:
         NoMicroPython: it is missing, or cannot run boards.
@@ -44,11 +44,11 @@ def find(given: str | None = None, fetched: Path = FETCHED) -> str:
     if version is None or version < OLDEST:
         is_what = "not MicroPython" if version is None else f"MicroPython {'.'.join(map(str, version))}"
         raise NoMicroPython(f"{found} is {is_what}; name version {oldest} or newer with --micropython PATH")
-    return os.path.abspath(found)  # boards start in folders of their own
+    return os.path.abspath(found)  # each board has its own working directory
 
 
 def _version(program: str) -> tuple[int, ...] | None:
-    """Return the version of a MicroPython, None of any other program."""
+    """Return the MicroPython version, or None if the program is not MicroPython."""
     try:
         ran = subprocess.run(
             [program, "-c", ASK_VERSION],

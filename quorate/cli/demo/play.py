@@ -32,7 +32,6 @@ def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
     """Show three daemons: an election, writes, SIGKILL for the leader, its return, and a clean shutdown.
 
     Args:
-        console: to print to.
         pace_s: seconds to pause between the steps, so that people can read; 0 or more.
 
     Returns:
@@ -73,7 +72,6 @@ class _Play:
         self._longest_gap_s = 0.0
 
     def play(self) -> None:
-        """Run all steps."""
         for daemon in self._daemons:
             daemon.start()
         self._report.step("Three daemons start", "Each is a process with its own ports and data directory:")

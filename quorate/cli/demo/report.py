@@ -16,7 +16,6 @@ class Report:
     """Prints to a console, and remembers whether the claims were true.
 
     Attributes:
-        console: see above.
         passed: whether all checks succeeded so far.
         checks: each of them, with `claim` and `held`.
     """
@@ -28,7 +27,6 @@ class Report:
         self._steps = 0
 
     def step(self, title: str, story: str) -> None:
-        """Print what happens next."""
         self._steps += 1
         self.console.print(f"\n[bold]{self._steps}. {title}.[/] {story}", highlight=False)
 

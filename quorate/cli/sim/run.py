@@ -23,7 +23,7 @@ from .storage import storage_option
 from .summary import as_object, print_summary
 
 TERMINATED = 143  # the exit code after SIGTERM, as in shells
-WIDE_ENOUGH = 100  # columns from which the progress bar shows totals, too
+WIDE_ENOUGH = 100  # minimum terminal width for totals in the progress bar
 
 
 @click.command("run")
@@ -146,7 +146,6 @@ class _Progress:
         self._bar.stop()
 
     def show(self, summary: Summary) -> None:
-        """Show the totals so far."""
         seen = (
             f"{sum(summary.faults.values()):,} faults  {summary.elections:,} elections  {summary.commits:,} commits  "
             f"{len(summary.violations)} violations"

@@ -1,4 +1,4 @@
-"""The option `--storage`: which storage code works on the simulated disks."""
+"""The option `--storage`: which storage implementation runs on the simulated disks."""
 
 from __future__ import annotations
 

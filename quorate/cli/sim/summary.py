@@ -18,8 +18,6 @@ def print_summary(summary: Summary, plan: Plan, replays: list[str]) -> None:
     """Print the totals of all runs on stderr, for people.
 
     Args:
-        summary: the totals.
-        plan: the settings that all runs share.
         replays: for each violation, the command that reproduces it.
     """
     console = Console(stderr=True, highlight=False)
@@ -62,7 +60,7 @@ def _print_cost(summary: Summary, console: Console) -> None:
 
 
 def _costs(summary: Summary) -> dict[str, dict[str, float]]:
-    """Return processor seconds and share of each measured part, the most expensive first."""
+    """Return CPU seconds and share of each measured part, the most expensive first."""
     whole = summary.cost.get(WHOLE, 0.0)
     parts = sorted(summary.cost.items(), key=lambda item: -item[1])
     shares = {part: seconds / whole for part, seconds in parts}

@@ -23,10 +23,6 @@ class Failure(PortableError):
 
     Args:
         code: one of the codes above; a definite one only if the request certainly has no effect.
-        text: a description.
-
-    Attributes:
-        code, text: see above.
     """
 
     def __init__(self, code: int, text: str) -> None:
@@ -36,12 +32,11 @@ class Failure(PortableError):
 
     @property
     def body(self) -> dict[str, Any]:
-        """The body of the answer."""
         return {"type": "error", "code": self.code, "text": self.text}
 
 
 class NoEnvelope(Exception):
-    """A line is not a message of Maelstrom; the text says why."""
+    """A line is not a message of Maelstrom; the message says why."""
 
 
 class Envelope(NamedTuple):
@@ -49,7 +44,6 @@ class Envelope(NamedTuple):
 
     Attributes:
         source: the sender: a node, n1, n2, …, or a client, c1, c2, ….
-        destination: the receiver.
         body: the content; its `type` is required.
     """
 
@@ -59,11 +53,9 @@ class Envelope(NamedTuple):
 
     @property
     def type(self) -> str:
-        """The type of the body."""
         return str(self.body["type"])
 
     def encode(self) -> bytes:
-        """Return the message as a line."""
         line = {"src": self.source, "dest": self.destination, "body": self.body}
         return json.dumps(line, separators=(",", ":")).encode() + b"\n"
 

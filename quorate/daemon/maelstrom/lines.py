@@ -19,9 +19,7 @@ class Lines:
     """Reads lines from one file descriptor and writes lines to another; both may be pipes, sockets or terminals.
 
     Args:
-        incoming: to read from.
-        outgoing: to write to.
-        longest_bytes: maximum length of a line that is read; longer ones are dropped, which is logged now and then.
+        longest_bytes: maximum length of a line that is read; longer ones are dropped, with rate-limited logging.
         waiting_bytes: maximum size of the lines that wait to be written; beyond it lines are dropped, as in a network.
 
     Attributes:
@@ -43,7 +41,7 @@ class Lines:
         self._writer = gevent.spawn(self._write_all)
 
     def read(self) -> Iterator[bytes]:
-        """Yield lines, without their ends, until the end of the input."""
+        """Yield lines, without newlines, until EOF."""
         rest = bytearray()
         skips = False  # whether the next data belongs to a line that was too long
         while data := nb_read(self._incoming, READ_BYTES):
@@ -62,7 +60,7 @@ class Lines:
                 skips = True
 
     def write(self, line: bytes) -> None:
-        """Write a line, including its end, soon."""
+        """Queue a newline-terminated line for writing."""
         if self._waiting and self._size + len(line) > self._waiting_bytes:
             self._drop("a line because Maelstrom is not reading stdout")
             return
@@ -71,7 +69,7 @@ class Lines:
         self._some.set()
 
     def close(self, timeout_s: float) -> None:
-        """Write the waiting lines, if they are read in time, and make the descriptors blocking again."""
+        """Flush queued lines, up to the timeout, and make the descriptors blocking again."""
         self._closing = True
         self._some.set()
         self._writer.join(timeout_s)

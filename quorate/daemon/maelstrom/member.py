@@ -30,10 +30,9 @@ class MaelstromMember:
     """A running member.
 
     Args:
-        settings: of its daemon.
         members: the ids of all members, including this one.
         durable: whether to store everything in the data directory.
-        send: takes a receiver and a body, and sends them through Maelstrom.
+        send: called with (receiver, body) to send a message through Maelstrom.
         on_down: called with the error when the node has failed.
 
     Raises:
@@ -82,7 +81,6 @@ class MaelstromMember:
         return self._actor.position
 
     def receive(self, envelope: Envelope) -> None:
-        """Handle a message to this member."""
         if envelope.type == FRAME:
             self._transport.receive(envelope.source, envelope.body)
         else:

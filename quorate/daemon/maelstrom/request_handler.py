@@ -2,7 +2,7 @@
 
 A command is sent to a leader again only after a refusal, which means that it certainly did not enter the log. So it
 takes effect at most once, without a session. If a leader has accepted it and then falls silent, the outcome is unknown,
-and the client is told so.
+and the client gets an indefinite error.
 """
 
 from __future__ import annotations
@@ -50,9 +50,8 @@ class RequestHandler:
     """Handles requests of clients, and those that other nodes forward.
 
     Args:
-        actor: the node.
         machine: its state machine, for the encoding of results.
-        send: takes a receiver and a body, and sends them through Maelstrom.
+        send: called with (receiver, body) to send a message through Maelstrom.
     """
 
     def __init__(self, actor: NodeActor, machine: KeyValue, send: Callable[[str, Body], None]) -> None:
@@ -60,7 +59,7 @@ class RequestHandler:
         self._machine = machine
         self._send = send
         self._pool = Pool(MOST)
-        self._forwarded: dict[tuple[str, object], GeventFuture[Body]] = {}  # without an answer, by leader and number
+        self._forwarded: dict[tuple[str, object], GeventFuture[Body]] = {}  # pending, by (leader, number)
         self._last = 0  # number of the last forwarded request
 
     def take(self, envelope: Envelope) -> None:
@@ -111,7 +110,7 @@ class RequestHandler:
         return lin_kv.answer(body, self._asked(partial(ask, command, deadline), deadline))
 
     def _asked(self, ask: Callable[[], Result], deadline: Deadline) -> Result:
-        """Ask until the request is accepted, or the time is up."""
+        """Retry until the request is accepted or the deadline passes."""
         pause = Pause(deadline, SOON_S)
         while True:
             try:

@@ -1,4 +1,4 @@
-"""The life of a member on Maelstrom's network: it learns its id from an init message, serves, and ends with its stdin.
+"""The lifecycle of a Maelstrom member: it gets its id from an init message, serves, and exits when stdin closes.
 
 Maelstrom is the network, so there are no ports. All messages are lines on stdin and stdout; the log goes to stderr.
 """
@@ -38,9 +38,6 @@ GROWTH = 2  # maximum growth of a frame in base64 and JSON, or of a value that J
 class MaelstromService:
     """Runs one member.
 
-    Args:
-        given: the values of the options.
-
     Raises:
         SettingsError: a value is invalid.
     """
@@ -59,7 +56,7 @@ class MaelstromService:
         """Serve until stdin ends or a signal arrives; return the exit code.
 
         Args:
-            log: of this process; None if it belongs to somebody else.
+            log: the process log; None if the caller manages logging.
 
         Raises:
             CannotStart: the data directory cannot be used.

@@ -27,7 +27,6 @@ def settled_for(given: Mapping[str, Given], member: str) -> Settings:
     """Return the settings of a member.
 
     Args:
-        given: the values of the options.
         member: the id that Maelstrom has assigned.
 
     Raises:
@@ -49,5 +48,5 @@ def settled_for(given: Mapping[str, Given], member: str) -> Settings:
 
 
 def is_durable(given: Mapping[str, Given]) -> bool:
-    """Return whether members store everything on disk; otherwise it is lost when they end."""
+    """Return whether members store everything on disk; otherwise it is lost when they exit."""
     return given["data-dir"].text is not None

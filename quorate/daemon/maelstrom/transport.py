@@ -27,12 +27,7 @@ class MaelstromTransport:
     """The transport of one member.
 
     Args:
-        member: its id.
-        limits: on the size of frames.
-        send: takes a receiver and a body, and sends them through Maelstrom.
-
-    Attributes:
-        statistics: of sent, received, dropped and refused frames.
+        send: called with (receiver, body) to send a message through Maelstrom.
     """
 
     def __init__(self, member: str, limits: Limits, send: Callable[[str, dict[str, Any]], None]) -> None:
@@ -42,7 +37,7 @@ class MaelstromTransport:
         self._framer = Framer(member, "")
         self._unpacker = MessageUnpacker(limits)
         self._mailbox: ActorRef[Any] | None = None
-        self._cluster = 0  # that this node signs messages with, once it is certain
+        self._cluster = 0  # the cluster id on this node's messages, once known
 
     def open(self, mailbox: ActorRef[Any]) -> None:
         """Deliver received messages to `mailbox` from now on."""
@@ -83,7 +78,7 @@ class MaelstromTransport:
             self.statistics.dropped[NODE_DOWN] += 1
 
     def close(self) -> None:
-        """Stop delivering; harmless if it is not open."""
+        """Stop delivering; a no-op if already closed."""
         self._mailbox = None
         self._cluster = 0
 

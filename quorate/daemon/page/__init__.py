@@ -29,11 +29,7 @@ def origin(address: str) -> str:
 
 
 def policy(origins: Collection[str]) -> str:
-    """Return the content security policy: the page loads only its own files, and connects only to members.
-
-    Args:
-        origins: of the other members' pages.
-    """
+    """Return the content security policy: the page loads only its own files, and connects only to members."""
     asked = " ".join(["'self'", *sorted(origins)])
     return (
         f"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src {asked}; "

@@ -33,7 +33,7 @@ export function isWell({ standing }) {
   return standing === "speaks" || standing === "heard";
 }
 
-/** Returns whether a member's page was asked, and does not answer. */
+/** Returns whether the stream to a member has failed. */
 export function isLost(source) {
   return source !== undefined && source.state !== LIVE && source.state !== CONNECTING;
 }

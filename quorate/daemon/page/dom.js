@@ -17,7 +17,7 @@ export function byId(id) {
   return document.getElementById(id);
 }
 
-/** Escapes what cannot be printed: ids may contain line ends, and marks that reverse the direction of writing. */
+/** Escapes what cannot be printed: ids may contain newlines and bidirectional control characters. */
 export function printable(text) {
   return text.replace(/(?! )[\p{C}\p{Z}]/gu, (letter) => {
     const code = letter.codePointAt(0).toString(16);
@@ -25,7 +25,7 @@ export function printable(text) {
   });
 }
 
-/** Sets a text only if it changes, so that screen readers announce only news. */
+/** Sets the text only if it differs, so that screen readers announce only changes. */
 export function say(node, text) {
   const shown = printable(text);
   if (node.textContent !== shown) node.textContent = shown;

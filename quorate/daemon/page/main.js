@@ -11,7 +11,7 @@ import { Ticker } from "./ticker.js";
 import { verdict } from "./verdict.js";
 import { number, row } from "./words.js";
 
-const FLOW_MS = 1500; // for this time after a commit, entries are shown to flow
+const FLOW_MS = 1500; // for this time after a commit, the replication animation plays
 const SIGNS = { well: "✓", care: "▲", grave: "✕" };
 
 const home = new Source("", changed);
@@ -43,7 +43,7 @@ function show() {
   window.quorate = { cluster, sources };
 }
 
-/** Starts to ask every member whose page address is known. */
+/** Connects to every member whose page address is known. */
 function meet() {
   if (!home.status) return;
   sources.set(home.status.id, home);
@@ -52,7 +52,7 @@ function meet() {
   }
 }
 
-/** Returns whether this page has the address that the others know: they answer no pages from elsewhere. */
+/** Returns whether this page's origin is the one in --http-peers: the other members reject any other origin. */
 function isOwnPlace() {
   const known = home.status.http_peers[home.status.id];
   return known !== undefined && `http://${known}`.toLowerCase().replace(/:80$/, "") === location.origin;
