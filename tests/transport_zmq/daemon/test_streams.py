@@ -7,7 +7,7 @@ import gevent
 import pytest
 from gevent import socket
 
-from quorate.daemon import streams as streams_module
+from quorate.daemon import server_sent_events as streams_module
 from quorate.daemon.event_history import MOST_CHARACTERS, MOST_EVENTS, EventHistory
 from quorate.daemon.http import HttpServer
 from quorate.daemon.member import Member
