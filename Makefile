@@ -16,16 +16,8 @@ demo: $(VENV)/.run ## Watch a local cluster lose its leader and carry on
 
 BOARDS := build/boards
 
-# MicroPython keeps the names of modules anyway, so they are the shortest names for tracebacks.
 boards: $(VENV)/.test ## Compile what MicroPython boards need into build/boards
-	@rm -rf '$(BOARDS)' && mkdir -p '$(BOARDS)'
-	@sed 's/\.py"/.mpy"/g' package.json > '$(BOARDS)/package.json'
-	@compile=$$($(BIN)/python -c 'import mpy_cross; print(mpy_cross.mpy_cross)') && \
-	for file in $$(sed -n 's/.*\["\(.*\)\.py",.*/\1/p' package.json); do \
-		module=$$(echo $${file%/__init__} | tr / .) && \
-		mkdir -p "$(BOARDS)/$${file%/*}" && \
-		"$$compile" -O3 -s $$module -o "$(BOARDS)/$$file.mpy" $$file.py || exit 1; \
-	done
+	@rm -rf '$(BOARDS)' && $(BIN)/python -m micro.build '$(BOARDS)'
 
 # Some machines tell Python to keep no bytecode; then each of the many processes that tests start compiles all anew.
 test test-system test-long record nightly: export PYTHONDONTWRITEBYTECODE =

@@ -4,8 +4,10 @@ Frozen modules run from flash, so they leave most of the heap free. Only MicroPy
 from this folder.
 """
 
-import json
+import runpy
+from pathlib import Path
 
-with open("../package.json") as listed:
-    for place, _ in json.load(listed)["urls"]:
-        module(place, base_path="..", opt=3)  # type: ignore[name-defined]  # noqa: F821
+STRIPPED = Path("../build/firmware").resolve()
+
+for file in runpy.run_path("build.py")["write_sources"](STRIPPED):
+    module(file, base_path=str(STRIPPED), opt=3)  # type: ignore[name-defined]  # noqa: F821

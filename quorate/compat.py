@@ -55,7 +55,7 @@ MOVED = {
     ("raft", "raft"): (
         "election_messages=messages log_messages=messages losses=leader message=messages news=commit_notice "
         "room=disk_space round_messages=messages succession=leadership_transfer transfer=leadership_transfer "
-        "upgrade=features"
+        "rare_errors=errors upgrade=features"
     ),
     ("raft", "raft.driver"): (
         "actor blocking_queries due=log_timer log_timer machine_reads ports requests restoring "

@@ -6,7 +6,7 @@ from pathlib import Path
 CHECKOUT = Path(__file__).resolve().parents[2]
 
 
-NOT_FOR_BOARDS = {"protocols.py"}  # for type checkers
+NOT_FOR_BOARDS = {"protocols.py", "build.py", "manifest.py"}  # for type checkers, and for the build on CPython
 
 
 def core():

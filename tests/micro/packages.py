@@ -9,7 +9,7 @@ from pathlib import Path
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 LIST = CHECKOUT / "package.json"
-NOT_FOR_BOARDS = {"micro/manifest.py"}  # the build of a firmware reads it
+NOT_FOR_BOARDS = {"micro/build.py", "micro/manifest.py"}  # they run on the computer that builds
 
 
 def listed():

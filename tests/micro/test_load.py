@@ -11,7 +11,8 @@ import subprocess
 import mpy_cross
 import pytest
 
-from tests.micro.packages import CHECKOUT, needed
+from micro.build import build
+from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
 
 TESTS = ("tests/micro/load.py", "tests/micro/mesh.py", "tests/micro/virtual_time.py")
@@ -27,7 +28,8 @@ WITNESS_BYTES = 20 * 1024
 def compiled(tmp_path_factory):
     """A folder with all that the mesh needs as `.mpy` files."""
     folder = tmp_path_factory.mktemp("compiled")
-    for file in (*needed(), *TESTS):
+    build(folder)
+    for file in TESTS:
         target = folder / file.replace(".py", ".mpy")
         target.parent.mkdir(parents=True, exist_ok=True)
         subprocess.run([mpy_cross.mpy_cross, "-O3", "-s", file, "-o", target, CHECKOUT / file], check=True)

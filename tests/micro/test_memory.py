@@ -1,14 +1,18 @@
 """What a member takes of a board's memory, in bytes on the 32-bit interpreter, imported from `.mpy` files."""
 
+import json
+import shutil
 import subprocess
-import sys
 
 import pytest
 
-from tests.micro.packages import CHECKOUT, listed
+from micro.build import build
+from raft.errors import LastVoter
+from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
 
-# MicroPython's table of names takes 9 KB more from the 1261st on. Private constants are `const(…)`, which leaves none.
+# MicroPython's table of names takes 9 KB more from the 1261st on. Private constants are `const(…)`, which leaves none,
+# and micro/build.py strips what boards never use.
 MOST_IMPORTED = 150 * 1024
 PROGRAM = ("micro.udp", "micro.main")  # beside the modules that the mesh in virtual time has loaded
 
@@ -41,13 +45,10 @@ def board():
 def compiled(tmp_path_factory):
     """A folder with all files that a board gets, compiled."""
     folder = tmp_path_factory.mktemp("compiled")
-    for file, _ in listed():
-        target = (folder / file).with_suffix(".mpy")
-        target.parent.mkdir(parents=True, exist_ok=True)
-        # The name for tracebacks is that of the module, which MicroPython keeps anyway.
-        module = file.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
-        command = [sys.executable, "-m", "mpy_cross", "-O3", "-s", module, "-o", str(target), str(CHECKOUT / file)]
-        subprocess.run(command, check=True, timeout=60)
+    build(folder)
+    (folder / "tests/micro").mkdir(parents=True)
+    for name in ("first_hour", "mesh", "virtual_time"):
+        shutil.copy(CHECKOUT / f"tests/micro/{name}.py", folder / "tests/micro")
     return folder
 
 
@@ -67,9 +68,10 @@ def sizes(interpreter, folder, modules):
 
 
 def test_all_that_a_member_needs_within_an_hour_fits(board, compiled, tmp_path):
-    needed = run(board, "-X", "heapsize=32m", "-m", "tests.micro.first_hour", tmp_path).split()
+    needed = run(board, "-X", "heapsize=32m", "-m", "tests.micro.first_hour", tmp_path, folder=compiled).split()
     assert "raft.leader" in needed
     assert "raft.events.observer" not in needed
+    assert "raft.lazy_errors" not in needed
 
     taken = sizes(board, compiled, [*needed, *PROGRAM])
 
@@ -82,3 +84,16 @@ def test_a_witness_needs_less(board, compiled):
     witness = sizes(board, compiled, ["raft.driver.actor", "raft.leader"])
 
     assert witness["raft.leader"] > 15_000
+
+
+def test_compiled_modules_import_and_rare_errors_keep_their_texts(board, compiled):
+    files = [file for file, _ in json.loads((compiled / "package.json").read_text(encoding="utf-8"))["urls"]]
+    modules = [file.removesuffix(".mpy").removesuffix("/__init__").replace("/", ".") for file in files]
+    program = (
+        "from raft.errors import ChangeRefused, LastVoter\n"
+        "print(issubclass(LastVoter, ChangeRefused), LastVoter())\n"
+        f"for module in {modules}: __import__(module)"
+    )
+
+    assert run(board, "-X", "heapsize=1m", "-c", program, folder=compiled) == f"True {LastVoter()}\n"
+    assert sorted(files) == sorted(file.relative_to(compiled).as_posix() for file in compiled.rglob("*.mpy"))

@@ -8,6 +8,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from micro.build import LAZY_ERRORS
 from tests.micro import packages
 from tests.micro.packages import CHECKOUT, listed, needed
 from tests.micropython.interpreters import micropython  # noqa: F401
@@ -64,7 +65,7 @@ def test_a_firmware_freezes_the_same_files(monkeypatch):
 
     exec((CHECKOUT / "micro" / "manifest.py").read_text(encoding="utf-8"), {"module": module})
 
-    assert frozen == [file for file, _ in listed()]
+    assert frozen == [*(file for file, _ in listed()), LAZY_ERRORS]
 
 
 class GitHost(SimpleHTTPRequestHandler):

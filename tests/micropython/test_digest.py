@@ -113,7 +113,7 @@ def test_scenarios_reach_what_can_go_wrong():
     [
         ("entries.py", "NOOP = 0 ", "NOOP = 3 "),
         ("node.py", "        return deadline\n", "        return deadline and deadline + 1\n"),
-        ("rare_errors.py", "self.sent_term = sent_term\n", "self.sent_term = sent_term + 1\n"),
+        ("errors.py", "self.sent_term = sent_term\n", "self.sent_term = sent_term + 1\n"),
         ("errors.py", "the outcome is unknown: ", "the outcome is not known: "),
         ("leadership_transfer.py", "answer(self.ticket, error, leader)", "answer(self.ticket, error, self.target)"),
         ("events/tracer.py", "follower, stuck))\n", "follower, not stuck))\n"),

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from raft import errors, rare_errors
+from raft import errors
 from raft.entries import COMMAND
 from raft.errors import TransferRefused
 from raft.events.observer import ConfigurationChanged, DownloadBegun, FollowerHealth, MessageDropped, Refused
@@ -101,7 +101,7 @@ EVENTS = (
 
 def raised_by_the_core():
     """The names of all errors that a node can raise or answer; that of a broken storage is its actor's."""
-    known = [error for error in (vars(errors) | vars(rare_errors)).values() if isinstance(error, type)]
+    known = [error for error in vars(errors).values() if isinstance(error, type)]
     families = {base for error in known for base in error.__bases__} - {errors.ReadFailed}
     # The storages of these scenarios do not tell whom they serve, and all members run the same program and machine.
     others = {errors.StorageFailed, errors.WrongKind, errors.MemberTooOld, errors.ProgramTooOld, errors.MemberRemoved}
