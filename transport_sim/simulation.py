@@ -25,7 +25,7 @@ from transport_sim.faults.replacement import Replacement
 from transport_sim.faults.rolling import RollingRestart
 from transport_sim.faults.targeted_faults import TargetedFaults
 from transport_sim.faults.turnover import Turnover
-from transport_sim.traces.recording import TRACE_VERSION, Line, Recorder
+from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line, Recorder
 from transport_sim.workloads.caller import Caller
 from transport_sim.workloads.processes import ClientProcess, Process, start_processes
 from transport_sim.workloads.product_client import ProductClient
@@ -219,6 +219,7 @@ class Simulation:
             "trace": "quorate",
             "version": TRACE_VERSION,
             "kind": "run",
+            "simulator": SIMULATOR_VERSION,
             "seed": self.seed,
             "nodes": len(setting.configuration.voters),
             "faults": list(self._kinds),

@@ -153,15 +153,7 @@ class SimulatedCluster(Cluster):
 
     def client(self):
         name = f"client{len(self._callers) + 1}"
-        caller = Caller(
-            name,
-            self._scheduler,
-            self._rng.fork(name),
-            self._cluster.hosts,
-            self._limits,
-            MACHINE.decode_result,
-            self._cluster.record,
-        )
+        caller = Caller(name, self._cluster, self._rng.fork(name))
         self._callers.append(caller)
         return SimulatedClient(caller, self._await, self._read_at)
 

@@ -16,7 +16,7 @@ from transport_sim.faults.fault_profile import CLIMATES
 from transport_sim.faults.kinds import KINDS
 from transport_sim.simulation import Result, Simulation
 from transport_sim.traces.reading import Header, MalformedTrace, Trace, TraceError, opened
-from transport_sim.traces.recording import Line
+from transport_sim.traces.recording import SIMULATOR_VERSION, Line
 from transport_sim.world.host import MODEL, STORAGES
 
 LONGEST_NAME = 60
@@ -45,7 +45,7 @@ class Recipe:
         """Return the settings in the header of a trace.
 
         Raises:
-            MalformedTrace: the trace is not of a random run, or a setting is missing.
+            MalformedTrace: the trace is not of a random run, lacks a setting, or comes from another simulator version.
         """
         fields = header.fields
         only = fields.get("only")
@@ -69,6 +69,13 @@ class Recipe:
         for name, is_good, wanted in checks:
             if not is_good:
                 raise MalformedTrace(file, 1, f"{name!r} of the header must be {wanted}")
+        if fields.get("simulator") != SIMULATOR_VERSION:
+            raise MalformedTrace(
+                file,
+                1,
+                "another release of Quorate recorded this trace, and its seed produces a different run in this one; "
+                "replay or shrink it with that release, or view it with `quorate sim explain`",
+            )
         return cls(
             fields["seed"],
             fields["nodes"],

@@ -1,4 +1,4 @@
-"""Reads through the product's own `actors.client.Client.read`; they join the history of the clients."""
+"""Reads through the real `Requester`, recorded in the history of the workload."""
 
 from __future__ import annotations
 
@@ -6,14 +6,11 @@ from functools import partial
 
 from actors.client.deadline import Deadline
 from actors.client.requester import Requester
-from actors.client.stale_read import StaleRead
 from actors.errors import Unavailable
-from raft.driver.requests import STALE, Read
 from transport_sim.histories.operation import GET
-from transport_sim.world.machine import Query
 from transport_sim.world.rng import RandomSource
 
-from .links import Links
+from .links import Links, read
 from .workload import CONSISTENCIES, MOST_OPERATIONS, READERS, Workload
 
 ONE_MEMBER = 0.1  # share of the reads that go to one particular member, even if it is down
@@ -66,14 +63,10 @@ class KeyReader:
         node = rng.pick(links.members) if rng.happens(ONE_MEMBER) else None
         noted = self._workload.history.begin(process, GET, key, consistency=consistency)
         deadline = Deadline(self._timeout_s, None, self._client.loop.now_s)
-        query = Query(self._workload.query(key))
         try:
-            value = await self._client.read(partial(Read, query, consistency), deadline, node)
+            value = await read(self._client, self._workload.query(key), consistency, deadline, node)
         except Unavailable:
             noted.discard()
             return
         self.served += 1
-        if consistency == STALE:
-            value, staleness_ms = value
-            value = StaleRead(value, None if staleness_ms is None else staleness_ms / 1000)
         self._workload.end_read(noted, value)

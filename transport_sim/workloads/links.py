@@ -3,79 +3,103 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
+from actors.client.deadline import Deadline
+from actors.client.requester import Requester
+from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped
 from actors.runtime.loop import Outcome
-from raft.driver.requests import Propose, Read
-from raft.errors import OutcomeUnknown
+from raft.driver.requests import STALE, Propose, Read
+from raft.errors import OutcomeUnknown, ReadFailed
 from raft.machines.session_commands import HEADER_BYTES, numbers_in
-from raft.machines.session_table import APPLIED, Reply
+from raft.machines.session_table import ANSWERED, APPLIED, Reply
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
-from transport_sim.world.loop import SimLoop
+from transport_sim.world.machine import Query
 from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+
+if TYPE_CHECKING:
+    from transport_sim.cluster import Cluster
 
 LATE = 0.03  # share of the commands that arrive late, possibly after a retry was answered
-LATEST_US = 3_000_000
+MAX_DELAY_US = 3_000_000
 LOST_ANSWER = 0.02
 LATE_READ = 0.05  # share of the reads that arrive late, and of the answers that do
 LOST_READ = 0.02
 PAUSED_US = 10_000  # interval at which a paused client is checked
 
-Answered = Callable[[Exception | None, Any], None]
+Done = Callable[[Exception | None, Any], None]
+
+
+async def read(
+    requester: Requester,
+    query: Any,
+    consistency: str,
+    deadline: Deadline,
+    node: str | None = None,
+    *,
+    leader_last: bool = False,
+) -> Any:
+    """Query the machine under test. A stale read returns a `StaleRead`."""
+    answer = await requester.read(partial(Read, Query(query), consistency), deadline, node, leader_last=leader_last)
+    if consistency != STALE:
+        return answer
+    value, staleness_ms = answer
+    return StaleRead(value, None if staleness_ms is None else staleness_ms / 1000)
 
 
 class Links:
-    """The transport of an `actors.client.Client`.
+    """The transport of a `Requester`.
+
+    It loses answers while the cluster's network drops messages, and delays requests while that reorders them. Each such
+    fault is a decision that shrinking can leave out.
 
     Args:
-        scheduler: virtual time.
-        loop: the event loop of the client.
-        rng: source of the random decisions.
-        hosts: all hosts.
-        record: called with every answer.
+        harsh: inject these faults whatever the network does, and never time out a read, so that only the client's own
+            deadline ends it.
 
     Attributes:
-        members: the ids of the hosts, in the order in which this client knows them.
-        paused: whether nothing is sent for a while.
-        sent: all commands that were sent in a session, without their numbers.
-        retries: how often a command was sent again while an earlier attempt had an unknown outcome.
+        members: the ids of the hosts, in the order in which this client tries them.
+        paused: whether requests are held back.
+        sent: the payloads of all commands that were sent in a session.
+        retries: how often a command was resent after an attempt with an unknown outcome.
     """
 
-    def __init__(
-        self, scheduler: Scheduler, loop: SimLoop, rng: RandomSource, hosts: Sequence[Host], record: Callable[..., None]
-    ) -> None:
-        self.members = tuple(host.id for host in rng.shuffle(hosts))
+    def __init__(self, cluster: Cluster, rng: RandomSource, *, harsh: bool = False) -> None:
+        self.members = tuple(host.id for host in rng.shuffle(cluster.hosts))
         self.paused = False
         self.sent: set[bytes] = set()
         self.retries = 0
-        self._scheduler = scheduler
-        self._loop = loop
+        self._cluster = cluster
+        self._scheduler = cluster.scheduler
         self._rng = rng
-        self._hosts = {host.id: host for host in hosts}
-        self._record = record
+        self._harsh = harsh
         self._reads = rng.fork("reads")
-        self._patience_us = rng.pick((300_000, 300_000, 1_000_000))
+        self._timeout_us = rng.pick((300_000, 300_000, 1_000_000))
         self._in_doubt: set[tuple[int, int]] = set()  # session and sequence number
         self._replies: dict[tuple[int, int], Reply] = {}
+        self._lowest: dict[int, int] = {}  # by session; the client has confirmed all replies below it
 
-    def submit(self, member: str, request: Callable[[Answered], Propose | Read]) -> Outcome:
+    def shuffle(self) -> None:
+        """Change the order of `members`."""
+        self.members = tuple(self._reads.shuffle(self.members))
+
+    def submit(self, member: str, request: Callable[[Done], Propose | Read]) -> Outcome:
         """Send a request to a node; the outcome is its answer or an error."""
-        outcome = self._loop.future()
-        host, message = self._hosts[member], request(outcome.answer)
+        outcome = self._cluster.loop.future()
+        host, message = self._cluster.host(member), request(outcome.answer)
         if not (self._read(host, message) if isinstance(message, Read) else self._send(host, message)):
             outcome.answer(NodeStopped(member), None)
         return outcome
 
-    def start(self, member: str | None, message: Propose) -> bool:
-        """Send a command to a node; return False if that is not possible now."""
-        return member is not None and not self.paused and self._send(self._hosts[member], message)
-
-    def feature_level(self, member: str) -> int:
-        """Return the feature level that a node reports."""
-        return self._hosts[member].feature_level
+    def send_to_leader(self, messages: Sequence[Propose]) -> bool:
+        """The fast path of a `SessionClient`: send all commands to the known leader, or none and return False."""
+        leader = self._cluster.leadership.leader()
+        if leader is None or self.paused:
+            return False
+        return all(self._send(self._cluster.host(leader), message) for message in messages)
 
     def _send(self, host: Host, message: Propose) -> bool:
         if host.actor is None:
@@ -83,68 +107,92 @@ class Links:
         data = message.data
         numbers = numbers_in(data)
         key = None if numbers is None else numbers[:2]
-        if key is not None:
+        if numbers is not None:
+            session, _, lowest = numbers
+            self._lowest[session] = max(lowest, self._lowest.get(session, 0))
             self.sent.add(data[HEADER_BYTES:])
             if key in self._in_doubt:
                 self.retries += 1
-        is_lost = self._rng.happens(LOST_ANSWER)
+        is_lost = self._loses(self._rng, LOST_ANSWER)
         is_over = False
 
         def replied(error: Exception | None, reply: Any) -> None:
             if key is not None and error is None:
-                self._compare(key, data, reply)
+                self._check(key, data, reply)
             if not is_lost:
-                told(error, reply)
+                deliver(error, reply)
 
-        def told(error: Exception | None, reply: Any) -> None:
+        def deliver(error: Exception | None, reply: Any) -> None:
             nonlocal is_over
             if is_over:
                 return
             is_over = True
-            self._record(data, error, reply)
+            # Results stay out of the digest: those of users' machines may differ between processes.
+            self._cluster.record(data, type(error).__name__, reply and reply.outcome)
             if key is not None and isinstance(error, OutcomeUnknown):
                 self._in_doubt.add(key)
             message.reply(error, reply)
 
         # Messages in the mailbox of a node that crashes are never answered.
-        silence = OutcomeUnknown(f"{host.id} has not answered in time")
-        self._scheduler.after(self._patience_us, told, silence, None)
-        if self._rng.happens(LATE):
-            self._scheduler.after(self._rng.between(0, LATEST_US), self._arrive, host, data, replied)
+        silence = OutcomeUnknown(f"{host.id} did not answer in time")
+        self._scheduler.after(self._timeout_us, deliver, silence, None)
+        if delay_us := self._delay_us(self._rng, LATE):
+            self._scheduler.after(delay_us, self._arrive, host, data, replied)
         else:
             self._arrive(host, data, replied)
         return True
 
-    def _arrive(self, host: Host, data: bytes, replied: Answered) -> None:
+    def _arrive(self, host: Host, data: bytes, replied: Done) -> None:
         if self.paused:
             self._scheduler.after(PAUSED_US, self._arrive, host, data, replied)
         else:
             host.propose(data, replied)
 
     def _read(self, host: Host, message: Read) -> bool:
-        """Send a read to a node. It may get lost without an error, so the client needs a timeout."""
         if host.actor is None:
             return False
-        rng = self._reads
-        late_us, later_us = [rng.between(0, LATEST_US) if rng.happens(LATE_READ) else 0 for _ in range(2)]
-        is_lost = rng.happens(LOST_READ)
+        request_us, answer_us = [self._delay_us(self._reads, LATE_READ) for _ in range(2)]
+        is_lost = self._loses(self._reads, LOST_READ)
+        is_over = False
 
         def answered(error: Exception | None, result: Any) -> None:
-            self._record("read", host.id, message.consistency, error, result)
+            self._cluster.record("read", host.id, message.consistency, type(error).__name__)
             if not is_lost:
-                self._scheduler.after(later_us, message.reply, error, result)
+                self._scheduler.after(answer_us, deliver, error, result)
 
-        self._scheduler.after(late_us, self._arrive_to_read, host, message, answered)
+        def deliver(error: Exception | None, result: Any) -> None:
+            nonlocal is_over
+            if not is_over:
+                is_over = True
+                message.reply(error, result)
+
+        if not self._harsh:
+            self._scheduler.after(self._timeout_us, deliver, ReadFailed(f"{host.id} did not answer in time"), None)
+        self._scheduler.after(request_us, self._arrive_to_read, host, message, answered)
         return True
 
-    def _arrive_to_read(self, host: Host, message: Read, answered: Answered) -> None:
+    def _arrive_to_read(self, host: Host, message: Read, answered: Done) -> None:
         if self.paused:
             self._scheduler.after(PAUSED_US, self._arrive_to_read, host, message, answered)
         else:
             host.read(message.consistency, answered, message.query)
 
-    def _compare(self, key: tuple[int, int], data: bytes, reply: Reply) -> None:
-        """Compare every answer to a command with the first one (contract C1)."""
+    def _loses(self, rng: RandomSource, probability: float) -> bool:
+        may_lose = self._harsh or self._cluster.network.weather.drop > 0
+        return may_lose and rng.happens(probability) and rng.acts("lost-answer")
+
+    def _delay_us(self, rng: RandomSource, probability: float) -> int:
+        may_delay = self._harsh or self._cluster.network.weather.reorder > 0
+        if not (may_delay and rng.happens(probability)):
+            return 0
+        delay_us = rng.between(0, MAX_DELAY_US)  # drawn first, so that leaving this fault out changes no later one
+        return delay_us if rng.acts("client-delay") else 0
+
+    def _check(self, key: tuple[int, int], data: bytes, reply: Reply) -> None:
+        """Check that a command gets the same result each time, until its client has confirmed it (contract C1)."""
+        session, sequence = key
+        if reply.outcome == ANSWERED and sequence >= self._lowest[session]:
+            raise InvariantError("C1", f"{data[HEADER_BYTES:]!r} got the reply {reply!r} while its client waits for it")
         if reply.outcome == APPLIED:
             first = self._replies.setdefault(key, reply)
             if reply != first:

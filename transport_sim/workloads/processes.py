@@ -9,13 +9,14 @@ from typing import Any
 
 from actors.errors import Unavailable
 from raft.errors import InvalidConfig, OutcomeUnknown
-from raft.machines import result_codec
 from transport_sim.cluster import Cluster
+from transport_sim.traces.story import LEFT_OUT
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.command_text import shortened
 from transport_sim.world.stopwatch import CLIENTS
 
 from .caller import Caller
+from .links import PAUSED_US
 from .requests import Call, Convert, NotARequest, NotYielded, Query, Request, SimClient, Sleep, Wait
 from .waiting import Waiting
 
@@ -26,7 +27,7 @@ WANTED = "generator functions with one argument, which yield what client.call(..
 
 LATEST_START_US = 20_000
 RESTART_US = 100_000  # typical pause before a process that failed is restarted
-PAUSED_US = 10_000  # interval at which a paused process checks whether it may continue
+LEFT_OUT_US = 10_000  # duration of a request that shrinking leaves out; 0 would let a client retry in an endless loop
 
 _UNCERTAIN = (Unavailable, OutcomeUnknown)  # errors that every client must expect
 
@@ -53,8 +54,7 @@ class Process:
         self.name = name
         setting = cluster.setting
         rng = cluster.rng.fork(name)
-        decode = getattr(setting.application.example, "decode_result", result_codec.decode)
-        self.caller = Caller(name, cluster.scheduler, rng, cluster.hosts, setting.limits, decode, cluster.record)
+        self.caller = Caller(name, cluster, cluster.rng.fork(f"{name} calls"))
         own_rng = cluster.rng.fork(f"{name} itself")
         self.client = SimClient(name, cluster.scheduler, own_rng, setting.application, shared)
         self._waiting = Waiting(cluster, cluster.rng.fork(f"{name} waits"), lambda: self.paused)
@@ -116,10 +116,13 @@ class Process:
         if isinstance(request, Sleep):
             self._scheduler.after(int(request.seconds * 1_000_000), self._resume)
             return
-        self._record("call", **self._in_words(request))
+        described = self._in_words(request)
+        self._record("call", **described)
         assert isinstance(request, (Call, Query, Wait))
         answered = partial(self._answered, request.convert)
-        if isinstance(request, Call):
+        if not self._rng.acts(described["what"]):
+            self._scheduler.after(LEFT_OUT_US, answered, Unavailable(LEFT_OUT, request.timeout or 0.0, {}), None)
+        elif isinstance(request, Call):
             self.caller.call(request, answered)
         elif isinstance(request, Wait):
             self._waiting.ask(request, answered)

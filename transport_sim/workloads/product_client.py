@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -63,10 +62,10 @@ class ProductClient:
         self._departures = rng.fork("leaves")
         self._leaves = self._departures.pick(LEAVES)
         self._loop = cluster.loop
-        self._leadership = cluster.leadership
-        self._links = Links(cluster.scheduler, cluster.loop, rng.fork("links"), cluster.hosts, cluster.record)
-        client = Requester(lambda: self._links.members, self._links.submit, cluster.leadership)
-        self._session = SessionClient(client, cluster.setting.limits, result_codec.decode, submit=self._start)
+        self._cluster = cluster
+        self._links = links = Links(cluster, rng.fork("links"), harsh=True)
+        client = Requester(lambda: links.members, links.submit, cluster.leadership)
+        self._session = SessionClient(client, cluster.setting.limits, result_codec.decode, submit=links.send_to_leader)
         self.reader = KeyReader(client, self._links, rng.fork("reads"), workload)
         self._under_way: dict[bytes, Stop | None] = {}  # open commands, with the function that cancels each
         self._stopped = False
@@ -121,11 +120,11 @@ class ProductClient:
 
     def _leave(self) -> None:
         """Close the session, even with commands in progress."""
-        leader = self._leadership.leader()
-        if leader is not None and self._links.feature_level(leader) >= CLOSING_LEVEL:
+        leader = self._cluster.leadership.leader()
+        if leader is not None and self._cluster.host(leader).feature_level >= CLOSING_LEVEL:
             session = self._session.leave()
             if session is not None:
-                self._start([Propose(close(session), lambda error, reply: None)])
+                self._links.send_to_leader([Propose(close(session), lambda error, reply: None)])
 
     def _propose(self, command: bytes, at_once: list[Started]) -> None:
         self.proposed.append(command)
@@ -141,10 +140,6 @@ class ProductClient:
 
     def _spawn(self, command: bytes) -> None:
         self._under_way[command] = self._loop.spawn(partial(self._ask, command))
-
-    def _start(self, messages: Sequence[Propose]) -> bool:
-        leader = self._leadership.leader()
-        return all(self._links.start(leader, message) for message in messages)  # a host takes all or none
 
     async def _ask(self, command: bytes) -> None:
         try:

@@ -7,25 +7,21 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actors.client.blocking_query import Waiter
-from actors.errors import NodeStopped, Unavailable
+from actors.errors import NodeStopped
 from actors.runtime.loop import Outcome
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import ReadFailed
-from transport_sim.traces.story import LEFT_OUT
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.rng import RandomSource
 
-from .caller import LEFT_OUT_US
+from .links import PAUSED_US, Done
 from .requests import Wait
 
 if TYPE_CHECKING:
     from transport_sim.cluster import Cluster
 
 CONNECTION_US = 300_000  # time until a client notices that its node has crashed
-PAUSED_US = 10_000  # interval at which a paused client is checked
-
-Done = Callable[[Exception | None, Any], None]
 
 
 class Waiting:
@@ -41,7 +37,6 @@ class Waiting:
         self._scheduler = cluster.scheduler
         self._loop = cluster.loop
         self._leadership = cluster.leadership
-        self._rng = rng
         self._is_paused = is_paused
         self._hosts = {host.id: host for host in rng.shuffle(cluster.hosts)}
         self._waiter: Waiter | None = None
@@ -49,10 +44,6 @@ class Waiting:
 
     def ask(self, request: Wait, done: Done) -> None:
         """Wait until the machine's `watcher` answers; `done` receives the error or the answer."""
-        if not self._rng.acts("wait"):
-            error = Unavailable(LEFT_OUT, request.timeout or 0.0, {})
-            self._scheduler.after(LEFT_OUT_US, done, error, None)
-            return
         self._waiter = Waiter(lambda: tuple(self._hosts), self._submit, self._leadership, lambda answer: answer)
         self._loop.spawn(partial(self._wait, self._waiter, request, done))
 

@@ -171,6 +171,7 @@ def test_a_header_that_the_code_does_not_draw_any_more_parts_at_line_1(changed):
 BAD_HEADERS = {
     "another version": ({"version": 2}, NoTrace, "the format has version 2"),
     "an exploration of nothing": ({"kind": "explore"}, MalformedTrace, "the recorded path cannot be repeated: bounds"),
+    "another simulator": ({"simulator": None}, MalformedTrace, "another release of Quorate recorded this trace"),
     "no seed": ({"seed": None}, MalformedTrace, "'seed' of the header must be a whole number from 0"),
     "a seed below 0": ({"seed": -1}, MalformedTrace, "'seed' of the header must be"),
     "a seed that is true": ({"seed": True}, MalformedTrace, "'seed' of the header must be"),
