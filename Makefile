@@ -3,10 +3,10 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-SOURCES := raft micro actors transport_zmq transport_sim quorate bench examples tests
+SOURCES := raft micro actors transport_zmq transport_sim quorate bench docs examples tests
 
 .DEFAULT_GOAL := help
-.PHONY: help demo boards test test-system test-long versions record nightly bench-memory lint types architecture clean
+.PHONY: help demo boards test test-system test-long versions record nightly bench-memory lint types architecture docs clean
 
 help: ## Show what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -75,6 +75,9 @@ types: $(VENV)/.dev ## Check types
 architecture: $(VENV)/.dev ## Check which package imports which
 	$(BIN)/lint-imports --no-logo
 
+docs: $(VENV)/.docs ## Build the manual and the API reference into build/site
+	$(BIN)/mkdocs build --strict
+
 clean: ## Remove everything that was built or downloaded
 	rm -rf $(VENV) .python .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
 	rm -rf .pytest_cache .ruff_cache .mypy_cache .import_linter_cache .hypothesis
@@ -83,11 +86,13 @@ clean: ## Remove everything that was built or downloaded
 $(VENV)/.run: INSTALLED := .run
 $(VENV)/.test: EXTRAS := [test]
 $(VENV)/.test: INSTALLED := .run .test
+$(VENV)/.docs: EXTRAS := [docs]
+$(VENV)/.docs: INSTALLED := .run .docs
 $(VENV)/.dev: EXTRAS := [dev]
-$(VENV)/.dev: INSTALLED := .run .test .dev
+$(VENV)/.dev: INSTALLED := .run .test .docs .dev
 
 # An editable install knows the packages of the moment, so a new package asks for a new install too.
-$(VENV)/.run $(VENV)/.test $(VENV)/.dev: setup.cfg pyproject.toml $(wildcard */__init__.py) | $(BIN)/python
+$(VENV)/.run $(VENV)/.test $(VENV)/.docs $(VENV)/.dev: setup.cfg pyproject.toml $(wildcard */__init__.py) | $(BIN)/python
 	@echo 'Installing quorate$(EXTRAS) into $(VENV)'
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)'
 	@touch $(addprefix $(VENV)/,$(INSTALLED))

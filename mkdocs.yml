@@ -1,0 +1,117 @@
+# `make docs` builds the site. The pages stay flat in docs/, because released alerts and error messages link to them;
+# `nav` groups them. docs/site/hooks.py adds the API reference and the pages that live outside docs/.
+
+site_name: Quorate
+site_description: Raft for Python, with a deterministic simulator
+site_dir: build/site
+use_directory_urls: false # so that the site also opens from disk
+hooks: [docs/site/hooks.py]
+exclude_docs: /site/
+not_in_nav: /adr/0*.md
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false # no requests to third parties
+  features:
+    - content.code.copy
+    - navigation.footer
+    - navigation.indexes
+    - navigation.tabs
+    - navigation.top
+    - search.highlight
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: teal
+      toggle: {icon: material/weather-night, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: teal
+      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # the same anchors as on GitHub
+
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          options:
+            preload_modules: [raft, actors, transport_sim, transport_zmq]
+            docstring_options: {warnings: false} # the core imports nothing, so some of its arguments have no type
+            docstring_section_style: list
+            filters: ["!^_"]
+            heading_level: 3
+            inherited_members: true
+            members_order: alphabetical
+            merge_init_into_class: true
+            separate_signature: true
+            show_bases: false
+            show_root_full_path: false
+            show_root_heading: true
+            show_signature_annotations: true
+            show_source: false
+            show_symbol_type_heading: true
+
+nav:
+  - Home:
+      - index.md
+      - Overview: overview.md
+  - Guides:
+      - get-started.md
+      - clients.md
+      - recipes.md
+      - embedded.md
+      - typed-commands.md
+      - simulate.md
+      - upgrade-machine.md
+      - boards.md
+      - examples.md
+  - Operations:
+      - daemon.md
+      - security.md
+      - containers.md
+      - kubernetes.md
+      - aws.md
+      - operate.md
+      - runbook.md
+      - tracing.md
+      - backup.md
+      - upgrading.md
+  - Reference:
+      - Python API:
+          - api/index.md
+          - api/clients.md
+          - api/embedded.md
+          - api/recipes.md
+          - api/machines.md
+          - api/testing.md
+          - api/events.md
+          - api/exceptions.md
+          - api/other.md
+      - command-line.md
+      - settings.md
+      - metrics.md
+      - contract.md
+      - Comparison: comparison.md
+      - benchmark.md
+      - Security policy: security-policy.md
+      - changelog.md
+  - Internals:
+      - architecture.md
+      - adr/README.md
+      - trace.md
+      - maelstrom.md
+      - Running the benchmarks: bench.md
+      - contributing.md
