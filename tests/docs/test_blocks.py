@@ -6,7 +6,7 @@ from tests.docs.pages import CHECKOUT, RUN, Block, blocks, missing, run
 
 ONE = "quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 2> n1.log &\n"
 CLUSTER = {"clients.md": ONE, "command-line.md": ONE, "metrics.md": ONE, "recipes.md": ONE}
-"""Pages that speak to a cluster which the reader has started by README."""
+"""Pages that assume a running cluster, and the command that starts one."""
 
 OTHERS = {
     "trace.md": ("",),
@@ -39,13 +39,13 @@ def test_the_blocks_run_as_typed(path, tmp_path):
             assert missing(block.text, printed[number - 1]) is None, f"line {block.line}: {printed[number - 1]}"
 
 
-def test_a_block_that_fails_is_named(tmp_path):
+def test_failing_block_is_reported_with_its_line(tmp_path):
     page = [Block("sh", "echo fine\n", 3), Block("python", "print('so far')\nraise SystemExit(7)\n", 8)]
 
     with pytest.raises(AssertionError, match=r"(?s)the block at line 8 ended with exit code 7.*so far"):
         run(page, tmp_path)
 
 
-def test_an_output_that_differs_is_found():
+def test_unexpected_output_is_detected():
     assert missing("one … three\nfour", "zero\none  two three\nfour\n") is None
     assert missing("four\none", "one\nfour\n") == "one"

@@ -1,7 +1,8 @@
-"""Links of the pages lead somewhere, every page can be found from README, and users need not know the contract."""
+"""Links resolve, every page is reachable from the README, and the pages agree with the source tree."""
 
 import re
 
+from tests.architecture.sources import shipped
 from tests.docs.pages import CHECKOUT, FENCE
 
 README = CHECKOUT / "README.md"
@@ -18,7 +19,7 @@ def text_of(page):
 
 
 def anchors(page):
-    """The places in a page that a link can name, as GitHub makes them of headings."""
+    """The anchors that GitHub generates for a page's headings."""
     headings = re.findall(r"^#+ (.*)$", text_of(page), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
@@ -31,7 +32,7 @@ def links(page):
             yield label, (page.parent / path).resolve() if path else page, anchor
 
 
-def test_links_lead_somewhere():
+def test_links_resolve():
     broken = [
         f"{page.name}: [{label}] leads to {target}#{anchor}"
         for page in PAGES
@@ -41,18 +42,18 @@ def test_links_lead_somewhere():
     assert broken == []
 
 
-def test_what_the_architecture_names_is_there():
+def test_architecture_links_to_where_each_name_is_defined():
     for label, target, _ in links(CHECKOUT / "docs" / "architecture.md"):
         if target.suffix == ".py" and re.fullmatch(r"`\w+`", label):
             assert re.search(rf"\b(class|def) {label[1:-1]}\b", target.read_text(encoding="utf-8")), label
 
 
-def test_files_that_pages_name_are_there():
+def test_paths_named_in_pages_exist():
     named = [(page.name, path) for page in PAGES for path in PATH.findall(text_of(page))]
     assert [(page, path) for page, path in named if not (CHECKOUT / path).exists()] == []
 
 
-def test_every_page_can_be_found_from_the_readme():
+def test_every_page_is_reachable_from_the_readme():
     found, new = set(), {README}
     while new:
         page = new.pop()
@@ -61,18 +62,29 @@ def test_every_page_can_be_found_from_the_readme():
     assert set(PAGES) - found == set()
 
 
-def test_pages_for_users_say_promises_in_words():
+def test_index_lists_every_page_of_the_manual():
+    index = CHECKOUT / "docs" / "index.md"
+    assert set(index.parent.glob("*.md")) - {target for _, target, _ in links(index)} == {index}
+
+
+def test_install_page_lists_every_top_level_import_name():
+    section = text_of(CHECKOUT / "docs" / "get-started.md").split("### Import names")[1].split("\n## ")[0]
+    installed = {file.relative_to(CHECKOUT).parts[0].removesuffix(".py") for file in shipped()}
+    assert set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE)) == installed
+
+
+def test_user_pages_do_not_cite_contract_numbers():
     for_users = [page for page in PAGES if page.parent.name != "adr" and page.name not in FOR_CONTRIBUTORS]
     assert [(page.name, id) for page in for_users for id in PROMISE.findall(text_of(page))] == []
 
 
-def test_nobody_is_sent_to_a_package_index():
+def test_no_page_installs_quorate_from_a_package_index():
     """The name `quorate` belongs to somebody else there."""
     install = re.compile(r"(pip|uv|pipx) (add|install)( -\S+)* quorate")
     assert [page.name for page in PAGES if install.search(page.read_text(encoding="utf-8"))] == []
 
 
-def test_the_messages_that_troubleshooting_quotes_are_those_of_the_program():
+def test_troubleshooting_quotes_real_messages():
     section = (CHECKOUT / "docs" / "operate.md").read_text(encoding="utf-8").split("## Troubleshooting")[1]
     seen = [row.split(" | ")[1] for row in section.splitlines() if row.startswith("| ") and " | " in row]
     quoted = {text for cell in seen for text in re.findall(r"`([a-z][a-z ]* [a-z ]+)`", cell)}
