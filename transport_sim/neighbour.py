@@ -32,7 +32,7 @@ from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, SnapshotError
-from transport_sim.world.membership import Roll
+from transport_sim.world.membership import Membership
 from transport_sim.world.network import Weather
 from transport_sim.world.programs import LATEST
 
@@ -319,8 +319,8 @@ def may_survive(first: Cluster, host: Host) -> bool:
     """Whether a new cluster can be made from this host's disk: it must be undamaged and that of a full member."""
     if not host.starts or host.disk.is_damaged:
         return False
-    _, roll = first.checker.on_disk(host)
-    return roll is not None and host.id in roll.members and host.id not in roll.witnesses
+    _, membership = first.checker.on_disk(host)
+    return membership is not None and host.id in membership.members and host.id not in membership.witnesses
 
 
 def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
@@ -382,11 +382,11 @@ def restored(first: Cluster, rng: RandomSource, backup: Snapshot, content: bytes
     incarnations = {id: rng.between(1, LARGEST_ID) for id in ids}
     id = rng.between(1, LARGEST_ID)
     snapshot = found_new_cluster_with_a_backup(backup, incarnations, {}, id, LATEST, SKIPPED)
-    level = first.checker.rolls.at(backup.index).feature_level
+    level = first.checker.memberships.at(backup.index).feature_level
     heritage = Heritage(
         first.checker.entries_up_to(backup.index),
         (backup.index + SKIPPED, backup.term + SKIPPED),
-        Roll(tuple(sorted(ids)), incarnations=incarnations, cluster=id, feature_level=level),
+        Membership(tuple(sorted(ids)), incarnations=incarnations, cluster=id, feature_level=level),
         SKIPPED,
         _floor(first),
     )

@@ -232,7 +232,7 @@ class Recovery:
     def _converged(self) -> bool:
         first = self._cluster.leader()
         checker = self._cluster.checker
-        if first is None or checker.rolls.newest.outgoing:
+        if first is None or checker.memberships.newest.outgoing:
             return False
         last_index = first.node.log.last_index
         chain = checker.chain_of(first)
@@ -244,7 +244,9 @@ class Recovery:
         )
 
     def _members(self) -> list[Host]:
-        return [self._cluster.host(id) for id in self._cluster.checker.rolls.newest.members if id not in self._gone]
+        return [
+            self._cluster.host(id) for id in self._cluster.checker.memberships.newest.members if id not in self._gone
+        ]
 
 
 def _reached(host: Host, backlog: int | None = None) -> tuple[int, int, int]:

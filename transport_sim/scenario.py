@@ -54,8 +54,8 @@ class ScenarioError(AssertionError):
     """An expectation of the script was not met."""
 
 
-class Outcome:
-    """The outcome of a request.
+class PendingRequest:
+    """A request that the script has made, and its answer once that arrives.
 
     Attributes:
         what: describes the request.
@@ -465,12 +465,12 @@ class Scenario:
 
     # Requests
 
-    def propose(self, at: str | None = None, size: int = 0) -> Outcome:
+    def propose(self, at: str | None = None, size: int = 0) -> PendingRequest:
         """Propose a unique command to the leader, or to the member `at`."""
         host = self._at(at)
         self._proposed += 1
         command = b"command %d" % self._proposed + b"." * size
-        outcome = Outcome(f"command {self._proposed} at {host.id}")
+        outcome = PendingRequest(f"command {self._proposed} at {host.id}")
 
         def reply(error: Exception | None, result: object) -> None:
             self._cluster.record(command, error, result)
@@ -485,28 +485,28 @@ class Scenario:
 
         return self._asked(outcome, host.propose(plain(command), reply))
 
-    def read(self, at: str | None = None, consistency: str = LINEARIZABLE) -> Outcome:
+    def read(self, at: str | None = None, consistency: str = LINEARIZABLE) -> PendingRequest:
         """Read the number of applied commands; a stale answer breaks a promise."""
         host = self._at(at)
-        outcome = Outcome(f"a {consistency} read at {host.id}")
+        outcome = PendingRequest(f"a {consistency} read at {host.id}")
         if consistency == STALE:
             return self._asked(outcome, host.read(STALE, outcome.settle))
         return self._asked(outcome, self._readings.read(host, consistency, outcome.settle))
 
-    def transfer(self, to: str | None = None, at: str | None = None) -> Outcome:
+    def transfer(self, to: str | None = None, at: str | None = None) -> PendingRequest:
         """Ask the leader to transfer leadership."""
         host = self._at(at)
-        outcome = Outcome(f"the transfer from {host.id} to {to or 'any member'}")
+        outcome = PendingRequest(f"the transfer from {host.id} to {to or 'any member'}")
         self._tell(f"{host.id} is asked to transfer leadership to {to or 'any member'}")
         return self._asked(outcome, host.transfer(to, outcome.settle))
 
-    def change(self, *changes: Change, at: str | None = None) -> Outcome:
+    def change(self, *changes: Change, at: str | None = None) -> PendingRequest:
         """Ask the leader to change the membership; joining machines are started first."""
         host = self._at(at)
         for change in changes:
             if change.part != REMOVED and not self.runs(change.member):
                 self.restart(change.member)
-        outcome = Outcome(f"the change {list(changes)!r}")
+        outcome = PendingRequest(f"the change {list(changes)!r}")
         self._tell(f"{host.id} is asked for {list(changes)!r}")
         return self._asked(outcome, host.change(list(changes), outcome.settle))
 
@@ -515,52 +515,52 @@ class Scenario:
         host = self.host(id)
         return Change(id, part, host.address, host.disk.incarnation, host.is_witness)
 
-    def add(self, *ids: str) -> Outcome:
+    def add(self, *ids: str) -> PendingRequest:
         """Add voters."""
         return self.change(*[self.joining(id) for id in ids])
 
-    def add_learner(self, id: str) -> Outcome:
+    def add_learner(self, id: str) -> PendingRequest:
         """Add a learner."""
         return self.change(self.joining(id, LEARNER))
 
-    def promote(self, *ids: str) -> Outcome:
+    def promote(self, *ids: str) -> PendingRequest:
         """Turn learners into voters."""
         return self.change(*[Change(id, VOTER) for id in ids])
 
-    def demote(self, *ids: str) -> Outcome:
+    def demote(self, *ids: str) -> PendingRequest:
         """Turn voters into learners."""
         return self.change(*[Change(id, LEARNER) for id in ids])
 
-    def remove(self, *ids: str) -> Outcome:
+    def remove(self, *ids: str) -> PendingRequest:
         """Remove members."""
         return self.change(*[Change(id, REMOVED) for id in ids])
 
-    def replace(self, old: Sequence[str], new: Sequence[str]) -> Outcome:
+    def replace(self, old: Sequence[str], new: Sequence[str]) -> PendingRequest:
         """Replace some voters by others in one change."""
         return self.change(*[self.joining(id) for id in new], *[Change(id, REMOVED) for id in old])
 
     def _at(self, at: str | None) -> Host:
         return self._leading() if at is None else self.host(at)
 
-    def _asked(self, outcome: Outcome, runs: bool) -> Outcome:
+    def _asked(self, outcome: PendingRequest, runs: bool) -> PendingRequest:
         if not runs:
             raise self._failure(f"{outcome.what}: no node is running there")
         return outcome
 
     # Expectations
 
-    def expect_settled(self, *outcomes: Outcome) -> None:
+    def expect_settled(self, *outcomes: PendingRequest) -> None:
         """Run until all requests are answered."""
         self.run_until(lambda: all(outcome.settled for outcome in outcomes), what=f"an answer to each of {outcomes!r}")
 
-    def expect_success(self, *outcomes: Outcome) -> None:
+    def expect_success(self, *outcomes: PendingRequest) -> None:
         """Run until all requests are answered; fail if one got an error."""
         self.expect_settled(*outcomes)
         for outcome in outcomes:
             if outcome.error is not None:
                 raise self._failure(f"{outcome!r}")
 
-    def expect_error(self, outcome: Outcome, kind: type[Exception]) -> Exception:
+    def expect_error(self, outcome: PendingRequest, kind: type[Exception]) -> Exception:
         """Run until the request is answered with an error of this type; return the error."""
         self.expect_settled(outcome)
         if not isinstance(outcome.error, kind):

@@ -40,8 +40,8 @@ def test_a_cluster_made_of_the_first_goes_on_where_that_was_and_by_itself(monkey
     assert past > 10
     assert len(first.commands) > past
     assert len(second.commands) > past
-    assert second.rolls.newest.cluster not in (0, first.rolls.newest.cluster)
-    assert len(second.rolls.newest.voters) == 3
+    assert second.memberships.newest.cluster not in (0, first.memberships.newest.cluster)
+    assert len(second.memberships.newest.voters) == 3
 
 
 def test_the_origin_is_drawn_so_that_each_has_its_share(monkeypatch):

@@ -141,7 +141,7 @@ def test_random_runs_upgrade_their_members():
         result = run.run()
         result.check()
         too_old += result.faults["old-program"]
-        rises |= {roll.feature_level for roll in run.checker.rolls.all}
+        rises |= {membership.feature_level for membership in run.checker.memberships.all}
 
     assert rises == {1, 2, 3, LATEST}
     assert too_old

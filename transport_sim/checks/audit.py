@@ -44,8 +44,8 @@ class Audit:
         longest_pause_ms: int,
     ) -> None:
         self._ages = Ages(now_us, checker.committed, timeout_ms)
-        self._evidence = Evidence(now_us, hosts, checker.rolls)
-        self._requests = MembershipRequests(checker.rolls)
+        self._evidence = Evidence(now_us, hosts, checker.memberships)
+        self._requests = MembershipRequests(checker.memberships)
         self._transfers = Transfers(timeout_ms)
         self._health = Health(hosts, timeout_ms, longest_pause_ms)
         self._owed: dict[int, tuple[Host, int, str]] = {}  # open requests: the node, its run, and the promise

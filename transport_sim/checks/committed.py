@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from raft.entries import COMMAND, CONFIGURATION, Entry
 from raft.membership import Configuration
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.membership import Roll, Rolls
+from transport_sim.world.membership import Membership, MembershipHistory
 
 from .chains import Chains
 from .session_model import SessionModel
@@ -24,14 +24,14 @@ class Heritage:
     Attributes:
         entries: the inherited entries, which count as committed, starting with index 1.
         start: index and term of the snapshot with which all members start, if that is not the last of these entries.
-        roll: the members at the start; None if the last entries define them.
+        membership: the members at the start; None if the last entries define them.
         skipped: how many numbers the state machine has skipped (contract M14).
         floor: the least number after which it continues.
     """
 
     entries: Sequence[Entry] = ()
     start: tuple[int, int] | None = None
-    roll: Roll | None = None
+    membership: Membership | None = None
     skipped: int = 0
     floor: int = 0
 
@@ -51,7 +51,7 @@ class CommittedLog:
         known: the chains of all log prefixes in the cluster.
         chains: the chains of the committed prefixes, starting with index 0.
         terms: the term of the first leader that committed each index; 0 for inherited entries.
-        rolls: the members at each index.
+        memberships: the members at each index.
         commands: the commands that the state machine must have applied, in order.
         commands_at: how many of them belong to each prefix.
     """
@@ -60,7 +60,7 @@ class CommittedLog:
         self.known = Chains()
         self.chains = [0]
         self.terms = [0]
-        self.rolls = Rolls(0, Roll.read(configuration.encode()))
+        self.memberships = MembershipHistory(0, Membership.read(configuration.encode()))
         self.commands = sessions.applied
         self.commands_at = [0]
         self._sessions = sessions
@@ -71,8 +71,8 @@ class CommittedLog:
             self._go_on_at(*heritage.start)
         if heritage.skipped:
             sessions.skip_numbers(heritage.skipped, heritage.floor)
-        if heritage.roll is not None:
-            self.rolls.begin(len(self.chains) - 1, heritage.roll)
+        if heritage.membership is not None:
+            self.memberships.begin(len(self.chains) - 1, heritage.membership)
 
     def add(self, entry: Entry, chain: int, term: int) -> None:
         """Add the next entry.
@@ -89,9 +89,9 @@ class CommittedLog:
             raise InvariantError("C1", f"log time decreases from {self._stamp_ms} ms at entry {len(self.chains)}")
         self._stamp_ms = entry.stamp_ms
         if entry.kind == COMMAND:
-            self._sessions.read(entry, self.rolls.newest.feature_level)
+            self._sessions.read(entry, self.memberships.newest.feature_level)
         elif entry.kind == CONFIGURATION:
-            self.rolls.append(entry)
+            self.memberships.append(entry)
         self.chains.append(chain)
         self.terms.append(term)
         self.commands_at.append(len(self.commands))

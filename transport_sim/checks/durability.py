@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from actors.storage.policy import ALWAYS
 from raft.entries import CONFIGURATION
 from transport_sim.world.checker_state import CheckerState, CommittedLost, InvariantError
-from transport_sim.world.membership import Roll, Rolls
+from transport_sim.world.membership import Membership, MembershipHistory
 
 from .chains import Chains
 from .quorums import Halves, is_quorum
@@ -52,7 +52,7 @@ class Durability:
     Args:
         chains: identifies log prefixes.
         committed: chains of the committed prefixes, starting with index 0; the list grows.
-        rolls: the members at each committed index; it grows.
+        memberships: the members at each committed index; it grows.
         states: the checker's records, by host.
         hosts: hosts that were ever started; the mapping grows.
         inherited: number of entries from another cluster, whose members do not take part in this one (contract M9).
@@ -62,14 +62,14 @@ class Durability:
         self,
         chains: Chains,
         committed: list[int],
-        rolls: Rolls,
+        memberships: MembershipHistory,
         states: Mapping[str, CheckerState],
         hosts: Mapping[str, Host],
         inherited: int,
     ) -> None:
         self._chains = chains
         self._committed = committed
-        self._rolls = rolls
+        self._memberships = memberships
         self._states = states
         self._hosts = hosts
         self._inherited = inherited
@@ -115,13 +115,13 @@ class Durability:
         Every full voter may lack a committed entry, or one that a witness has acknowledged and needs in a leader.
         """
         index = len(self._committed) - 1
-        roll = self._rolls.newest
-        full = {id for half in roll.halves for id in half if id not in roll.witnesses}
+        membership = self._memberships.newest
+        full = {id for half in membership.halves for id in half if id not in membership.witnesses}
         if any(self._lost_power(id, index) for id in full) and not any(self._holds(id, index) for id in full):
             raise CommittedLost(f"no full voter has the committed entry {index} any longer")
-        if is_quorum(full, roll.halves):
+        if is_quorum(full, membership.halves):
             return
-        for witness in roll.witnesses:
+        for witness in membership.witnesses:
             chain = self._states[witness].disk_chain
             took = any(chain[-1] in self._states[id].lost_power for id in full)
             if took and not any(chain[-1] in self._states[id].disk_chain for id in full):
@@ -129,15 +129,15 @@ class Durability:
 
     # Disks
 
-    def began(self, host: Host, known: Rolls | None) -> None:
+    def began(self, host: Host, known: MembershipHistory | None) -> None:
         """Record the disk of a node at its first start, with the members known to it, if any."""
         state, disk = self._states[host.id], host.disk
         state.disk_term = disk.term
         state.disk_vote = disk.vote
-        state.disk_rolls = known
+        state.disk_memberships = known
         if disk.base[0]:
             state.disk_chain = self._committed[: disk.base[0] + 1]
-            state.disk_rolls = Rolls(disk.base[0], self._rolls.at(disk.base[0]))
+            state.disk_memberships = MembershipHistory(disk.base[0], self._memberships.at(disk.base[0]))
         for entry in disk.entries:
             self._follow_entry(host, state, entry)
         state.synced_index = len(state.disk_chain) - 1
@@ -163,12 +163,13 @@ class Durability:
             index = write.install.index
             if index >= len(self._committed):
                 raise InvariantError("S5", f"{host.id} stores a snapshot of entry {index}, which is not committed")
-            roll = self._rolls.at(index)
-            if not roll.is_that_of(write.install.configuration):
+            membership = self._memberships.at(index)
+            if not membership.is_that_of(write.install.configuration):
                 raise InvariantError(
-                    "N4", f"the snapshot of entry {index} has {write.install.configuration!r}, but the log has {roll!r}"
+                    "N4",
+                    f"the snapshot of entry {index} has {write.install.configuration!r}, the log {membership!r}",
                 )
-            state.disk_rolls = Rolls(index, roll)
+            state.disk_memberships = MembershipHistory(index, membership)
             lost, state.disk_chain = state.disk_chain[index + 1 :], self._committed[: index + 1]
             state.synced_index = index
             self._check_lost(index + 1, lost)
@@ -180,8 +181,8 @@ class Durability:
             raise InvariantError("S6", f"the disk of {host.id} has a gap before entry {first}")
         replaced = chain[first:]
         del chain[first:]
-        if state.disk_rolls is not None:
-            state.disk_rolls.truncate(first)
+        if state.disk_memberships is not None:
+            state.disk_memberships.truncate(first)
         for entry in write.entries:
             self._follow_entry(host, state, entry)
         if chain[first : first + len(replaced)] != replaced:
@@ -190,9 +191,9 @@ class Durability:
     def _follow_entry(self, host: Host, state: CheckerState, entry: Entry) -> None:
         state.disk_chain.append(self._chains.extend(state.disk_chain[-1], entry, host))
         if entry.kind == CONFIGURATION:
-            if state.disk_rolls is None:
-                state.disk_rolls = Rolls(0, Roll())
-            state.disk_rolls.append(entry)
+            if state.disk_memberships is None:
+                state.disk_memberships = MembershipHistory(0, Membership())
+            state.disk_memberships.append(entry)
 
     def _check_lost(self, first: int, lost: list[int]) -> None:
         """Check entries that a disk no longer has: no leader may be elected without a committed one."""
@@ -210,11 +211,11 @@ class Durability:
         taken = state.disk_chain[index + 1 :]
         del state.disk_chain[index + 1 :]
         state.lost_power.update(taken)
-        if state.disk_rolls is not None:
-            state.disk_rolls.truncate(index + 1)
+        if state.disk_memberships is not None:
+            state.disk_memberships.truncate(index + 1)
         self._check_lost(index + 1, taken)
 
-    def lost(self, host: Host, known: Rolls | None) -> None:
+    def lost(self, host: Host, known: MembershipHistory | None) -> None:
         """Record the replacement of a disk; the node starts again with the members known to it, if any."""
         state = self._states[host.id]
         state.lost_chain = state.disk_chain
@@ -222,7 +223,7 @@ class Durability:
         state.synced_index = 0
         state.disk_term = 0
         state.disk_vote = None
-        state.disk_rolls = known
+        state.disk_memberships = known
 
     def check_committed(self, host: Host, index: int, in_force: Sequence[Halves]) -> None:
         """Check a leader that has just committed: a quorum must have stored the entry durably.
@@ -230,15 +231,15 @@ class Durability:
         Each half needs a full voter among them; in_force are the quorum systems that the leader may have used. Members
         that have lost the entry since, with their disk or in a power loss, count: their acknowledgement was true.
         """
-        roll = self._states[host.id].rolls.newest
+        membership = self._states[host.id].memberships.newest
         holders = [
             id for id in self._states if self._holds(id, index) or self._held(id, index) or self._lost_power(id, index)
         ]
-        full = [id for id in holders if id not in roll.witnesses]
+        full = [id for id in holders if id not in membership.witnesses]
         if not any(
             is_quorum(holders, halves) and all(any(id in full for id in half) for half in halves) for halves in in_force
         ):
-            raise InvariantError("S8", f"committed entry {index} is durable only on {holders}, under {roll!r}")
+            raise InvariantError("S8", f"committed entry {index} is durable only on {holders}, under {membership!r}")
         self._check_nobody_is_elected_without(index)
 
     def _holds(self, id: str, index: int) -> bool:
@@ -256,7 +257,7 @@ class Durability:
         """Check that every possible leader has this entry, unless it needs votes of members that lost it with power."""
         ends = {id: host.disk.end for id, host in self._hosts.items()}
         for id, host in self._hosts.items():
-            known = self._states[id].disk_rolls
+            known = self._states[id].disk_memberships
             if known is None or self._holds(id, index):
                 continue
             configuration = known.newest
@@ -278,18 +279,18 @@ class Durability:
                     "S8", f"{id} could be elected without the committed entry {index}, under {configuration!r}"
                 )
 
-    def _would_count(self, configuration: Roll, voter: Host) -> bool:
+    def _would_count(self, configuration: Membership, voter: Host) -> bool:
         """Whether a candidate can get and count a vote. Empty disks may found a second cluster (assumption 3)."""
         if not configuration.cluster and self._states[voter.id].lost_chain:
             return False
         return configuration.counts(voter.id, voter.disk.incarnation)
 
-    def configurations(self) -> list[Roll]:
+    def configurations(self) -> list[Membership]:
         """Return the newest committed configuration, and every later one that a leader may still commit."""
         last = len(self._committed) - 1
-        known = [self._rolls.newest]
+        known = [self._memberships.newest]
         for state in self._states.values():
-            for chain, rolls in ((state.chain, state.rolls), (state.disk_chain, state.disk_rolls)):
-                if rolls is not None and chain[last : last + 1] == self._committed[last:]:
-                    known += rolls.since(last)
+            for chain, memberships in ((state.chain, state.memberships), (state.disk_chain, state.disk_memberships)):
+                if memberships is not None and chain[last : last + 1] == self._committed[last:]:
+                    known += memberships.since(last)
         return known

@@ -31,7 +31,7 @@ from .quorums import halves_of
 if TYPE_CHECKING:
     from raft.snapshot import Snapshot
     from transport_sim.world.host import Host, Reply
-    from transport_sim.world.membership import Rolls
+    from transport_sim.world.membership import MembershipHistory
 
 NEVER = -1
 FOREVER = 1 << 62
@@ -80,13 +80,13 @@ class Evidence:
     Args:
         now_us: returns the true time.
         hosts: all hosts; the list may grow.
-        rolls: the members at each committed index.
+        memberships: the members at each committed index.
     """
 
-    def __init__(self, now_us: Callable[[], int], hosts: Sequence[Host], rolls: Rolls) -> None:
+    def __init__(self, now_us: Callable[[], int], hosts: Sequence[Host], memberships: MembershipHistory) -> None:
         self._now_us = now_us
         self._hosts = hosts
-        self._rolls = rolls
+        self._memberships = memberships
         self._runs: dict[str, _Run] = {}
         self._replies: dict[tuple[int, ...], int] = {}  # `confirmed_us` of the leader when it sent each read reply
         self._on_delivery: dict[type[Message], Callable[[_Run, Any], None]] = {
@@ -220,11 +220,11 @@ class Evidence:
         """A snapshot has the configuration as of its last entry, even if nobody ever installs it (N4)."""
         snapshot = run.snapshot = host.node.snapshots.newest
         assert snapshot is not None
-        roll = self._rolls.at(snapshot.index)
-        if not roll.is_that_of(snapshot.configuration):
+        membership = self._memberships.at(snapshot.index)
+        if not membership.is_that_of(snapshot.configuration):
             raise InvariantError(
                 "N4",
-                f"{host.id} has a snapshot of entry {snapshot.index} with {snapshot.configuration!r}, not {roll!r}",
+                f"{host.id} has a snapshot at {snapshot.index} with {snapshot.configuration!r}, not {membership!r}",
             )
 
 

@@ -27,7 +27,7 @@ from raft.messages import (
     WrongIncarnation,
 )
 from transport_sim.world.checker_state import CheckerState, InvariantError
-from transport_sim.world.membership import Roll, Rolls
+from transport_sim.world.membership import Membership, MembershipHistory
 
 from .committed import CommittedLog, Heritage
 from .durability import Durability, Election
@@ -66,7 +66,7 @@ class Checker:
         elections: number of leaders elected.
         installs: number of snapshots installed.
         committed: chains of the committed prefixes, starting with index 0.
-        rolls: the members at each committed index.
+        memberships: the members at each committed index.
         commands: the commands that the state machine must have applied.
         inherited: the entries with which the cluster started.
     """
@@ -85,11 +85,11 @@ class Checker:
         self.installs = 0
         self._log = CommittedLog(configuration, sessions, heritage)
         self.committed = self._log.chains
-        self.rolls = self._log.rolls
+        self.memberships = self._log.memberships
         self.inherited = heritage.entries
         self.commands = self._commands = self._log.commands
         self._commands_at = self._log.commands_at
-        self._first = Roll.read(configuration.encode())
+        self._first = Membership.read(configuration.encode())
         self._election_timeout_ms = election_timeout_ms
         self._heartbeat_interval_ms = heartbeat_interval_ms
         self._longest_pause_ms = longest_pause_ms
@@ -97,7 +97,7 @@ class Checker:
         self._states: dict[str, CheckerState] = {id: CheckerState() for id in ids}
         self._chains = self._log.known
         self._durability = Durability(
-            self._chains, self.committed, self.rolls, self._states, self._hosts, len(self.inherited)
+            self._chains, self.committed, self.memberships, self._states, self._hosts, len(self.inherited)
         )
         self._leaders: dict[int, str] = {}
         self._leader_chains: dict[int, list[int]] = {}  # term -> chain of the leader's log
@@ -107,11 +107,11 @@ class Checker:
         """Return the chain of a node's whole log at the end of its last turn."""
         return self._states[host.id].chain[-1]
 
-    def on_disk(self, host: Host) -> tuple[list[Entry], Roll | None]:
+    def on_disk(self, host: Host) -> tuple[list[Entry], Membership | None]:
         """Return all entries on a node's disk, including those in its snapshot, and the members they define, if any."""
         state = self._states[host.id]
-        rolls = state.disk_rolls
-        return self._chains.entries(state.disk_chain[-1]), None if rolls is None else rolls.newest
+        memberships = state.disk_memberships
+        return self._chains.entries(state.disk_chain[-1]), None if memberships is None else memberships.newest
 
     def entries_up_to(self, index: int) -> list[Entry]:
         """Return the committed entries up to an index."""
@@ -130,8 +130,10 @@ class Checker:
             raise InvariantError(
                 "S6", f"{host.id} restarts with term {node.term} and vote {node.vote}, unlike on its disk"
             )
-        state.rolls = Rolls(0, Roll()) if state.disk_rolls is None else state.disk_rolls.copy()
-        self._follow_roll(host, state)
+        state.memberships = (
+            MembershipHistory(0, Membership()) if state.disk_memberships is None else state.disk_memberships.copy()
+        )
+        self._follow_membership(host, state)
         state.base_index = node.log.base_index
         state.entries = [None] * host.disk.base[0] + list(host.disk.entries)
         state.chain = list(state.disk_chain)
@@ -151,16 +153,16 @@ class Checker:
         state.granted.clear()
         check_finishes_removal(host, state)
 
-    def _known_at_first(self, host: Host) -> Rolls | None:
+    def _known_at_first(self, host: Host) -> MembershipHistory | None:
         """Return the members that a node with a new disk knows."""
-        return None if host.joins else Rolls(0, self._first)
+        return None if host.joins else MembershipHistory(0, self._first)
 
     # Received messages
 
     def delivered(self, host: Host, message: Message) -> None:
         """Record a message that was put in a node's mailbox."""
         state = self._states[host.id]
-        if not isinstance(message, _REQUESTS) or not message.cluster or message.cluster != state.roll.cluster:
+        if not isinstance(message, _REQUESTS) or not message.cluster or message.cluster != state.membership.cluster:
             state.refusable.add(message.sender)
         if isinstance(message, PreVoteRequest):
             state.asked.add(message.campaign)
@@ -194,8 +196,8 @@ class Checker:
         state = self._states[host.id]
         node.check()
         self._follow_turn(host, state)
-        if node.configuration is not state.understood or state.rolls.newest is not state.roll:
-            self._follow_roll(host, state)
+        if node.configuration is not state.understood or state.memberships.newest is not state.membership:
+            self._follow_membership(host, state)
         if state.leads is not None:
             self._check_leader_is_heard(host, state)
             if not state.votes:
@@ -241,7 +243,7 @@ class Checker:
             self._follow_log(host, state, same_term)
         if node.role is not state.role:
             if isinstance(state.role, Follower) and not isinstance(node.role, Follower):
-                check_may_campaign(host, state, self.rolls)
+                check_may_campaign(host, state, self.memberships)
             state.role = node.role
         led = state.leads  # a leader that steps down may have committed entries in the same turn
         if leads != led:
@@ -252,13 +254,13 @@ class Checker:
         if log.commit_index != state.commit_index:
             self._check_commit(host, state, led)
 
-    def _follow_roll(self, host: Host, state: CheckerState) -> None:
-        check_understood(host, state.rolls.newest)
+    def _follow_membership(self, host: Host, state: CheckerState) -> None:
+        check_understood(host, state.memberships.newest)
         state.understood = host.node.configuration
-        state.roll = state.rolls.newest
-        state.roll_index = state.rolls.newest_index
+        state.membership = state.memberships.newest
+        state.membership_index = state.memberships.newest_index
         state.rolled_ms = host.node.now
-        state.votes = any(host.id in half for half in state.roll.halves)
+        state.votes = any(host.id in half for half in state.membership.halves)
 
     def _check_term(self, host: Host, state: CheckerState) -> None:
         node = host.node
@@ -282,7 +284,7 @@ class Checker:
                 "E3", f"{host.id} raises its term to {node.term}, which it has not received from anyone"
             )
         replied, state.replied = {host.id, *state.replied}, set()
-        quorums = [state.roll.halves, halves_of(node.configuration)]
+        quorums = [state.membership.halves, halves_of(node.configuration)]
         if node.term not in told and not any(is_quorum(replied, halves) for halves in quorums):
             raise InvariantError("L3", f"{host.id} raises its term for a campaign, but reaches only {sorted(replied)}")
         if not campaigned and not state.other_terms and state.leads is None and self._hears_leader(host, state):
@@ -319,7 +321,7 @@ class Checker:
             raise InvariantError("N4", f"the snapshot of entry {base} restores a different state on {host.id}")
         state.chain = self.committed[: base + 1]
         state.entries = [None] * base
-        state.rolls = Rolls(base, self.rolls.at(base))
+        state.memberships = MembershipHistory(base, self.memberships.at(base))
         state.commit_index = state.applied_index = base
         state.applied_commands = len(host.machine.commands)
 
@@ -339,7 +341,7 @@ class Checker:
                 raise InvariantError("R1", f"{host.id} truncates entry {same + 1} without a conflict")
             del state.entries[same:]
             del state.chain[same + 1 :]
-            state.rolls.truncate(same + 1)
+            state.memberships.truncate(same + 1)
         for index in range(same + 1, log.last_index + 1):
             entry = log.entry(index)
             if entry.index != index:
@@ -347,7 +349,7 @@ class Checker:
             state.entries.append(entry)
             state.chain.append(self._chains.extend(state.chain[-1], entry, host))
             if entry.kind == CONFIGURATION:
-                state.rolls.append(entry)
+                state.memberships.append(entry)
                 if index > len(self.inherited):
                     check_step(host, state, index)
                     if state.leads == entry.term:
@@ -379,7 +381,7 @@ class Checker:
         if now - max(state.led_since_ms, state.rolled_ms) <= patience_ms:
             return
         heard = [voter for voter in self._states if now - state.echoes.get(voter, 0) <= patience_ms or voter == host.id]
-        if not is_quorum(heard, state.roll.halves):
+        if not is_quorum(heard, state.membership.halves):
             raise InvariantError("E5", f"{host.id} still leads term {state.leads}, but is heard only by {heard}")
 
     def _check_commit(self, host: Host, state: CheckerState, led: int | None) -> None:
@@ -450,7 +452,7 @@ class Checker:
         """See `Durability.check_somebody_may_lead`."""
         self._durability.check_somebody_may_lead()
 
-    def configurations(self) -> list[Roll]:
+    def configurations(self) -> list[Membership]:
         """See `Durability.configurations`."""
         return self._durability.configurations()
 

@@ -10,7 +10,7 @@ from raft.features import BASE_LEVEL
 from raft.membership import Configuration
 from raft.node import Node
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.membership import Roll
+from transport_sim.world.membership import Membership
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host
@@ -60,7 +60,9 @@ class Levels:
 
     def stopped(self, host: Host, level: int) -> None:
         """Check a node that stopped because it received too high a level: nothing of that level may be on its disk."""
-        stored = [Roll.read(entry.data).feature_level for entry in host.disk.entries if entry.kind == CONFIGURATION]
+        stored = [
+            Membership.read(entry.data).feature_level for entry in host.disk.entries if entry.kind == CONFIGURATION
+        ]
         stored += [snapshot.configuration.feature_level for snapshot, _ in host.disk.snapshots]
         if any(held >= level for held in stored):
             raise InvariantError("M10", f"{host.id} stops because of level {level}, but has stored data of that level")
@@ -78,7 +80,7 @@ class Levels:
             if index == known_from:
                 level = log.configurations.at(index).feature_level
             elif log.entry(index).kind == CONFIGURATION:
-                level = Roll.read(log.entry(index).data).feature_level
+                level = Membership.read(log.entry(index).data).feature_level
             if level < self._highest:
                 raise InvariantError(
                     "M10", f"the level decreases from {self._highest} to {level} with the committed entry {index}"

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.errors import MemberTooOld, NotCaughtUp, OutcomeUnknown, ProposalRefused, SilentVoters
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.membership import Roll, Rolls
+from transport_sim.world.membership import Membership, MembershipHistory
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host
@@ -51,18 +51,18 @@ class MembershipRequests:
     """All requests that may still take effect; raises `InvariantError` if another change happens.
 
     Args:
-        rolls: the members at each committed index; it grows.
+        memberships: the members at each committed index; it grows.
     """
 
-    def __init__(self, rolls: Rolls) -> None:
-        self._rolls = rolls
-        self._seen = rolls.newest
+    def __init__(self, memberships: MembershipHistory) -> None:
+        self._memberships = memberships
+        self._seen = memberships.newest
         self._open: list[MembershipRequest] = []
         self._told: list[tuple[Host, Sequence[Change], MembershipRequest, int]] = []  # reported as done in this turn
 
     def asked(self, host: Host, changes: Sequence[Change]) -> MembershipRequest:
         """Record a request."""
-        request = MembershipRequest(changes, host, self._rolls.newest_index)
+        request = MembershipRequest(changes, host, self._memberships.newest_index)
         self._open.append(request)
         return request
 
@@ -83,10 +83,10 @@ class MembershipRequests:
 
     def turn_ended(self) -> None:
         """Check the changes that were committed or reported in a turn."""
-        if self._rolls.newest is not self._seen:
-            for roll in self._rolls.behind(self._seen):
-                self._check_asked_for(self._seen, roll)
-                self._seen = roll
+        if self._memberships.newest is not self._seen:
+            for membership in self._memberships.behind(self._seen):
+                self._check_asked_for(self._seen, membership)
+                self._seen = membership
         for host, changes, request, index in self._told:
             self._check_done(host, changes, index)
             if index > request.since and request in self._open:
@@ -95,23 +95,23 @@ class MembershipRequests:
                 self._open = [one for one in self._open[:asked] if not one.is_over] + self._open[asked:]
         self._told.clear()
 
-    def _check_asked_for(self, before: Roll, after: Roll) -> None:
+    def _check_asked_for(self, before: Membership, after: Membership) -> None:
         for member in {*before.members, *after.members}:
             part = part_of(after, member)
             if part != part_of(before, member) and not any(one.allows(member, part) for one in self._open):
                 raise InvariantError("M2", f"{member} becomes {part} by {after!r}, which nobody requested")
 
     def _check_done(self, host: Host, changes: Sequence[Change], index: int) -> None:
-        roll = self._rolls.at(index)
+        membership = self._memberships.at(index)
         for change in changes:
             is_bound = change.part == REMOVED or not change.incarnation
-            is_bound = is_bound or roll.incarnations.get(change.member) == change.incarnation
-            if roll.outgoing or part_of(roll, change.member) != change.part or not is_bound:
-                raise InvariantError("M1", f"{host.id} reports {change!r} as done with entry {index}: {roll!r}")
+            is_bound = is_bound or membership.incarnations.get(change.member) == change.incarnation
+            if membership.outgoing or part_of(membership, change.member) != change.part or not is_bound:
+                raise InvariantError("M1", f"{host.id} reports {change!r} as done with entry {index}: {membership!r}")
 
 
-def part_of(roll: Roll, member: str) -> str:
+def part_of(membership: Membership, member: str) -> str:
     """Return the role of a member, or the one it will have after a joint configuration."""
-    if member in roll.voters:
+    if member in membership.voters:
         return VOTER
-    return LEARNER if member in roll.learners else REMOVED
+    return LEARNER if member in membership.learners else REMOVED

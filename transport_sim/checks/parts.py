@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from transport_sim.world.checker_state import CheckerState, InvariantError
-from transport_sim.world.membership import Roll, Rolls
+from transport_sim.world.membership import Membership, MembershipHistory
 
 from .quorums import Halves, is_quorum
 
@@ -13,17 +13,17 @@ if TYPE_CHECKING:
     from transport_sim.world.host import Host
 
 
-def check_understood(host: Host, roll: Roll) -> None:
+def check_understood(host: Host, membership: Membership) -> None:
     """Check that a node uses the newest configuration in its log, decoded correctly (M3)."""
     configuration = host.node.configuration
-    if not roll.is_that_of(configuration):
-        raise InvariantError("M3", f"{host.id} uses {configuration!r}, but its log has {roll!r}")
+    if not membership.is_that_of(configuration):
+        raise InvariantError("M3", f"{host.id} uses {configuration!r}, but its log has {membership!r}")
 
 
 def check_step(host: Host, state: CheckerState, index: int) -> None:
     """Check that quorums overlap: an entry changes one voter, or enters or leaves a joint configuration."""
     node, log = host.node, host.node.log
-    before, after = state.rolls.at(index - 1), state.rolls.at(index)
+    before, after = state.memberships.at(index - 1), state.memberships.at(index)
     one_by_one = len(set(before.voters) ^ set(after.voters)) <= 1 and before.outgoing == after.outgoing
     entered = not before.outgoing and after.outgoing == before.voters
     left = bool(before.outgoing) and not after.outgoing and after.voters == before.voters
@@ -43,7 +43,7 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
         raise InvariantError(
             "M2", f"{host.id} changes the members before it has committed an entry in term {node.term}"
         )
-    if state.rolls.index_before(index) > log.commit_index:
+    if state.memberships.index_before(index) > log.commit_index:
         raise InvariantError(
             "M2", f"{host.id} changes the members with entry {index} before the last change is committed"
         )
@@ -51,21 +51,26 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
 
 def in_force(state: CheckerState) -> list[Halves]:
     """Return the quorum systems that were in force at any time during the turn: usually one."""
-    rolls = state.rolls
-    if rolls.newest is state.roll:
-        return [state.roll.halves]
-    return [roll.halves for roll in (state.roll, *rolls.since(state.roll_index), rolls.newest)]
+    memberships = state.memberships
+    if memberships.newest is state.membership:
+        return [state.membership.halves]
+    return [
+        membership.halves
+        for membership in (state.membership, *memberships.since(state.membership_index), memberships.newest)
+    ]
 
 
 def votes_for(host: Host, state: CheckerState) -> list[str]:
     """Return the voters that elected a node, by the members that it knew before its own first entries (E2, M6)."""
     log = host.node.log
-    roll = state.rolls.at(log.last_at_most(log.last_index, host.node.term - 1))
+    membership = state.memberships.at(log.last_at_most(log.last_index, host.node.term - 1))
     granted = [(voter, incarnation) for voter, term, incarnation in state.granted if term == host.node.term]
-    return sorted({voter for voter, disk in (*granted, (host.id, host.disk.incarnation)) if roll.counts(voter, disk)})
+    return sorted(
+        {voter for voter, disk in (*granted, (host.id, host.disk.incarnation)) if membership.counts(voter, disk)}
+    )
 
 
-def check_may_campaign(host: Host, state: CheckerState, committed: Rolls) -> None:
+def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHistory) -> None:
     """Check a campaign against the history of the cluster, not against the configurations that the node consults.
 
     The node's disk must hold commands (M8). This very disk must have been made a voter at some time (M4, M6), and the
@@ -74,11 +79,15 @@ def check_may_campaign(host: Host, state: CheckerState, committed: Rolls) -> Non
     if host.disk.is_witness:
         raise InvariantError("M8", f"{host.id} campaigns with the disk of a witness")
     incarnation = host.disk.incarnation
-    own = state.rolls.newest
-    history = [roll for roll in (*committed.all, *state.rolls.all) if roll.cluster] if own.cluster else [own]
-    if not any(roll.may_lead(host.id, incarnation) for roll in history):
+    own = state.memberships.newest
+    history = (
+        [membership for membership in (*committed.all, *state.memberships.all) if membership.cluster]
+        if own.cluster
+        else [own]
+    )
+    if not any(membership.may_lead(host.id, incarnation) for membership in history):
         raise InvariantError("M4", f"{host.id} campaigns, but its disk was never made a voter: {own!r}")
-    if state.rolls.newest_index <= state.commit_index and not own.may_lead(host.id, incarnation):
+    if state.memberships.newest_index <= state.commit_index and not own.may_lead(host.id, incarnation):
         raise InvariantError("M5", f"{host.id} campaigns, although it knows that {own!r} is committed")
 
 
@@ -87,16 +96,16 @@ def check_finishes_removal(host: Host, state: CheckerState) -> None:
 
     That entry may be in no other log, and then nobody else can be elected.
     """
-    rolls, incarnation = state.rolls, host.disk.incarnation
-    before = rolls.at(rolls.newest_index - 1)
-    is_leaving = before.cluster and before.may_lead(host.id, incarnation) and before.halves != rolls.newest.halves
-    if is_leaving and rolls.newest_index > host.node.log.commit_index and not host.node.eligibility.may_campaign:
+    memberships, incarnation = state.memberships, host.disk.incarnation
+    before = memberships.at(memberships.newest_index - 1)
+    is_leaving = before.cluster and before.may_lead(host.id, incarnation) and before.halves != memberships.newest.halves
+    if is_leaving and memberships.newest_index > host.node.log.commit_index and not host.node.eligibility.may_campaign:
         raise InvariantError("M5", f"{host.id} does not campaign, although {before!r} may still be in force")
 
 
 def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout_ms: int) -> None:
     """Check that a leader has just heard a majority of the voters that its entry brings, and a full one (M17)."""
-    before, after = state.rolls.at(index - 1), state.rolls.at(index)
+    before, after = state.memberships.at(index - 1), state.memberships.at(index)
     if after.voters == before.voters:
         return
     since_ms = host.node.now - timeout_ms
@@ -107,9 +116,9 @@ def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout
 
 def check_takes_part(host: Host, state: CheckerState) -> None:
     """Check that a removed leader steps down once the entry that removes it is committed (M5)."""
-    rolls = state.rolls
-    votes = any(host.id in half for half in rolls.newest.halves)
-    if not votes and rolls.newest_index <= host.node.log.commit_index:
+    memberships = state.memberships
+    votes = any(host.id in half for half in memberships.newest.halves)
+    if not votes and memberships.newest_index <= host.node.log.commit_index:
         raise InvariantError(
-            "M5", f"{host.id} still leads after its removal was committed in entry {rolls.newest_index}"
+            "M5", f"{host.id} still leads after its removal was committed in entry {memberships.newest_index}"
         )

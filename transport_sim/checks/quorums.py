@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, TypeAlias
 
 from raft.membership import Configuration
-from transport_sim.world.membership import Roll
+from transport_sim.world.membership import Membership
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host
@@ -31,7 +31,7 @@ def is_quorum(members: Collection[str], halves: Halves) -> bool:
     return True
 
 
-def suffices(configurations: Iterable[Roll], up: Collection[Host]) -> bool:
+def suffices(configurations: Iterable[Membership], up: Collection[Host]) -> bool:
     """Whether these hosts, with their present disks, can elect a leader under every one of the configurations.
 
     With a witness all voters are needed: a voter that is down may be the only one with the entries that the witness has

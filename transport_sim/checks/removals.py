@@ -28,10 +28,11 @@ class Removals:
         if not node.identity.removal.was_told or not node.identity.removal.is_known:
             return
         since = node.log.configurations.newest_index
-        committed = [self._checker.rolls.at(since), *self._checker.rolls.since(since)]
+        committed = [self._checker.memberships.at(since), *self._checker.memberships.since(since)]
         incarnation = host.disk.incarnation
         if all(
-            host.id in roll.members and roll.incarnations.get(host.id, incarnation) == incarnation for roll in committed
+            host.id in membership.members and membership.incarnations.get(host.id, incarnation) == incarnation
+            for membership in committed
         ):
             raise InvariantError(
                 "M13",

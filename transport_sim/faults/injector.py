@@ -8,7 +8,7 @@ from raft.quorum import majority
 from raft.storage.disk import RENAME, SYNC, SYNC_DIRECTORY
 from transport_sim.checks.quorums import suffices
 from transport_sim.world.host import Host
-from transport_sim.world.membership import Roll
+from transport_sim.world.membership import Membership
 from transport_sim.world.network import Network
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
@@ -105,7 +105,7 @@ class Injector:
                 self._actions += [self._crash_at_work] * _WEIGHTS["crash"]
             self._again()
 
-    def stop(self, configurations: Sequence[Roll], is_changing: bool = False) -> None:
+    def stop(self, configurations: Sequence[Membership], is_changing: bool = False) -> None:
         """Stop injecting, repair every link, and run all hosts, or only as many as are needed to elect a leader.
 
         Args:

@@ -82,17 +82,21 @@ class Replacement:
 
     def _is_bound(self, host: Host) -> bool:
         """Whether its id has a disk; if not, a leader binds the next one, which must be of its kind (assumption 7)."""
-        return all(host.id in roll.incarnations for roll in self._checker.configurations() if host.id in roll.members)
+        return all(
+            host.id in membership.incarnations
+            for membership in self._checker.configurations()
+            if host.id in membership.members
+        )
 
     def _may_bootstrap(self, host: Host) -> bool:
         """Whether an empty disk may start as on the first day: such disks must stay a minority (assumption 3)."""
         empty = [other for other in self._hosts if other is host or not (other.joins or other.disk.cluster)]
-        return not host.joins and 2 * len(empty) <= len(self._checker.rolls.all[0].voters)
+        return not host.joins and 2 * len(empty) <= len(self._checker.memberships.all[0].voters)
 
     def _look(self, host: Host) -> None:
         leader = self._leader()
         if leader is not None and not self._operator.waits:
-            if any(host.id in roll.members for roll in self._checker.configurations()):
+            if any(host.id in membership.members for membership in self._checker.configurations()):
                 self._operator.ask(leader, [Change(host.id, REMOVED)])
             else:
                 self._bring_back(leader, host)

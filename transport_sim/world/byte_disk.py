@@ -34,7 +34,7 @@ from .checker_state import InvariantError
 from .disk import DiskSpeed, SimDisk
 from .disk_worker import DiskWorker, Job
 from .faulty_disk import FaultyDisk
-from .outcomes import Outcome, covered, difference, goes_on, outcomes, started, without_unsynced
+from .outcomes import CrashState, covered, difference, goes_on, outcomes, started, without_unsynced
 from .rng import RandomSource
 from .scheduler import Scheduler
 
@@ -284,10 +284,10 @@ class ByteDisk(SimDisk):
         if problem is not None:
             raise InvariantError("D5", f"{self._owner} recovers from a crash, writes an entry, and {problem}")
 
-    def _find_outcome(self) -> Outcome:
+    def _find_outcome(self) -> CrashState:
         return self._outcome(started(self._owner, recover, self.files), self.files, self._left, self._is_shaken)
 
-    def _outcome(self, found: Recovered, files: FaultyDisk, job: Job, is_shaken: bool) -> Outcome:
+    def _outcome(self, found: Recovered, files: FaultyDisk, job: Job, is_shaken: bool) -> CrashState:
         """Return what a crash has left of the interrupted job and of unsynced entries.
 
         Raises:
@@ -310,7 +310,7 @@ class ByteDisk(SimDisk):
         under_way = f"with {len(job.writes)} writes pending"
         raise InvariantError("D5", f"{self._owner} restarts after a crash {under_way} and recovers {different}")
 
-    def _take(self, outcome: Outcome) -> None:
+    def _take(self, outcome: CrashState) -> None:
         for write in outcome.writes:
             self._make_durable(write)
         if outcome.saved is not None:

@@ -8,7 +8,7 @@ from raft.entries import Entry
 from raft.errors import PortableError
 from raft.membership import Configuration
 
-from .membership import Roll, Rolls
+from .membership import Membership, MembershipHistory
 
 if TYPE_CHECKING:
     from .host import Host
@@ -49,10 +49,10 @@ class CheckerState:
         self.lost_chain: list[int] = []  # the chain of the disk that was lost last
         self.lost_power: set[int] = set()  # chains of the prefixes whose last entry was lost with the power
         self.synced_index = 0  # last entry that no power loss can take, whatever the policy
-        self.disk_rolls: Rolls | None = None  # None while the disk holds no configuration
-        self.rolls = Rolls(0, Roll())  # the configurations in its log
-        self.roll = Roll()  # the newest one at the end of the last turn
-        self.roll_index = 0  # index of its entry
+        self.disk_memberships: MembershipHistory | None = None  # None while the disk holds no configuration
+        self.memberships = MembershipHistory(0, Membership())  # the configurations in its log
+        self.membership = Membership()  # the newest one at the end of the last turn
+        self.membership_index = 0  # index of its entry
         self.rolled_ms = 0  # when it came into force
         self.votes = False  # whether it makes the node a voter
         self.understood: Configuration | None = None  # how the node itself decoded it

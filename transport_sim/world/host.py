@@ -288,7 +288,7 @@ class Host:
 
     def prepare_to_join(self) -> None:
         """Prepare to be added: with the old disk, or with a new one of any kind if it is certainly not a member."""
-        is_member = any(self.id in roll.members for roll in self._world.checker.configurations())
+        is_member = any(self.id in membership.members for membership in self._world.checker.configurations())
         loses_disk = self._rng.happens(0.5) or self.disk.is_damaged
         if self.starts and not self.disk.is_new and not is_member and loses_disk:
             self.crash()

@@ -16,7 +16,7 @@ _LEVEL = "level "
 
 
 @dataclass(frozen=True)
-class Roll:
+class Membership:
     """The members as of one log entry. For the attributes see `Configuration`."""
 
     voters: tuple[str, ...] = ()
@@ -28,7 +28,7 @@ class Roll:
     feature_level: int = 1
 
     @classmethod
-    def read(cls, data: bytes) -> Roll:
+    def read(cls, data: bytes) -> Membership:
         """Decode a configuration entry: texts behind their lengths, first of the cluster, then of each member."""
         texts = []
         rest = data
@@ -78,25 +78,25 @@ class Roll:
         )
 
 
-class Rolls:
+class MembershipHistory:
     """The configurations in a log, or in its committed part.
 
     Args:
         index: the index as of which the first one is known, 0 for the start of the log.
-        roll: the first one.
+        membership: the first one.
     """
 
-    def __init__(self, index: int, roll: Roll) -> None:
-        self._known = [(index, roll)]
+    def __init__(self, index: int, membership: Membership) -> None:
+        self._known = [(index, membership)]
 
-    def copy(self) -> Rolls:
+    def copy(self) -> MembershipHistory:
         """Return an independent copy."""
-        copied = Rolls(*self._known[0])
+        copied = MembershipHistory(*self._known[0])
         copied._known = list(self._known)
         return copied
 
     @property
-    def newest(self) -> Roll:
+    def newest(self) -> Membership:
         """The current one, committed or not."""
         return self._known[-1][1]
 
@@ -105,35 +105,35 @@ class Rolls:
         """The index of its entry."""
         return self._known[-1][0]
 
-    def at(self, index: int) -> Roll:
+    def at(self, index: int) -> Membership:
         """Return the one in force at an index."""
-        return next((roll for since, roll in reversed(self._known) if since <= index), self._known[0][1])
+        return next((membership for since, membership in reversed(self._known) if since <= index), self._known[0][1])
 
     @property
-    def all(self) -> list[Roll]:
+    def all(self) -> list[Membership]:
         """All of them, oldest first."""
-        return [roll for _, roll in self._known]
+        return [membership for _, membership in self._known]
 
-    def behind(self, roll: Roll) -> list[Roll]:
-        """Return those that came after `roll`."""
-        rolls = self.all
-        return rolls[next(at for at in range(len(rolls)) if rolls[at] is roll) + 1 :]
+    def behind(self, membership: Membership) -> list[Membership]:
+        """Return those that came after `membership`."""
+        memberships = self.all
+        return memberships[next(at for at in range(len(memberships)) if memberships[at] is membership) + 1 :]
 
     def index_before(self, index: int) -> int:
-        """Return the index of the entry that brought the roll in force before an entry."""
+        """Return the index of the entry that brought the membership in force before an entry."""
         return next((since for since, _ in reversed(self._known) if since < index), 0)
 
-    def since(self, index: int) -> list[Roll]:
+    def since(self, index: int) -> list[Membership]:
         """Return those that entries after an index have brought."""
-        return [roll for since, roll in self._known if since > index]
+        return [membership for since, membership in self._known if since > index]
 
     def append(self, entry: Entry) -> None:
-        """Add the roll in a new configuration entry."""
-        self._known.append((entry.index, Roll.read(entry.data)))
+        """Add the membership in a new configuration entry."""
+        self._known.append((entry.index, Membership.read(entry.data)))
 
-    def begin(self, index: int, roll: Roll) -> None:
-        """Start with a roll as of an index, after a snapshot."""
-        self._known.append((index, roll))
+    def begin(self, index: int, membership: Membership) -> None:
+        """Start with a membership as of an index, after a snapshot."""
+        self._known.append((index, membership))
 
     def truncate(self, first: int) -> None:
         """Remove those that entries from `first` on have brought."""

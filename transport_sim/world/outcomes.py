@@ -29,7 +29,7 @@ _Found = TypeVar("_Found")
 
 
 @dataclass(frozen=True)
-class Outcome:
+class CrashState:
     """A state that a crash may leave.
 
     Attributes:
@@ -46,19 +46,19 @@ class Outcome:
     base: tuple[int, int] | None = None
 
 
-def outcomes(job: Job) -> Iterator[Outcome]:
+def outcomes(job: Job) -> Iterator[CrashState]:
     """Yield the states that a crash may leave of a job: some of its first writes, or its snapshot."""
-    yield Outcome()
+    yield CrashState()
     taken: list[Write] = []
     for write in job.writes:
         for part in _parts(write):
-            yield Outcome([*taken, part])
+            yield CrashState([*taken, part])
         taken.append(write)
     if job.saved is not None:
-        yield Outcome(saved=job.saved)
+        yield CrashState(saved=job.saved)
 
 
-def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[Outcome]:
+def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[CrashState]:
     """Yield the states that power loss may leave if the last acknowledged entries were not synced (contract D6).
 
     The entries from some index on are lost, and so is every pending write. A snapshot stays; if the log ends before it,
@@ -70,9 +70,9 @@ def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[
         synced_index: last entry that no power loss may take.
     """
     if found.last > synced_index or (found.last == synced_index and not found.is_cut_short):
-        yield Outcome(end=found)
+        yield CrashState(end=found)
         if job.saved is not None:
-            yield Outcome(saved=job.saved, end=found)
+            yield CrashState(saved=job.saved, end=found)
 
 
 def _parts(write: Write) -> Iterator[Write]:
