@@ -6,30 +6,30 @@ from actors import LocalCluster
 
 
 def main():
-    with LocalCluster(1) as cluster:
+    with LocalCluster(1) as local:
         written = []
-        writer = gevent.spawn(write, cluster, written)
+        writer = gevent.spawn(write, local, written)
 
-        while len(cluster.members) < 5:
-            cluster.add()  # returns when the new node has caught up and votes
-            cluster.put("size", str(len(cluster.members)))
-            if len(cluster.members) in (3, 5):
-                print(f"{len(cluster.members)} nodes: {', '.join(cluster.members)}")
+        while len(local.members) < 5:
+            local.cluster.add_member(f"n{len(local.members) + 1}")  # returns once the new member has caught up
+            local.put("size", str(len(local.members)))
+            if len(local.members) in (3, 5):
+                print(f"{len(local.members)} nodes: {', '.join(local.members)}")
 
-        print(f"the new leader is {cluster.transfer('n3')}")
-        cluster.remove("n1")
-        print(f"without n1: {', '.join(cluster.members)}")
+        print(f"the new leader is {local.cluster.transfer_leadership('n3')}")
+        local.cluster.remove_member("n1")
+        print(f"without n1: {', '.join(local.members)}")
 
-        cluster.put("stop", "now")
+        local.put("stop", "now")
         writer.join()
-        kept = [cluster.get(f"key {number}") for number in written]
+        kept = [local.get(f"key {number}") for number in written]
         print(f"{len(kept)} writes, all kept: {all(kept)}")
 
 
-def write(cluster, written):
+def write(local, written):
     """Write until the key `stop` exists. No write fails because members or leaders change."""
-    while cluster.get("stop") is None:
-        cluster.put(f"key {len(written)}", "value")
+    while local.get("stop") is None:
+        local.put(f"key {len(written)}", "value")
         written.append(len(written))
 
 

@@ -21,7 +21,7 @@ MOVED = {
     ("actors", "quorate"): "recipes",
     ("actors", "quorate.cli"): "commands",
     ("actors", "quorate.cli.demo"): "demo=in_process",
-    ("actors", "quorate.client"): "kv_access kv_calls leases ranges transactions watches",
+    ("actors", "quorate.client"): "kv_access=kv_calls kv_calls leases=kv_types ranges=kv_types transactions watches",
     (
         "actors",
         "quorate.cluster",
@@ -30,13 +30,13 @@ MOVED = {
         "chunks=snapshot_reader kv kv_commands kv_contents=kv_snapshot kv_history kv_leases kv_order=kv_ranges "
         "kv_transactions results=result_codec session_commands session_table sessions"
     ),
-    (
-        "actors.client",
-        "quorate.client",
-    ): "async_kv async_kv_calls awaited kv_access kv_calls leases ranges transactions watches",
+    ("actors.client", "quorate.client"): (
+        "async_kv=kv_calls async_kv_calls=kv_calls awaited=kv_calls kv_access=kv_calls kv_calls leases=kv_types "
+        "ranges=kv_types transactions watches"
+    ),
     ("actors.cluster", "actors.supervision"): "leadership node restorer supervisor",
     ("actors.cluster", "quorate.cli.demo"): "demo=in_process",
-    ("actors.cluster", "quorate.cluster"): "background_cluster local_cluster local_nodes local_transport",
+    ("actors.cluster", "quorate.cluster"): "background_cluster=local_cluster local_cluster local_nodes local_transport",
     ("actors.commands", "quorate.cli"): "number_range output path_type",
     (
         "actors.commands",
@@ -106,8 +106,8 @@ MOVED = {
     ("transport_zmq", "quorate"): "daemon",
     ("transport_zmq", "quorate.cli"): "bench commands demo",
     ("transport_zmq", "quorate.client"): (
-        "admin_calls async_admin_calls async_client async_kv async_kv_calls asyncio_loop client "
-        "client_calls=client_core link=node_connection links=cluster_connections pipeline"
+        "admin_calls=admin async_admin_calls=admin async_client async_kv=kv_calls async_kv_calls=kv_calls asyncio_loop "
+        "client client_calls=client_core link=node_connection links=cluster_connections pipeline"
     ),
     ("transport_zmq", "quorate.daemon"): "local_daemons maelstrom",
     ("transport_zmq", "transport_zmq.peers"): "peer",
@@ -123,8 +123,9 @@ MOVED = {
     ("transport_zmq", "transport_zmq.wire"): "client_answers client_codec codec frame framing limits versions",
     ("transport_zmq.bench", "quorate.cli.bench"): "histogram load run",
     ("transport_zmq.client", "quorate.client"): (
-        "admin_calls async_admin_calls async_client async_kv async_kv_calls asyncio_loop background_client backup "
-        "client client_core cluster_connections moving_waiter node_connection pipeline sides thread_sides"
+        "admin_calls=admin async_admin_calls=admin async_client async_kv=kv_calls async_kv_calls=kv_calls asyncio_loop "
+        "background_client=async_client backup client client_core cluster_connections moving_waiter=dispatch "
+        "node_connection pipeline sides=dispatch thread_sides=thread_dispatch"
     ),
     ("transport_zmq.commands", "quorate.cli.commands"): (
         "asking backup bench boards cas config debug delete get keys member put serve settings_options status tables "

@@ -22,7 +22,7 @@ Stop = Callable[[], object]  # cancels a call or a watch; may be called once, ev
 
 # Ctrl-C may come after a coroutine was created and before it was started. That deserves no warning.
 warnings.filterwarnings(
-    "ignore", "coroutine .* was never awaited", RuntimeWarning, r"(actors|transport_zmq)\.", append=True
+    "ignore", "coroutine .* was never awaited", RuntimeWarning, r"(actors|quorate|transport_zmq)\.", append=True
 )
 
 

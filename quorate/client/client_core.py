@@ -1,4 +1,4 @@
-"""The calls of a client as coroutines. `Client` runs them by gevent, `AsyncClient` by asyncio."""
+"""The core of a network client: one set of connections and one session, on one event loop."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from actors.machine import declared_name
 from actors.runtime.loop import Loop, TimedOut
 from actors.tracing.client import ClientTracing
 from raft.changes import Change
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
+from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import InvalidCommand, InvalidConfig, RaftError, ReadFailed, TransferRefused
 from raft.machines import result_codec, session_commands
 from raft.machines.kv import KeyValue
@@ -99,9 +99,9 @@ class ClientCore:
         machine: Callable[[], Any] | None,
         keys: KeyPair | None,
         server_keys: str | Sequence[str],
+        tracing: ClientTracing | None,
         loop: Loop,
         resolve: Resolve,
-        tracing: ClientTracing | None = None,
     ) -> None:
         addresses = _addresses(endpoints)
         ways = list(zip(addresses, _keys_for(addresses, keys, server_keys), strict=True))
@@ -118,6 +118,15 @@ class ClientCore:
         self._client = Requester(self.links.members, self.links.submit, self.links)
         self._session: SessionClient | None = None
         self._is_checked = False  # whether the cluster is known to have the client's state machine
+
+    def __str__(self) -> str:
+        return ", ".join(self.links.members()) + (", closed" if self.closed else "")
+
+    def close(self) -> None:
+        """Call `leave` and `end`, unless already closed."""
+        if not self.closed:
+            self.leave()
+            self.end()
 
     def leave(self) -> None:
         """Close the session and all connections, and release the loop.
@@ -173,8 +182,6 @@ class ClientCore:
 
     async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
         """See `Client.read`."""
-        if consistency not in (LINEARIZABLE, LEASE):
-            raise InvalidConfig("consistency", consistency, f'"{LINEARIZABLE}" or "{LEASE}"; see read_stale')
         if node is not None or not self._is_checked:
             return self.decode(await self._read(query, deadline, consistency, node))
         outcome = self._loop.future()
@@ -247,13 +254,13 @@ class ClientCore:
 
     # The cluster itself
 
-    async def status(self, deadline: Deadline, cluster: bool) -> list[EndpointStatus]:
+    async def status(self, deadline: Deadline, all_members: bool) -> list[EndpointStatus]:
         """See `Client.status`."""
-        found = await self.ask_each(STATUS, None, deadline, cluster)
+        found = await self.ask_each(STATUS, None, deadline, all_members)
         return [EndpointStatus(each.endpoint, each.value, each.problem) for each in found]
 
     async def ask_each(
-        self, kind: int, argument: str | None, deadline: Deadline, cluster: bool
+        self, kind: int, argument: str | None, deadline: Deadline, all_members: bool
     ) -> list[EndpointAnswer]:
         """Ask the node at each endpoint, or all members, for something that concerns only itself.
 
@@ -261,14 +268,14 @@ class ClientCore:
             kind: `STATUS`, `LOG_LEVEL` or `DUMP` of `client_codec`.
             argument: see there.
             deadline: when to give up.
-            cluster: whether to ask all members.
+            all_members: whether to ask all members.
         """
-        if cluster:
+        if all_members:
             with suppress(RaftError):  # then the status of each endpoint shows the reason
                 await self.links.find_others(Deadline(deadline.left_s / 2))
         await self.links.settle(deadline)
         found = []
-        for connection, future in self.links.ask_each(kind, argument, cluster):
+        for connection, future in self.links.ask_each(kind, argument, all_members):
             try:
                 value = await self._loop.outcome(future, deadline.left_s)
                 found.append(EndpointAnswer(str(connection.address), value, None))
@@ -277,11 +284,15 @@ class ClientCore:
                 found.append(EndpointAnswer(str(connection.address), None, problem))
         return found
 
-    async def backup(self, file: str | Path, deadline: Deadline, force: bool) -> BackupFile:
+    async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
         """See `Client.backup`."""
         from .backup import back_up  # few clients need it
 
-        return await back_up(Path(file), deadline, self._client, self.links, self._loop, force=force)
+        return await back_up(file, deadline, self._client, self.links, self._loop, force=force)
+
+    def member_id(self, member: str) -> str:
+        """Return the id unchanged: only the leader knows who is a member."""
+        return member
 
     async def change(self, changes: Sequence[Change], deadline: Deadline) -> None:
         """See `Client.change`."""

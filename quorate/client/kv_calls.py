@@ -1,27 +1,44 @@
-"""The calls of a client or cluster that replicates the key-value store."""
+"""The data calls of every client: the key-value store, and commands and queries for any state machine.
+
+`AsyncKeyValueCalls` implements them. `KeyValueCalls` runs the same coroutines to completion, and has the full docs.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar
+
 from actors.arguments import as_bytes
+from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.client.stale_read import StaleRead
+from actors.errors import CommandRefused, LeaseExpired, TooManyLeases
+from actors.runtime.loop import GEVENT, Loop, run
 from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import InvalidConfig
-from raft.machines import kv_commands
-from raft.machines.kv import DONE
+from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
+from raft.machines.kv import CROWDED, DONE, INVALID, NO_LEASE, Result
+from raft.machines.kv_commands import OutOfBounds
 
-from .leases import Lease, LeaseCalls, check_no_lease
-from .ranges import RangeCalls
-from .transactions import TransactionCalls
-from .watches import WatchCalls
+from .dispatch import Core, DispatchedWaiter, Dispatcher
+from .kv_types import AsyncLease, BaseLease, Item, Lease, Page, lease_id
+from .transactions import AsyncBatch, AsyncTransaction, Batch, Transaction
+from .watches import AsyncWatch, BaseWatch, RestoreDetector, Watch
+
+T = TypeVar("T")
+W = TypeVar("W", bound=BaseWatch)
+
+_CONSISTENT = (LINEARIZABLE, LEASE)
+_EMPTY_RANGE = kv_ranges.between(b"", b"", 1)  # a query that returns only the store's revision
 
 
-class KeyValueCalls(TransactionCalls, LeaseCalls, RangeCalls, WatchCalls):
-    """The calls of the key-value store.
+class KeyValueCalls:
+    """The blocking calls that `Client` and `LocalCluster` share."""
 
-    Keys and values are bytes; a str stands for its UTF-8 bytes. While the outcome of a write is in doubt, the write is
-    sent again until the time is up. It takes effect only once.
-    """
+    def __init__(self, dispatcher: Dispatcher[Core]) -> None:
+        self._async = AsyncKeyValueCalls(dispatcher, GEVENT)
+
+    # Single keys
 
     def put(
         self,
@@ -36,106 +53,479 @@ class KeyValueCalls(TransactionCalls, LeaseCalls, RangeCalls, WatchCalls):
 
         Args:
             key: 1 to 1024 bytes.
-            value: 0 bytes to 1 MiB.
-            timeout: seconds, 0 or more.
-            lease: a lease or its id; the key is deleted when the lease ends. Without a lease the key stays, even if an
-                earlier `put` attached it to one.
-            ttl: seconds after which the key is deleted, 0.1 to 31,536,000 (a year); None for never. This grants a lease
-                for this key alone. To renew it, or to share it between keys, call `grant` and pass the lease.
+            value: up to 1 MiB.
+            timeout: in seconds.
+            lease: attach the key to this lease, so that it is deleted when the lease ends. A `put` without a lease
+                detaches the key from its previous one.
+            ttl: delete the key after this many seconds, 0.1 to 31,536,000 (a year). This grants a lease for the key
+                alone; to renew or share a lease, call `grant` instead.
 
         Raises:
-            LeaseExpired: the lease has ended, or never existed; nothing was stored.
-            TooManyLeases: with a ttl, the store already has 100,000 leases; nothing was stored.
-            OutOfBounds: the key or value is too short, too long, or neither bytes nor str; the ttl is out of its
-                bounds, or was given with a lease; nothing was sent.
-            InvalidConfig: the timeout is not a number of seconds.
-            Unavailable: no leader accepted the command in time; it had no effect.
-            OutcomeUnknown: a node accepted the command, but did not confirm it in time. It may still take effect, once.
-                `SessionExpired` is a subclass.
-            NotKeyValue: the cluster replicates another state machine.
-            ClusterClosed, ClientClosed: the cluster or the client is closed.
+            Unavailable: no leader accepted the write in time. It had no effect.
+            OutcomeUnknown: the write was not confirmed in time. It may still take effect, at most once.
+            OutOfBounds: the key, value or ttl is invalid, or both `lease` and `ttl` were given. Nothing was sent.
+            LeaseExpired: the lease has expired or never existed. Nothing was stored.
+            TooManyLeases: `ttl` was given and the store already has 100,000 leases. Nothing was stored.
+            NotKeyValue: the cluster runs another state machine.
         """
-        command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
-        if ttl is None and not lease:
-            self._command(command, timeout)
-            return
-        deadline = Deadline(timeout)
-        if ttl is not None:
-            check_no_lease(lease)
-            lease = self.grant(ttl, deadline.left_s)
-        self.txn().put(key, value, lease=lease).commit(deadline.left_s)
+        run(self._async.put(key, value, timeout, lease=lease, ttl=ttl))
 
     def get(self, key: bytes | str, timeout: float = 5.0, *, consistency: str = LINEARIZABLE) -> bytes | None:
-        """Return the value of a key, or None if there is no such key.
+        """Return the value of a key, or None if it does not exist.
 
-        The read is linearizable: it returns the value at some moment during the call, and so reflects every write that
-        was acknowledged before.
-
-        Args:
-            key: 1 to 1024 bytes.
-            timeout: seconds, 0 or more.
-            consistency: "linearizable" asks a majority whether the leader still leads. "lease" skips that while the
-                leader holds a lease; see `LocalCluster.read` for the conditions.
+        The read is linearizable: it reflects every write acknowledged before the call. `read` explains `consistency`.
 
         Raises:
-            InvalidConfig: the timeout is not a number of seconds, or the consistency is neither of the two.
-            OutOfBounds, Unavailable, NotKeyValue, ClusterClosed, ClientClosed: as for `put`.
+            Unavailable: no member served the read in time.
         """
-        if consistency not in (LINEARIZABLE, LEASE):
-            raise InvalidConfig("consistency", consistency, f'"{LINEARIZABLE}" or "{LEASE}"; see get_stale')
-        value: bytes | None = self._query(kv_commands.get(as_bytes("key", key)), timeout, consistency).value
-        return value
+        return run(self._async.get(key, timeout, consistency=consistency))
 
     def get_stale(
         self, key: bytes | str, timeout: float = 5.0, *, node: str | int | None = None
     ) -> StaleRead[bytes | None]:
-        """Return the value of a key on one node, and how old it may be.
+        """Return one member's local value of a key, and how stale it may be.
 
-        The node asks no other node. So this works at a node that is cut off, but it may miss writes that were
-        acknowledged long ago.
-
-            stale = cluster.get_stale("greeting")
+            stale = client.get_stale("greeting")
             print(stale.value, stale.staleness_s)
 
-        Args:
-            key: 1 to 1024 bytes.
-            timeout: seconds, 0 or more.
-            node: the node to ask; any node when None.
-
-        Raises:
-            UnknownNode: there is no such node.
-            OutOfBounds, InvalidConfig, Unavailable, NotKeyValue, ClusterClosed, ClientClosed: as for `put`.
+        This works without a quorum, but may miss writes acknowledged long ago. `node` and the errors are as for `read`.
         """
-        query = kv_commands.get(as_bytes("key", key))
-        self._check_key_value()
-        stale = self.read_stale(query, timeout, node=node)
-        return StaleRead(stale.value.value, stale.staleness_s)
+        return run(self._async.get_stale(key, timeout, node=node))
 
     def delete(self, key: bytes | str, timeout: float = 5.0) -> bool:
-        """Delete a key, and return whether it existed.
-
-        Raises:
-            OutOfBounds, InvalidConfig, Unavailable, OutcomeUnknown, NotKeyValue, ClusterClosed, ClientClosed: as for
-                `put`.
-        """
-        return self._command(kv_commands.delete(as_bytes("key", key)), timeout).value is not None
+        """Delete a key and return whether it existed. Fails in the same ways as `put`."""
+        return run(self._async.delete(key, timeout))
 
     def cas(self, key: bytes | str, expected: bytes | str | None, value: bytes | str, timeout: float = 5.0) -> bool:
-        """Store a value only if the key holds the expected one, and return whether it was stored (compare-and-set).
+        """Compare and set: store `value` only if the key holds `expected`, and return whether it did.
 
-            if cluster.cas("owner", None, "me"):
+            if client.cas("owner", None, "me"):
                 print("there was no owner before")
 
+        If `expected` is None, the key must not exist. Fails in the same ways as `put`.
+        """
+        return run(self._async.cas(key, expected, value, timeout))
+
+    # Many keys
+
+    def txn(self) -> Transaction:
+        """Return an empty transaction. Nothing is sent before you call its `commit`.
+
+        Example:
+            client.txn().if_value("state", "ready").put("state", "busy").commit()
+        """
+        return Transaction(self._async._command)
+
+    def batch(self, timeout: float = 5.0) -> Batch:
+        """Return a batch of writes, which are committed atomically at the end of its `with` block.
+
+            with client.batch() as batch:
+                batch.put("a", "1")
+                batch.delete("b")
+
+        If the block raises, nothing is written. A batch holds at most 128 writes and 2 MiB. Leaving the block raises
+        the same errors as `Transaction.commit`.
+        """
+        return Batch(self.txn(), timeout)
+
+    def range(
+        self,
+        start: bytes | str = b"",
+        end: bytes | str | None = None,
+        *,
+        limit: int = kv_ranges.MAX_LIMIT,
+        timeout: float = 5.0,
+        consistency: str = LINEARIZABLE,
+    ) -> Page:
+        """Return a page of the keys from `start` (inclusive) to `end` (exclusive; by default, all the rest).
+
+        A page has at most `limit` items, 1 to 1000, and ends early once it reaches 1 MiB. To read all pages:
+
+            start = b""
+            while start is not None:
+                page = client.range(start)
+                print(page.items)
+                start = page.next_key
+
+        `consistency` and the errors are as for `get`.
+        """
+        return run(self._async.range(start, end, limit=limit, timeout=timeout, consistency=consistency))
+
+    def prefix(
+        self,
+        prefix: bytes | str,
+        *,
+        limit: int = kv_ranges.MAX_LIMIT,
+        timeout: float = 5.0,
+        consistency: str = LINEARIZABLE,
+    ) -> Page:
+        """Return a page of the keys that start with `prefix`. Limits and errors are as for `range`.
+
+        For the next page, call `range(page.next_key, after_prefix(prefix))`, with `after_prefix` from
+        `raft.machines.kv_ranges`.
+        """
+        return run(self._async.prefix(prefix, limit=limit, timeout=timeout, consistency=consistency))
+
+    # Leases and watches
+
+    def grant(self, ttl: float, timeout: float = 5.0) -> Lease:
+        """Create a lease that expires after `ttl` seconds, 0.1 to 31,536,000 (a year), unless it is renewed.
+
+            lease = client.grant(ttl=10)
+            client.put("workers/1", "ready", lease=lease)
+            lease.keep_alive()  # repeat this, for instance every 3 seconds
+
+        Fails in the same ways as `put` with a `ttl`.
+        """
+        lease = run(self._async.grant(ttl, timeout))
+        return Lease(self, lease.id, lease.ttl)
+
+    def keep_alive(self, lease: int | Lease, timeout: float = 5.0) -> None:
+        """Renew a lease for its full time to live. Raises `LeaseExpired` if it has expired or never existed."""
+        run(self._async.keep_alive(lease, timeout))
+
+    def revoke(self, lease: int | Lease, timeout: float = 5.0) -> bool:
+        """Revoke a lease and delete its keys. Return whether it still existed."""
+        return run(self._async.revoke(lease, timeout))
+
+    def watch(
+        self,
+        key: bytes | str | None = None,
+        *,
+        prefix: bytes | str | None = None,
+        from_revision: int | None = None,
+        timeout: float = 5.0,
+    ) -> Watch:
+        """Return an iterator over the changes to one key, or to all keys with a prefix.
+
+            with client.watch(prefix="jobs/") as watch:
+                for event in watch:
+                    print(event.revision, event.key, event.value)
+
+        Iteration blocks indefinitely; `Watch.next` takes a timeout. The store starts counting revisions at its first
+        watch, transaction or lease, so earlier changes cannot be replayed.
+
         Args:
-            key: 1 to 1024 bytes.
-            expected: the value that the key must hold; None if the key must not exist.
-            value: the new value, 0 bytes to 1 MiB.
-            timeout: seconds, 0 or more.
+            key: the key to watch. Give either this or `prefix`.
+            prefix: watch all keys that start with this; it may be empty.
+            from_revision: replay changes from this revision on, 1 or more. By default the watch starts now.
+            timeout: limits setting up the watch, not the watch itself.
 
         Raises:
-            OutOfBounds, InvalidConfig, Unavailable, OutcomeUnknown, NotKeyValue, ClusterClosed, ClientClosed: as for
-                `put`.
+            OutOfBounds: both or neither of `key` and `prefix` were given, or an argument is invalid.
+            Unavailable, OutcomeUnknown: the cluster did not respond in time.
         """
+        return run(self._async._watch(Watch, key, prefix, from_revision, timeout))
+
+    # Any state machine
+
+    def propose(self, command: bytes, timeout: float = 5.0, *, session: bool = True) -> Any:
+        """Apply a command on every member and return the state machine's result.
+
+            client = Client("db1:7201", machine=JobQueue)
+            waiting = client.propose(b"add wash")
+
+        Args:
+            command: passed to the state machine's `apply`.
+            timeout: in seconds.
+            session: retry while the outcome is unknown, and apply the command exactly once. Without a session the
+                command is sent once, and a `LocalCluster` returns the machine's own result object instead of a copy.
+
+        Raises:
+            Unavailable: no leader accepted the command in time. It had no effect.
+            OutcomeUnknown: the command was not confirmed in time or, without a session, the leader or the connection
+                was lost. It may still take effect, at most once. `SessionExpired` is a subclass.
+            ResultNotKept: the command was applied, but its result cannot be encoded.
+            InvalidCommand: the command is not bytes.
+            EntryTooLarge: the command exceeds `Config.max_entry_bytes`, less 25 bytes for the session.
+            Unauthorized: the client's key does not permit writes.
+            WrongMachine: the cluster runs another state machine than the client expects.
+        """
+        return run(self._async.propose(command, timeout, session=session))
+
+    def read(
+        self, query: Any, timeout: float = 5.0, *, consistency: str = LINEARIZABLE, node: str | int | None = None
+    ) -> Any:
+        """Return the state machine's answer to a query, without writing to the log.
+
+        The answer reflects every command acknowledged before the call, whichever member serves it. A failed read is
+        retried, at other members too, until the timeout.
+
+        Args:
+            query: passed to the state machine's `read`. Over the network, `raft.machines.result_codec` encodes it.
+            timeout: in seconds.
+            consistency: "linearizable" confirms leadership with a quorum (ReadIndex). "lease" skips that round trip
+                while the leader holds a lease. It needs `Config.lease_promise_ms`, and is safe only while clock drift
+                stays within `Config.max_clock_drift_ppm`.
+            node: the member that must serve the read, by id or by index. By default, any member.
+
+        Raises:
+            Unavailable: no member served the read in time.
+            UnknownNode: `node` matches no member or endpoint.
+            NotAnswerable: the state machine raised an exception. A `LocalCluster` raises that exception itself.
+            NotReadable: the state machine of a `LocalCluster` has no `read`.
+            UnsupportedResult: the query cannot be encoded.
+            WrongMachine: the cluster runs another state machine than the client expects.
+        """
+        return run(self._async.read(query, timeout, consistency=consistency, node=node))
+
+    def read_stale(self, query: Any, timeout: float = 5.0, *, node: str | int | None = None) -> StaleRead[Any]:
+        """Return one member's local answer to a query, and how stale it may be.
+
+        This works without a quorum, but may miss commands acknowledged long ago. Arguments and errors as for `read`.
+        """
+        return run(self._async.read_stale(query, timeout, node=node))
+
+    def waiter(self, timeout: float = 5.0) -> Waiter:
+        """Return a sender of blocking queries, for a machine that implements `WatchableMachine`.
+
+        Raises:
+            Unavailable: no member was reached in time.
+            NotWatchable: the state machine of a `LocalCluster` has no `watcher`.
+            WrongMachine: the cluster runs another state machine than the client expects.
+        """
+        return run(self._async.waiter(timeout))
+
+    # For recipes
+
+    def run_here(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Run a recipe's coroutine in the thread that serves the caller's requests, saving a hop for each request."""
+        try:
+            runner = self._async._dispatcher.here()
+        except BaseException:
+            coroutine.close()  # avoids the warning "never awaited"
+            raise
+        return run(runner.call(coroutine))
+
+    def in_background(self) -> Callable[[], KeyValueCalls] | None:
+        """Return a function that gives the background thread a client; None if this one is not thread-safe."""
+        return (lambda: self) if self._async._dispatcher.is_thread_safe else None
+
+
+class AsyncKeyValueCalls:
+    """The coroutines behind `KeyValueCalls`, with the same arguments and errors.
+
+    Attributes:
+        loop: the event loop on which they wait.
+    """
+
+    def __init__(self, dispatcher: Dispatcher[Core], loop: Loop) -> None:
+        self._dispatcher = dispatcher
+        self.loop = loop
+
+    # Single keys
+
+    async def put(
+        self,
+        key: bytes | str,
+        value: bytes | str,
+        timeout: float = 5.0,
+        *,
+        lease: int | BaseLease = 0,
+        ttl: float | None = None,
+    ) -> None:
+        """Store a value under a key, optionally attached to a lease or with a time to live."""
+        command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
+        if ttl is None and not lease:
+            await self._command(command, timeout)
+            return
+        deadline = Deadline(timeout)
+        if ttl is not None:
+            if lease:
+                raise OutOfBounds("ttl", "given with a lease", "given alone: a lease has its own")
+            lease = await self.grant(ttl, deadline.left_s)
+        await self.txn().put(key, value, lease=lease).commit(deadline.left_s)
+
+    async def get(self, key: bytes | str, timeout: float = 5.0, *, consistency: str = LINEARIZABLE) -> bytes | None:
+        """Return the value of a key, or None if it does not exist. The read is linearizable."""
+        if consistency not in _CONSISTENT:
+            raise _invalid_consistency(consistency, "; see get_stale")
+        value: bytes | None = (await self._query(kv_commands.get(as_bytes("key", key)), timeout, consistency)).value
+        return value
+
+    async def get_stale(
+        self, key: bytes | str, timeout: float = 5.0, *, node: str | int | None = None
+    ) -> StaleRead[bytes | None]:
+        """Return one member's local value of a key, and how stale it may be."""
+        query = kv_commands.get(as_bytes("key", key))
+        self._check_key_value()
+        stale = await self.read_stale(query, timeout, node=node)
+        return StaleRead(stale.value.value, stale.staleness_s)
+
+    async def delete(self, key: bytes | str, timeout: float = 5.0) -> bool:
+        """Delete a key and return whether it existed."""
+        return (await self._command(kv_commands.delete(as_bytes("key", key)), timeout)).value is not None
+
+    async def cas(
+        self, key: bytes | str, expected: bytes | str | None, value: bytes | str, timeout: float = 5.0
+    ) -> bool:
+        """Compare and set: store `value` only if the key holds `expected`, and return whether it did."""
         expected = None if expected is None else as_bytes("expected", expected)
         command = kv_commands.cas(as_bytes("key", key), expected, as_bytes("value", value))
-        return self._command(command, timeout).outcome == DONE
+        return (await self._command(command, timeout)).outcome == DONE
+
+    # Many keys
+
+    def txn(self) -> AsyncTransaction:
+        """Return an empty transaction. Nothing is sent before you await its `commit`."""
+        return AsyncTransaction(self._command)
+
+    def batch(self, timeout: float = 5.0) -> AsyncBatch:
+        """Return a batch of writes, which are committed atomically at the end of its `async with` block."""
+        return AsyncBatch(self.txn(), timeout)
+
+    async def range(
+        self,
+        start: bytes | str = b"",
+        end: bytes | str | None = None,
+        *,
+        limit: int = kv_ranges.MAX_LIMIT,
+        timeout: float = 5.0,
+        consistency: str = LINEARIZABLE,
+    ) -> Page:
+        """Return a page of the keys from `start` (inclusive) to `end` (exclusive; by default, all the rest)."""
+        query = kv_ranges.between(as_bytes("key", start), None if end is None else as_bytes("key", end), limit)
+        if consistency not in _CONSISTENT:
+            raise _invalid_consistency(consistency)
+        revision, items, next_key = (await self._query(query, timeout, consistency)).value
+        return Page([Item(*item) for item in items], revision, next_key)
+
+    async def prefix(
+        self,
+        prefix: bytes | str,
+        *,
+        limit: int = kv_ranges.MAX_LIMIT,
+        timeout: float = 5.0,
+        consistency: str = LINEARIZABLE,
+    ) -> Page:
+        """Return a page of the keys that start with `prefix`."""
+        start = as_bytes("key", prefix)
+        return await self.range(
+            start, kv_ranges.after_prefix(start), limit=limit, timeout=timeout, consistency=consistency
+        )
+
+    # Leases and watches
+
+    async def grant(self, ttl: float, timeout: float = 5.0) -> AsyncLease:
+        """Create a lease that expires after `ttl` seconds unless it is renewed."""
+        if type(ttl) not in (int, float) or not 0 <= ttl <= kv_leases.MAX_TTL_MS:
+            raise OutOfBounds("ttl", repr(ttl), "0.1 to 31536000 seconds")
+        result = await self._command(kv_leases.grant(round(ttl * 1000)), timeout)
+        if result.outcome == CROWDED:
+            raise TooManyLeases(result.value)
+        id, ttl_ms = result.value
+        return AsyncLease(self, id, ttl_ms / 1000)
+
+    async def keep_alive(self, lease: int | BaseLease, timeout: float = 5.0) -> None:
+        """Renew a lease for its full time to live. Raises `LeaseExpired` if it has expired or never existed."""
+        result = await self._command(kv_leases.keep_alive(lease_id(lease)), timeout)
+        if result.outcome == NO_LEASE:
+            raise LeaseExpired(result.value)
+
+    async def revoke(self, lease: int | BaseLease, timeout: float = 5.0) -> bool:
+        """Revoke a lease and delete its keys. Return whether it still existed."""
+        existed: bool = (await self._command(kv_leases.revoke(lease_id(lease)), timeout)).value
+        return existed
+
+    async def watch(
+        self,
+        key: bytes | str | None = None,
+        *,
+        prefix: bytes | str | None = None,
+        from_revision: int | None = None,
+        timeout: float = 5.0,
+    ) -> AsyncWatch:
+        """Return an async iterator over the changes to one key, or to all keys with a prefix.
+
+            async with await client.watch(prefix="jobs/") as watch:
+                async for event in watch:
+                    print(event.revision, event.key, event.value)
+
+        The timeout limits setting up the watch, not the watch itself.
+        """
+        return await self._watch(AsyncWatch, key, prefix, from_revision, timeout)
+
+    # Any state machine
+
+    async def propose(self, command: bytes, timeout: float = 5.0, *, session: bool = True) -> Any:
+        """Apply a command on every member and return the state machine's result."""
+        runner = self._dispatcher.here()
+        runner.core.check_open()
+        deadline = Deadline(timeout)
+        return await runner.call(runner.core.propose(command, deadline, session), deadline)
+
+    async def read(
+        self, query: Any, timeout: float = 5.0, *, consistency: str = LINEARIZABLE, node: str | int | None = None
+    ) -> Any:
+        """Return the state machine's answer to a query, without writing to the log. The read is linearizable."""
+        if consistency not in _CONSISTENT:
+            raise _invalid_consistency(consistency, "; see read_stale")
+        runner = self._dispatcher.here()
+        runner.core.check_open()
+        deadline = Deadline(timeout)
+        return await runner.call(runner.core.read(query, deadline, consistency, node), deadline, True)
+
+    async def read_stale(self, query: Any, timeout: float = 5.0, *, node: str | int | None = None) -> StaleRead[Any]:
+        """Return one member's local answer to a query, and how stale it may be."""
+        return await self._dispatcher.call(
+            lambda core, deadline: core.read_stale(query, deadline, node), timeout, is_read=True
+        )
+
+    async def waiter(self, timeout: float = 5.0) -> Waiter:
+        """Return a sender of blocking queries, for a machine that implements `WatchableMachine`."""
+        first = await self._dispatcher.call(lambda core, deadline: core.waiter(deadline), timeout, is_read=True)
+        return DispatchedWaiter(self._dispatcher, first)
+
+    # For recipes
+
+    def in_background(self) -> Callable[[], KeyValueCalls] | None:
+        """Return a function that gives the background thread a client; None if this one is not thread-safe."""
+        return KeyValueCalls(self._dispatcher).in_background()
+
+    # Internals. `_command` and `_query` are the hot path, so they inline `Dispatcher.call`, as `propose` and `read` do.
+
+    async def _command(self, command: bytes, timeout: float) -> Result:
+        runner = self._dispatcher.here()
+        runner.core.check_key_value()
+        deadline = Deadline(timeout)
+        return checked(await runner.call(runner.core.propose(command, deadline, True), deadline))
+
+    async def _query(self, query: bytes, timeout: float, consistency: str = LINEARIZABLE) -> Result:
+        runner = self._dispatcher.here()
+        runner.core.check_key_value()
+        deadline = Deadline(timeout)
+        return checked(await runner.call(runner.core.read(query, deadline, consistency, None), deadline, True))
+
+    def _check_key_value(self) -> None:
+        self._dispatcher.here().core.check_key_value()
+
+    async def _revision(self, timeout: float) -> int:
+        revision: int = (await self._query(_EMPTY_RANGE, timeout)).value[0]
+        return revision
+
+    async def _watch(
+        self, kind: type[W], key: bytes | str | None, prefix: bytes | str | None, start: int | None, timeout: float
+    ) -> W:
+        if (key is None) == (prefix is None):
+            raise OutOfBounds("key", "given twice" if key is not None else "not given", "given, or else a prefix")
+        is_prefix = key is None
+        watched = as_bytes("key", prefix if is_prefix else key)
+        kv_history.changes(watched, is_prefix, 1 if start is None else start)  # validates before anything is sent
+        deadline = Deadline(timeout)
+        current = await self._revision(deadline.left_s)
+        if not current:  # the store counts no revisions yet; any transaction makes it start
+            _, current, _ = (await self._command(kv_transactions.encode([], [], []), deadline.left_s)).value
+        start = current + 1 if start is None else start
+        detector = RestoreDetector(start, current, self._revision)
+        return kind(await self.waiter(deadline.left_s), self._check_key_value, watched, is_prefix, start, detector)
+
+
+def checked(result: Result) -> Result:
+    """Return the store's result, or raise `CommandRefused` if the store rejected the request as invalid."""
+    if result.outcome == INVALID:
+        raise CommandRefused(str(result.problem))
+    return result
+
+
+def _invalid_consistency(consistency: str, hint: str = "") -> InvalidConfig:
+    return InvalidConfig("consistency", consistency, f'"{LINEARIZABLE}" or "{LEASE}"{hint}')

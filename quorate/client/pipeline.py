@@ -17,16 +17,17 @@ from actors.runtime import background
 from actors.runtime.affinity import this_process
 from actors.runtime.gevent_actor import GeventFuture
 from actors.runtime.loop import GEVENT
-from quorate.client.kv_access import checked
-from quorate.client.leases import Lease
 from raft.errors import InvalidCommand, InvalidConfig, RaftError
 from raft.machines import kv_commands
 from raft.machines.kv import DONE, Result
 from raft.machines.kv_commands import OutOfBounds
 from transport_zmq.wire.rows import BATCH_ITEMS
 
+from .client_core import ClientCore
+from .dispatch import Dispatcher
+from .kv_calls import checked
+from .kv_types import Lease
 from .node_connection import ANSWER_S
-from .sides import Sides
 
 if TYPE_CHECKING:
     from .client import Client
@@ -50,21 +51,17 @@ class Pipeline:
     Commands and reads go to the leader at once, and need no greenlet unless something goes wrong. So they are much
     cheaper than calls of the client in greenlets of your own, with the same results. That holds in the thread that
     created both the client and the pipeline. Other threads may use the pipeline, too, but each call costs more there.
-
-    Args:
-        client: the client.
-        sides: its connections.
     """
 
-    def __init__(self, client: Client, sides: Sides) -> None:
+    def __init__(self, client: Client, dispatcher: Dispatcher[ClientCore]) -> None:
         self._client = client
-        self._sides = sides
-        self._side = sides.here()
-        self._calls = self._side.core
+        self._dispatcher = dispatcher
+        self._runner = dispatcher.here()
+        self._core = self._runner.core
         self._process = this_process()
-        self._hub: Any = get_hub() if self._side.is_direct else self  # only where it runs may calls be direct
-        self._commands = _Batch(client.propose, self._calls.start_proposals)
-        self._queries = _Batch(client.read, self._calls.start_reads)
+        self._hub: Any = get_hub() if self._runner.is_direct else self  # only where it runs may calls be direct
+        self._commands = _Batch(client.propose, self._core.start_proposals)
+        self._queries = _Batch(client.read, self._core.start_reads)
         self._under_way = 0  # the number of pending commands and queries without a greenlet
         self._one_ended: Event | None = None  # set when one of them ends; None if nobody waits for that
         self._pool = Pool(UNDER_WAY)
@@ -117,7 +114,7 @@ class Pipeline:
         if lease or ttl is not None:
             return self.call(self._client.put, key, value, timeout, lease=lease, ttl=ttl)
         try:
-            self._calls.check_key_value()
+            self._core.check_key_value()
             command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
@@ -126,7 +123,7 @@ class Pipeline:
     def get(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bytes | None]:
         """Start `Client.get`, and return a future with the value."""
         try:
-            self._calls.check_key_value()
+            self._core.check_key_value()
             query = kv_commands.get(as_bytes("key", key))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
@@ -135,7 +132,7 @@ class Pipeline:
     def delete(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bool]:
         """Start `Client.delete`, and return a future with its result."""
         try:
-            self._calls.check_key_value()
+            self._core.check_key_value()
             command = kv_commands.delete(as_bytes("key", key))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
@@ -146,7 +143,7 @@ class Pipeline:
     ) -> GeventFuture[bool]:
         """Start `Client.cas`, and return a future with its result."""
         try:
-            self._calls.check_key_value()
+            self._core.check_key_value()
             known = None if expected is None else as_bytes("expected", expected)
             command = kv_commands.cas(as_bytes("key", key), known, as_bytes("value", value))
         except (RaftError, OutOfBounds) as error:
@@ -178,7 +175,7 @@ class Pipeline:
         """
         if self._process is not this_process():
             raise WrongThread(None, "pipeline")
-        return self._side.is_direct and self._sides.here() is self._side
+        return self._runner.is_direct and self._dispatcher.here() is self._runner
 
     def _spawn_for_others(self, run: Callable[[], None]) -> None:
         if self._pool_of_others is None:
@@ -224,7 +221,7 @@ class Pipeline:
         value = None
         if error is None:
             try:
-                value = call.convert(self._calls.decode(encoded))
+                value = call.convert(self._core.decode(encoded))
             except Exception as problem:  # a user's `decode_result` may raise any error
                 error = problem
         call.answer(error, value)

@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar
 
 from actors.arguments import as_bytes
 from actors.errors import LeaseExpired
+from actors.runtime.loop import run
 from raft.machines import kv_transactions
 from raft.machines.kv import NO_LEASE, Result
 from raft.machines.kv_commands import DELETE, GET, PUT
 from raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VALUE
 
-from .kv_access import KeyValueAccess
-from .leases import Granted, lease_id
-from .ranges import Item
+from .kv_types import BaseLease, Item, lease_id
 
-T = TypeVar("T", bound="Terms")
-
-Commit = Callable[[bytes, float], Result]  # applies a command within a timeout, in seconds
+T = TypeVar("T", bound="BaseTransaction")
 
 
 @dataclass(frozen=True)
@@ -39,14 +36,15 @@ class Outcome:
     results: list[int | bool | Item | None]
 
 
-class Terms:
+class BaseTransaction:
     """Conditions, the operations to do if all of them hold, and the operations to do otherwise.
 
     Each method returns the object itself, so that calls can be chained. Without conditions the operations are always
     done.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, send: Callable[[bytes, float], Coroutine[Any, Any, Result]]) -> None:
+        self._send = send
         self._conditions: list[kv_transactions.Condition] = []
         self._then: list[kv_transactions.Operation] = []
         self._otherwise: list[kv_transactions.Operation] = []
@@ -73,7 +71,7 @@ class Terms:
         """Add a condition: the last change of the key must have this revision; 0 means that the key must not exist."""
         return self._if(REVISION, key, revision)
 
-    def put(self, key: bytes | str, value: bytes | str, *, lease: int | Granted = 0) -> Self:
+    def put(self, key: bytes | str, value: bytes | str, *, lease: int | BaseLease = 0) -> Self:
         """Store a value under a key, attached to a lease if one is given."""
         self._operations.append((PUT, as_bytes("key", key), as_bytes("value", value), lease_id(lease)))
         return self
@@ -102,54 +100,55 @@ class Terms:
         """
         return kv_transactions.encode(self._conditions, self._then, self._otherwise)
 
+    async def _commit(self, timeout: float) -> Outcome:
+        result = await self._send(self.encode(), timeout)
+        if result.outcome == NO_LEASE:
+            raise LeaseExpired(result.value)
+        succeeded, revision, results = result.value
+        return Outcome(succeeded, revision, [Item(*one) if type(one) is tuple else one for one in results])
+
     def _if(self, kind: int, key: bytes | str, operand: Any = None) -> Self:
         self._conditions.append((kind, as_bytes("key", key), operand))
         return self
 
 
-class Transaction(Terms):
-    """A transaction: operations that take effect together, or not at all.
+class Transaction(BaseTransaction):
+    """Conditional operations that are applied atomically. Create one with `txn`.
 
         outcome = client.txn().if_absent("lock").put("lock", "me").otherwise().get("lock").commit()
         if not outcome.succeeded:
             print("the lock belongs to", outcome.results[0].value)
 
-    `if_…` adds a condition. `put`, `get` and `delete` add an operation, which is done if all conditions hold; after
-    `otherwise`, they add operations that are done if one does not. Nothing is sent before `commit`.
-
-    Args:
-        commit: applies a command within a timeout.
+    The `if_…` methods add conditions. `put`, `get` and `delete` add operations that run if all conditions hold or,
+    after `otherwise`, if any fails. Nothing is sent before `commit`.
     """
 
-    def __init__(self, commit: Commit) -> None:
-        super().__init__()
-        self._commit = commit
-
     def commit(self, timeout: float = 5.0) -> Outcome:
-        """Apply the transaction exactly once, and return its outcome.
-
-        Args:
-            timeout: seconds, 0 or more.
+        """Apply the transaction exactly once and return its outcome.
 
         Raises:
-            OutOfBounds: the transaction is too large, or contains something invalid (see `encode`); nothing was sent.
-            LeaseExpired: a lease has ended, or never existed; nothing was done.
-            CommandRefused: its gets would return more than 2 MiB; nothing was done.
-            InvalidConfig, Unavailable, OutcomeUnknown, NotKeyValue, ClusterClosed, ClientClosed: as for `put` of the
-                client.
+            Unavailable: no leader accepted the transaction in time. It had no effect.
+            OutcomeUnknown: the transaction was not confirmed in time. It may still take effect, at most once.
+            OutOfBounds: the transaction is invalid or exceeds the limits of `encode`. Nothing was sent.
+            LeaseExpired: a lease has expired or never existed. Nothing was changed.
+            CommandRefused: the gets would return more than 2 MiB. Nothing was changed.
         """
-        return outcome_of(self._commit(self.encode(), timeout))
+        return run(self._commit(timeout))
 
 
-class Collected(Generic[T]):
-    """Changes that are collected first, and then made together.
+class AsyncTransaction(BaseTransaction):
+    """A `Transaction` for asyncio. Create one with `AsyncClient.txn`."""
 
-    Args:
-        transaction: an empty transaction.
-        timeout: seconds that the commit may take.
+    async def commit(self, timeout: float = 5.0) -> Outcome:
+        """Apply the transaction exactly once and return its outcome. Raises the errors of `Transaction.commit`."""
+        return await self._commit(timeout)
+
+
+class BaseBatch(Generic[T]):
+    """Writes that are collected and then committed together.
 
     Attributes:
-        outcome: the outcome of the commit; None before it, and if there were no changes.
+        outcome: the result of the commit; None before it, or if the batch was empty.
     """
 
     def __init__(self, transaction: T, timeout: float) -> None:
@@ -157,7 +156,7 @@ class Collected(Generic[T]):
         self._transaction = transaction
         self._timeout = timeout
 
-    def put(self, key: bytes | str, value: bytes | str, *, lease: int | Granted = 0) -> None:
+    def put(self, key: bytes | str, value: bytes | str, *, lease: int | BaseLease = 0) -> None:
         """Store a value under a key, attached to a lease if one is given; raise `OutOfBounds` if a value is invalid."""
         self._transaction.put(key, value, lease=lease)
 
@@ -166,11 +165,8 @@ class Collected(Generic[T]):
         self._transaction.delete(key)
 
 
-class Batch(Collected[Transaction]):
-    """Changes that take effect together at the end of a `with` statement; see `TransactionCalls.batch`.
-
-    If the `with` statement raises an error, no change is made.
-    """
+class Batch(BaseBatch[Transaction]):
+    """Writes that are committed atomically at the end of a `with` block, unless it raises. Create one with `batch`."""
 
     def __enter__(self) -> Self:
         return self
@@ -180,41 +176,12 @@ class Batch(Collected[Transaction]):
             self.outcome = self._transaction.commit(self._timeout)
 
 
-class TransactionCalls(KeyValueAccess):
-    """The calls that make several changes at once."""
+class AsyncBatch(BaseBatch[AsyncTransaction]):
+    """A `Batch` for `async with`. Create one with `AsyncClient.batch`."""
 
-    def txn(self) -> Transaction:
-        """Return an empty transaction, to which you add conditions and operations.
+    async def __aenter__(self) -> Self:
+        return self
 
-            client.txn().if_value("state", "ready").put("state", "busy").commit()
-
-        Nothing is sent before `commit`. See `Transaction`.
-        """
-        return Transaction(self._command)
-
-    def batch(self, timeout: float = 5.0) -> Batch:
-        """Return a batch: the changes in its `with` statement take effect together at the end, or not at all.
-
-            with client.batch() as batch:
-                batch.put("a", "1")
-                batch.delete("b")
-
-        If the statement raises an error, no change is made. A batch holds at most 128 changes and 2 MiB. The end of the
-        statement raises the same errors as `Transaction.commit`.
-
-        Args:
-            timeout: seconds that the commit may take, 0 or more.
-        """
-        return Batch(self.txn(), timeout)
-
-
-def outcome_of(result: Result) -> Outcome:
-    """Return the outcome of a transaction from the store's result.
-
-    Raises:
-        LeaseExpired: a lease has ended, or never existed; nothing was done.
-    """
-    if result.outcome == NO_LEASE:
-        raise LeaseExpired(result.value)
-    succeeded, revision, results = result.value
-    return Outcome(succeeded, revision, [Item(*one) if type(one) is tuple else one for one in results])
+    async def __aexit__(self, exception_type: type[BaseException] | None, *_: object) -> None:
+        if exception_type is None and not self._transaction.is_empty:
+            self.outcome = await self._transaction.commit(self._timeout)

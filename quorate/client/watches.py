@@ -7,17 +7,13 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Self
 
-from actors.arguments import as_bytes
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.errors import CommandRefused, Compacted
 from actors.runtime.loop import run
 from raft.errors import RaftError
-from raft.machines import kv_history, kv_ranges, kv_transactions
+from raft.machines import kv_history
 from raft.machines.kv import COMPACTED, INVALID, Result
-from raft.machines.kv_commands import OutOfBounds
-
-from .kv_access import KeyValueAccess
 
 
 @dataclass(frozen=True)
@@ -35,7 +31,7 @@ class Event:
     value: bytes | None
 
 
-MOST_AHEAD = 1000
+MAX_AHEAD = 1000
 """Largest distance of a watch's first revision ahead of the store; beyond it, the revision is from another cluster."""
 
 LOOK_S = 60.0
@@ -44,14 +40,11 @@ LOOK_S = 60.0
 RETRY_S = 1.0
 """Time until the next check if a check got no answer."""
 
-NO_KEYS = kv_ranges.between(b"", b"", 1)
-"""A query that returns only the revision of the store."""
-
 CHECK_S = 5.0
-"""Longest time for one such query."""
+"""Timeout of one check."""
 
 
-class Reach:
+class RestoreDetector:
     """Detects a watch that waits for revisions which only a lost cluster had (contract M14).
 
     A node cannot detect this, because it may just be behind. So the watch asks for the revision of the store by a
@@ -66,7 +59,7 @@ class Reach:
     def __init__(self, begin: int, newest: int, ask: Callable[[float], Awaitable[int]]) -> None:
         ahead = max(begin - newest - 1, 0)
         self._ask = ask
-        self._allowed = ahead if ahead <= MOST_AHEAD else 0
+        self._allowed = ahead if ahead <= MAX_AHEAD else 0
         self._due = Deadline(LOOK_S if ahead == self._allowed else 0.0)
 
     @property
@@ -93,7 +86,7 @@ class Reach:
         self._due = Deadline(LOOK_S)
 
 
-class Changes:
+class BaseWatch:
     """The changes of one key, or of all keys with a prefix, one at a time.
 
     The watch continues where it was after a lost connection, a change of leader or a restart of nodes. It reports only
@@ -105,7 +98,7 @@ class Changes:
         key: the key or the prefix.
         is_prefix: whether `key` is a prefix.
         revision: the first revision that is wanted.
-        reach: checks that the store can reach this revision.
+        detector: checks that the store can reach this revision.
     """
 
     def __init__(
@@ -115,14 +108,14 @@ class Changes:
         key: bytes,
         is_prefix: bool,
         revision: int,
-        reach: Reach,
+        detector: RestoreDetector,
     ) -> None:
         self._waiter = waiter
         self._check = check
         self._key = key
         self._is_prefix = is_prefix
         self._revision = revision
-        self._reach = reach
+        self._detector = detector
         self._events: deque[Event] = deque()
 
     @property
@@ -151,17 +144,17 @@ class Changes:
         self._check()
         deadline = None if timeout is None else Deadline(timeout)
         while not self._events:
-            if not self._reach.due_s:
-                await self._reach.check(self._revision, None if deadline is None else deadline.left_s)
+            if not self._detector.due_s:
+                await self._detector.check(self._revision, None if deadline is None else deadline.left_s)
             query = kv_history.changes(self._key, self._is_prefix, self._revision)
-            due_s = self._reach.due_s or RETRY_S
+            due_s = self._detector.due_s or RETRY_S
             left_s = due_s if deadline is None else min(deadline.left_s, due_s)
             result: Result | None = await self._waiter.answer(query, left_s)
             if result is None:
                 if self._waiter.closed or (deadline is not None and not deadline.left_s):
                     return None
                 continue
-            self._reach.reached()
+            self._detector.reached()
             if result.outcome == COMPACTED:
                 raise Compacted(self._revision, result.value)
             if result.outcome == INVALID:
@@ -176,15 +169,15 @@ class Changes:
         self._events.clear()
 
 
-class Watch(Changes):
-    """The changes of one key, or of all keys with a prefix, as an iterator that ends when the watch is closed.
+class Watch(BaseWatch):
+    """An iterator over the changes to a key or prefix, which ends when the watch is closed. Create one with `watch`.
 
-    `WatchCalls.watch` returns it. It continues after a lost connection, a change of leader or a restart of nodes, and
-    reports each committed change once. Only one greenlet may wait for events at a time; any may call `close`.
+    It reports each committed change once and in order, across reconnects, leader changes and restarts. Only one caller
+    may wait for events at a time; any may call `close`.
     """
 
     def next(self, timeout: float | None = None) -> Event | None:
-        """Wait for the next event, and return it; None if the time is up or the watch is closed. See `Changes.take`."""
+        """Return the next event; None on timeout or once the watch is closed. Raises the errors of `take`."""
         return run(self.take(timeout))
 
     def __iter__(self) -> Self:
@@ -203,57 +196,24 @@ class Watch(Changes):
         self.close()
 
 
-class WatchCalls(KeyValueAccess):
-    """The call that watches keys."""
+class AsyncWatch(BaseWatch):
+    """A `Watch` for asyncio. Cancelling a waiting task loses no event: the next call returns it."""
 
-    def watch(
-        self,
-        key: bytes | str | None = None,
-        *,
-        prefix: bytes | str | None = None,
-        from_revision: int | None = None,
-        timeout: float = 5.0,
-    ) -> Watch:
-        """Return an iterator over the changes of one key, or of all keys with a prefix.
+    async def next(self, timeout: float | None = None) -> Event | None:
+        """Return the next event; None on timeout or once the watch is closed. Raises the errors of `take`."""
+        return await self.take(timeout)
 
-            with client.watch(prefix="jobs/") as watch:
-                for event in watch:
-                    print(event.revision, event.key, event.value)
+    def __aiter__(self) -> Self:
+        return self
 
-        The iterator waits for each change, without a limit; `Watch.next` takes a timeout. The store counts revisions
-        only from its first watch, transaction or lease on. Earlier changes have no revision of their own.
+    async def __anext__(self) -> Event:
+        event = None if self._waiter.closed else await self.take(None)
+        if event is None:
+            raise StopAsyncIteration
+        return event
 
-        Args:
-            key: the key to watch, 1 to 1024 bytes. Give either `key` or `prefix`.
-            prefix: the first bytes of the keys to watch, 0 to 1024 bytes.
-            from_revision: the first revision that is wanted, 1 or more; only changes after this call when None.
-            timeout: seconds, 0 or more, to find out the current revision. It does not limit the watch.
+    async def __aenter__(self) -> Self:
+        return self
 
-        Raises:
-            OutOfBounds: neither or both of `key` and `prefix` are given, or an argument is out of its bounds.
-            InvalidConfig, Unavailable, OutcomeUnknown, NotKeyValue, ClusterClosed, ClientClosed: as for `put`; there is
-                no watch.
-        """
-        wanted, is_prefix = wanted_of(key, prefix, from_revision)
-        deadline = Deadline(timeout)
-        newest = run(self._newest(deadline.left_s))
-        if not newest:  # the store counts no revisions yet; any transaction makes it begin
-            _, newest, _ = self._command(kv_transactions.encode([], [], []), deadline.left_s).value
-        begin = newest + 1 if from_revision is None else from_revision
-        reach = Reach(begin, newest, self._newest)
-        return Watch(self.waiter(deadline.left_s), self._check_key_value, wanted, is_prefix, begin, reach)
-
-    async def _newest(self, timeout: float) -> int:
-        """Return the revision of the store; 0 if it counts no revisions yet."""
-        revision: int = self._query(NO_KEYS, timeout).value[0]
-        return revision
-
-
-def wanted_of(key: bytes | str | None, prefix: bytes | str | None, from_revision: int | None) -> tuple[bytes, bool]:
-    """Return the key or prefix to watch, and whether it is a prefix; raise `OutOfBounds` as `WatchCalls.watch` does."""
-    if (key is None) == (prefix is None):
-        raise OutOfBounds("key", "given twice" if key is not None else "not given", "given, or else a prefix")
-    is_prefix = key is None
-    wanted = as_bytes("key", prefix if key is None else key)
-    kv_history.changes(wanted, is_prefix, 1 if from_revision is None else from_revision)  # raises if one is invalid
-    return wanted, is_prefix
+    async def __aexit__(self, *_: object) -> None:
+        self.close()

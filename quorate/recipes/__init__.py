@@ -5,7 +5,7 @@
     with Lock(client, "printer") as lock:
         printer.print(page, fence=lock.token)
 
-They use only the public calls of the key-value store, so they work with `LocalCluster` and with `transport_zmq.Client`.
+They use only the public calls of the key-value store, so they work with `LocalCluster` and with `Client`.
 Waiting uses watches, never polling. `docs/recipes.md` describes what each recipe guarantees. Start reading the code at
 `wait_queue.py`.
 """

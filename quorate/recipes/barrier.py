@@ -6,12 +6,11 @@ import secrets
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.kv_calls import KeyValueCalls
-from quorate.client.ranges import Item
+from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.kv_types import Item
 from raft.errors import InvalidConfig
 
-from .clients import awaitable, awaited
+from .clients import awaitable, coroutines_of
 from .errors import AlreadyHeld, NotHeld, PlaceLost
 from .lease_keepalive import LeaseKeepalive
 from .prefix_cache import PrefixCache, seconds_of
@@ -31,7 +30,7 @@ class Barrier:
     It may be used again. A party that dies counts as having left.
 
     Args:
-        client: a `LocalCluster` or a `transport_zmq.Client`.
+        client: a `LocalCluster` or a `Client`.
         name: the name of the barrier, 1 to 1000 bytes; its keys begin with the name and a slash.
         parties: the number of parties, 1 to 1000; every party must give the same number.
         ttl: seconds after which a party that has died counts as having left, 0.1 or more.
@@ -41,8 +40,8 @@ class Barrier:
     """
 
     def __init__(self, client: KeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
-        self._calls = awaited(client)
-        self._barrier = AsyncBarrier(self._calls, name, parties, ttl=ttl)
+        self._client = client
+        self._barrier = AsyncBarrier(coroutines_of(client), name, parties, ttl=ttl)
 
     def __repr__(self) -> str:
         return repr(self._barrier).removeprefix("Async")
@@ -63,7 +62,7 @@ class Barrier:
                 its ttl.
             OutOfBounds, InvalidConfig, TooManyLeases, NotKeyValue: nothing was done.
         """
-        return self._calls.run(self._barrier.enter(timeout))
+        return self._client.run_here(self._barrier.enter(timeout))
 
     def leave(self, timeout: float | None = None) -> bool:
         """Leave, and wait until all parties that had entered have left.
@@ -79,7 +78,7 @@ class Barrier:
             Unavailable, OutcomeUnknown: the cluster did not answer in time. This party has left, at the latest after
                 its ttl.
         """
-        return self._calls.run(self._barrier.leave(timeout))
+        return self._client.run_here(self._barrier.leave(timeout))
 
 
 class AsyncBarrier:

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.awaited import Awaited
-from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
 from raft.errors import InvalidConfig
 
 
-def awaited(client: KeyValueCalls) -> Awaited:
-    """Return the calls of a blocking client as coroutines; raise `InvalidConfig` if it is one for asyncio."""
+def coroutines_of(client: KeyValueCalls) -> AsyncKeyValueCalls:
+    """Return the coroutines behind a blocking client; raise `InvalidConfig` for an `AsyncClient`."""
     _check(client, AsyncKeyValueCalls, "one that blocks; for this one use the recipe with Async in its name")
-    return Awaited(client)
+    return client._async
 
 
 def awaitable(client: AsyncKeyValueCalls) -> AsyncKeyValueCalls:

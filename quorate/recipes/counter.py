@@ -5,12 +5,11 @@ from __future__ import annotations
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from actors.errors import Unavailable
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.kv_calls import KeyValueCalls
-from quorate.client.ranges import Item
+from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.kv_types import Item
 from raft.errors import InvalidConfig
 
-from .clients import awaitable, awaited
+from .clients import awaitable, coroutines_of
 from .errors import NotANumber
 
 
@@ -25,13 +24,13 @@ class Counter:
     `docs/embedded.md`).
 
     Args:
-        client: a `LocalCluster` or a `transport_zmq.Client`.
+        client: a `LocalCluster` or a `Client`.
         key: 1 to 1024 bytes.
     """
 
     def __init__(self, client: KeyValueCalls, key: bytes | str) -> None:
-        self._calls = awaited(client)
-        self._counter = AsyncCounter(self._calls, key)
+        self._client = client
+        self._counter = AsyncCounter(coroutines_of(client), key)
 
     def __repr__(self) -> str:
         return repr(self._counter).removeprefix("Async")
@@ -43,7 +42,7 @@ class Counter:
             NotANumber: the value of the key is not a whole number.
             OutOfBounds, InvalidConfig, Unavailable, NotKeyValue: as for `get`.
         """
-        return self._calls.run(self._counter.value(timeout))
+        return self._client.run_here(self._counter.value(timeout))
 
     def add(self, amount: int = 1, timeout: float = 5.0) -> int:
         """Add to the number, and return the sum.
@@ -59,7 +58,7 @@ class Counter:
             InvalidConfig: `amount` is not a whole number; nothing was changed.
             OutOfBounds, NotKeyValue: as for `put`.
         """
-        return self._calls.run(self._counter.add(amount, timeout))
+        return self._client.run_here(self._counter.add(amount, timeout))
 
 
 class AsyncCounter:

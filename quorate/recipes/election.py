@@ -8,8 +8,7 @@ from functools import partial
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
 
 from .holders import AsyncQueueHolder, QueueHolder
 from .prefix_cache import PrefixCache, items_under
@@ -40,7 +39,7 @@ class Election(QueueHolder):
     A leadership has a ttl, can be `lost` and has a `token`, just like a `Lock`.
 
     Args:
-        client: a `LocalCluster` or a `transport_zmq.Client`.
+        client: a `LocalCluster` or a `Client`.
         name: the name of the election, 1 to 1000 bytes; its keys begin with the name and a slash.
         ttl: seconds after which another candidate leads if the leader dies, 0.1 or more.
     """
@@ -64,7 +63,7 @@ class Election(QueueHolder):
             AlreadyHeld: this object already leads, or is a candidate.
             Unavailable, OutcomeUnknown, OutOfBounds, InvalidConfig, TooManyLeases, NotKeyValue: as for `Lock.acquire`.
         """
-        return self._calls.run(self._queue.wait(as_bytes("value", value), timeout))
+        return self._client.run_here(self._queue.wait(as_bytes("value", value), timeout))
 
     def resign(self, timeout: float = 5.0) -> None:
         """Give up the leadership. If the cluster does not answer in time, another candidate leads after the ttl.
@@ -72,7 +71,7 @@ class Election(QueueHolder):
         Raises:
             NotHeld: this candidate does not lead.
         """
-        self._calls.run(self._queue.leave(timeout))
+        self._client.run_here(self._queue.leave(timeout))
 
     @property
     def leads(self) -> bool:
@@ -90,7 +89,7 @@ class Election(QueueHolder):
         Raises:
             InvalidConfig, Unavailable, NotKeyValue: as for `range`.
         """
-        return self._calls.run(_leader(self._calls, self._queue.prefix, timeout))
+        return self._client.run_here(_leader(self._calls, self._queue.prefix, timeout))
 
     def observe(self, timeout: float | None = None) -> Iterator[Leader | None]:
         """Yield the present leader, then each new one; None while there is no leader.
@@ -108,10 +107,10 @@ class Election(QueueHolder):
         """
         leaders = _leaders(self._calls, self._queue.prefix, timeout)
         try:
-            while (found := self._calls.run(_next(leaders))) is not None:
+            while (found := self._client.run_here(_next(leaders))) is not None:
                 yield found[0]
         finally:
-            self._calls.run(leaders.aclose())
+            self._client.run_here(leaders.aclose())
 
 
 class AsyncElection(AsyncQueueHolder):

@@ -14,7 +14,7 @@ from actors.client.deadline import Deadline
 from actors.runtime import background
 from actors.runtime.affinity import this_process
 from actors.runtime.loop import Event, Loop
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
+from quorate.client.kv_calls import AsyncKeyValueCalls
 
 
 @dataclass(frozen=True)

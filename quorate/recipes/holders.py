@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.client.async_kv import AsyncTransaction
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.kv_calls import KeyValueCalls
-from quorate.client.transactions import Transaction
+from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.transactions import AsyncTransaction, Transaction
 
-from .clients import awaitable, awaited
+from .clients import awaitable, coroutines_of
 from .wait_queue import WaitQueue
 
 
@@ -61,7 +59,7 @@ class QueueHolder(Holder):
 
     def __init__(self, client: KeyValueCalls, name: bytes | str, ttl: float, room: int) -> None:
         self._client = client
-        self._calls = awaited(client)
+        self._calls = coroutines_of(client)
         super().__init__(WaitQueue(self._calls, name, ttl, room))
 
     def wait_lost(self, timeout: float | None = None) -> bool:
@@ -72,7 +70,7 @@ class QueueHolder(Holder):
         Raises:
             NotHeld: this object does not hold it.
         """
-        return self._calls.run(self._queue.keepalive.wait_lost(timeout))
+        return self._client.run_here(self._queue.keepalive.wait_lost(timeout))
 
     def txn(self) -> Transaction:
         """Return a transaction of the key-value store that succeeds only while this object holds it.

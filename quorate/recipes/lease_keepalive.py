@@ -12,10 +12,11 @@ from actors.runtime import background
 from actors.runtime.affinity import this_process
 from actors.runtime.loop import GEVENT, Loop, Stop, run
 from actors.runtime.timers import MonotonicClock
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.awaited import Awaited
-from quorate.client.leases import Granted
+from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.client.kv_types import BaseLease
 from raft.errors import OutcomeUnknown, RaftError
+
+from .clients import coroutines_of
 
 RETRY_S = 0.05  # the pause after a failed renewal
 CERTAIN_PART = 0.95  # of the lease's time to live: this clock and the leader's may differ by a percent or two
@@ -45,7 +46,7 @@ class LeaseKeepalive:
         lease: the lease.
     """
 
-    def __init__(self, calls: AsyncKeyValueCalls, lease: Granted, asked_s: float) -> None:
+    def __init__(self, calls: AsyncKeyValueCalls, lease: BaseLease, asked_s: float) -> None:
         self.lease = lease
         self._calls = calls
         self._until_s = asked_s + CERTAIN_PART * lease.ttl
@@ -60,7 +61,7 @@ class LeaseKeepalive:
             self._stops.append(partial(calls.loop.from_threads(), stop))
         if connect is not None:
             parts = (1.0, 2 / 3) if is_short else (1 / 3, 1 / 2)
-            keep = partial(self._keep, GEVENT, lambda: Awaited(connect()), *parts)
+            keep = partial(self._keep, GEVENT, lambda: coroutines_of(connect()), *parts)
             self._stops.append(background.spawn(lambda: run(keep())))
 
     @classmethod

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Self
 
 from actors.arguments import as_bytes
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
 from raft.errors import InvalidConfig
 
 from .errors import PlaceLost
@@ -40,7 +39,7 @@ class _Held(QueueHolder):
             OutOfBounds: the name or the ttl is out of bounds; nothing was done.
             InvalidConfig, TooManyLeases, NotKeyValue: nothing was done.
         """
-        return self._calls.run(self._queue.wait(self._owner, timeout))
+        return self._client.run_here(self._queue.wait(self._owner, timeout))
 
     def release(self, timeout: float = 5.0) -> None:
         """Release it. If the cluster does not answer in time, it becomes free when its ttl has passed.
@@ -51,7 +50,7 @@ class _Held(QueueHolder):
         Raises:
             NotHeld: this object does not hold it.
         """
-        self._calls.run(self._queue.leave(timeout))
+        self._client.run_here(self._queue.leave(timeout))
 
     @property
     def held(self) -> bool:
@@ -84,7 +83,7 @@ class Lock(_Held):
     harm, let the protected resource check the `token`.
 
     Args:
-        client: a `LocalCluster` or a `transport_zmq.Client`.
+        client: a `LocalCluster` or a `Client`.
         name: the name of the lock, 1 to 1000 bytes; its keys begin with the name and a slash.
         ttl: seconds after which others get the lock if its holder dies, 0.1 or more.
         owner: the value of the holder's key, for others to read.

@@ -8,8 +8,8 @@ from typing import Self
 
 from actors.client.deadline import Deadline
 from actors.errors import Compacted, Unavailable
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.ranges import Item
+from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.client.kv_types import Item
 from raft.machines.kv_ranges import after_prefix
 
 CALL_S = 5.0  # the timeout of a single call when the caller waits without a limit

@@ -13,8 +13,8 @@ from __future__ import annotations
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from actors.errors import Compacted, LeaseExpired, Unavailable
-from quorate.client.async_kv_calls import AsyncKeyValueCalls
-from quorate.client.ranges import Item
+from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.client.kv_types import Item
 from raft.errors import OutcomeUnknown, Overloaded, TooManyReads
 
 from .errors import AlreadyHeld, NotHeld, PlaceLost

@@ -29,7 +29,7 @@ def test_it_lives_on_while_the_program_works():
         leader = cluster.wait_for_leader(T)
         cluster.kill(leader)
         patience = Patience(T)
-        while cluster._leadership.leader() in (None, leader):  # nothing here waits by gevent
+        while cluster._nodes.leadership.leader() in (None, leader):  # nothing here waits by gevent
             time.sleep(0.01)
             assert not patience.is_over
 

@@ -96,21 +96,21 @@ def test_a_member_that_is_cut_off_cannot_give_a_backup_of_its_own(tmp_path):
 @pytest.mark.contract("C1")
 def test_a_command_that_is_sent_again_over_a_restore_is_applied_once(tmp_path):
     with LocalCluster(1) as cluster:
-        session = cluster._client.call(partial(Propose, register()), T).value
+        session = cluster._core.requester.call(partial(Propose, register()), T).value
         command = in_session(session, 1, 1, kv_commands.cas(b"key", None, b"first"))
-        reply = cluster._client.call(partial(Propose, command), T)
+        reply = cluster._core.requester.call(partial(Propose, command), T)
         cluster.put("key", "second", T)
         written = cluster.backup(tmp_path / "backup")
-        later = cluster._client.call(partial(Propose, register()), T).value
+        later = cluster._core.requester.call(partial(Propose, register()), T).value
     restore(written.file, tmp_path / "new", THREE)
 
     with LocalCluster(directory=tmp_path / "new") as cluster:
-        again = cluster._client.call(partial(Propose, command), T)
+        again = cluster._core.requester.call(partial(Propose, command), T)
         assert (again.outcome, again.value) == (reply.outcome, reply.value)
         assert cluster.get("key", T) == b"second"
         # Sessions that the old cluster has opened since are unknown, and their ids are not given out again.
-        assert cluster._client.call(partial(Propose, in_session(later, 1, 1, b"")), T).outcome == "expired"
-        assert cluster._client.call(partial(Propose, register()), T).value > later
+        assert cluster._core.requester.call(partial(Propose, in_session(later, 1, 1, b"")), T).outcome == "expired"
+        assert cluster._core.requester.call(partial(Propose, register()), T).value > later
 
 
 @pytest.mark.contract("M9")

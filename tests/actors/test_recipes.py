@@ -7,8 +7,8 @@ import pytest
 
 from actors import Compacted, LocalCluster, OutOfBounds, Unavailable
 from actors.runtime.loop import run
-from quorate.client.async_kv import AsyncWatch
-from quorate.client.awaited import Awaited
+from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.client.watches import AsyncWatch
 from quorate.recipes import (
     AlreadyHeld,
     Barrier,
@@ -89,8 +89,8 @@ def test_when_a_lock_is_free_only_the_next_one_is_woken(cluster, monkeypatch):
         waiting.append(begin(lock.acquire))
         in_line(cluster, "l", number)
     reads = []
-    read = Awaited.read
-    monkeypatch.setattr(Awaited, "read", lambda *a, **s: reads.append(a) or read(*a, **s))
+    read = AsyncKeyValueCalls._query
+    monkeypatch.setattr(AsyncKeyValueCalls, "_query", lambda *a, **s: reads.append(a) or read(*a, **s))
 
     locks[0].release()
     assert waiting[0].get(timeout=T)
@@ -106,8 +106,8 @@ def test_who_comes_last_reads_only_the_places_nearby(cluster, monkeypatch):
     monkeypatch.setattr(wait_queue, "NEAR", 2)
     locks = [Lock(cluster, "l") for _ in range(6)]
     whole = []
-    prefix = Awaited.prefix
-    monkeypatch.setattr(Awaited, "prefix", lambda *a, **s: whole.append(a) or prefix(*a, **s))
+    read_all = wait_queue.items_under
+    monkeypatch.setattr(wait_queue, "items_under", lambda *a: whole.append(a) or read_all(*a))
     locks[0].acquire()
     assert len(whole) == 1
     waiting = []
@@ -298,13 +298,13 @@ def test_a_history_that_is_not_kept_is_read_anew(cluster, monkeypatch):
 def test_a_lock_that_is_released_just_before_it_is_watched_is_not_missed(cluster, monkeypatch):
     first, second = Lock(cluster, "l"), Lock(cluster, "l")
     first.acquire()
-    real = Awaited.watch
+    real = AsyncKeyValueCalls.watch
 
     def watch(*arguments, **settings):
         first.release()
         return real(*arguments, **settings)
 
-    monkeypatch.setattr(Awaited, "watch", watch)
+    monkeypatch.setattr(AsyncKeyValueCalls, "watch", watch)
     assert second.acquire(T)
     second.release()
 
@@ -350,7 +350,7 @@ def test_a_lock_of_a_cluster_without_a_leader(cluster):
 @pytest.mark.parametrize("permits", [1, 2])
 def test_many_wait_through_one_client_with_one_watch(cluster, permits, monkeypatch):
     watches = []
-    begin_watch, end_watch = Awaited.watch, AsyncWatch.close
+    begin_watch, end_watch = AsyncKeyValueCalls.watch, AsyncWatch.close
 
     async def watch(*arguments, **settings):
         watch = await begin_watch(*arguments, **settings)
@@ -362,7 +362,7 @@ def test_many_wait_through_one_client_with_one_watch(cluster, permits, monkeypat
         watches.remove(watch)
         end_watch(watch)
 
-    monkeypatch.setattr(Awaited, "watch", watch)
+    monkeypatch.setattr(AsyncKeyValueCalls, "watch", watch)
     monkeypatch.setattr(AsyncWatch, "close", close)
     most, tokens = [], []
 
@@ -387,7 +387,7 @@ def test_many_wait_through_one_client_with_one_watch(cluster, permits, monkeypat
 def test_one_whose_place_is_earlier_does_not_wait_for_one_that_watches_already(cluster):
     held, earlier = Lock(cluster, "l"), Lock(cluster, "l")
     held.acquire()
-    front = FrontWaiter.of(Awaited(cluster), b"l/")
+    front = FrontWaiter.of(cluster._async, b"l/")
     assert run(front.become(10**6, None))
     waiting = begin(earlier.acquire)
     in_line(cluster, "l", 2)

@@ -14,7 +14,7 @@ from actors.storage.bootstrap import MachineFailed
 from actors.storage.real_disk import DirectoryInUse
 from actors.storage.survivor import recover
 from quorate.client import watches
-from quorate.client.watches import Reach, Watch
+from quorate.client.watches import RestoreDetector, Watch
 from quorate.recipes import Lock
 from raft.members.recovery import SKIPPED
 from tests.actors.clusters import T
@@ -293,8 +293,8 @@ def test_a_watch_that_has_lived_through_the_restore_is_told_when_nothing_comes(c
     cluster.put("a", "1", T)
 
     def watching(revision, newest):
-        reach = Reach(revision, newest, cluster._newest)
-        return Watch(cluster.waiter(T), cluster._check_key_value, b"a", False, revision, reach)
+        reach = RestoreDetector(revision, newest, cluster._async._revision)
+        return Watch(cluster.waiter(T), cluster._core.check_key_value, b"a", False, revision, reach)
 
     with cluster.watch("a", timeout=T) as honest:
         begin = honest.revision

@@ -64,7 +64,7 @@ def totals(cluster):
 
 def ask(cluster, data):
     """Puts an entry before the cluster as it is, and returns what it came to."""
-    return cluster._client.call(partial(Propose, data), T)
+    return cluster._core.requester.call(partial(Propose, data), T)
 
 
 def take_without_an_answer(cluster, command):
@@ -180,27 +180,27 @@ def test_sessions_survive_snapshots_restarts_and_installation():
 def test_a_session_that_was_idle_is_replaced_before_it_expires():
     with LocalCluster(1, machine=SavedCounter, limits=SessionLimits(timeout_ms=2000)) as cluster:
         cluster.propose(b"1", T)
-        first = cluster._session._session.id
+        first = cluster._core.session._session.id
         cluster.propose(b"1", T)
-        assert cluster._session._session.id == first
+        assert cluster._core.session._session.id == first
 
         cluster.sleep(1.1)
 
         assert cluster.propose(b"1", T) == 3
-        assert cluster._session._session.id > first
+        assert cluster._core.session._session.id > first
 
 
 @pytest.mark.contract("C5")
 def test_a_command_that_was_sent_once_and_came_too_late_for_its_session_goes_under_another():
     with LocalCluster(1, machine=SavedCounter, limits=SessionLimits(timeout_ms=200)) as cluster:
         cluster.propose(b"1", T)
-        expired = cluster._session._session
+        expired = cluster._core.session._session
         expired.used_s = float("inf")  # as if this process's clock had stood still
         cluster.sleep(0.5)
 
         assert cluster.propose(b"10", T) == 11
 
-        assert cluster._session._session.id != expired.id
+        assert cluster._core.session._session.id != expired.id
         assert totals(cluster) == [(11, 2)]
 
 
@@ -240,7 +240,7 @@ def test_what_waits_for_room_in_a_session_that_expires_goes_under_the_next():
     limits = SessionLimits(timeout_ms=200, window=1)
     with LocalCluster(1, machine=SavedCounter, limits=limits) as cluster:
         cluster.propose(b"1", T)
-        session = cluster._session._session
+        session = cluster._core.session._session
         session.used_s = float("inf")
         cluster.sleep(0.5)
 

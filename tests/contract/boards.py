@@ -23,13 +23,13 @@ from actors.client.session_client import SessionClient
 from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped, Unavailable
 from actors.runtime.loop import GEVENT, run
-from quorate.client.kv_calls import KeyValueCalls
 from raft import errors
 from raft.changes import LEARNER, VOTER, Change
 from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.machines import result_codec
 from raft.machines.session_commands import plain
 from raft.machines.session_table import Reply, SessionLimits
+from tests.contract.blocking_client import BlockingClient
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, VOTERS, Capability, Cluster, Seen, T
 from tests.micropython.interpreters import find, none_found
@@ -354,7 +354,7 @@ class Patient(LeaderTracker):
         return True
 
 
-class BoardClient(KeyValueCalls):
+class BoardClient(BlockingClient):
     """A client that asks boards.
 
     Args:
@@ -378,9 +378,6 @@ class BoardClient(KeyValueCalls):
     def waiter(self, timeout=5.0):
         raise AssertionError("no test here waits for changes")
 
-    def _check_key_value(self):
-        pass
-
 
 class UsersOfBoards(BoardCluster):
     """The same boards, used as people do: each client is at one board, which sends commands to the leader."""
@@ -390,7 +387,7 @@ class UsersOfBoards(BoardCluster):
         return User(list(self._boards.values())[self._clients % len(self._boards)])
 
 
-class User(KeyValueCalls):
+class User(BlockingClient):
     """Somebody at a board, who does one thing at a time.
 
     Args:
@@ -414,9 +411,6 @@ class User(KeyValueCalls):
 
     def waiter(self, timeout=5.0):
         raise AssertionError("boards have no watches")
-
-    def _check_key_value(self):
-        pass
 
     def _told(self, asked):
         try:

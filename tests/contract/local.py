@@ -80,13 +80,13 @@ class ActorCluster(RealTime, Cluster):
         return self._cluster
 
     def open_session(self):
-        return open_session(self._cluster._client)
+        return open_session(self._cluster._core.requester)
 
     def apply_in_session(self, session, sequence, command):
-        return apply_in_session(self._cluster._client, session, sequence, command)
+        return apply_in_session(self._cluster._core.requester, session, sequence, command)
 
     def close_session(self, session):
-        close_session(self._cluster._client, session)
+        close_session(self._cluster._core.requester, session)
 
     # Members
 

@@ -13,7 +13,6 @@ from greenlet import getcurrent, greenlet
 
 from actors.client.stale_read import StaleRead
 from actors.errors import Unavailable
-from quorate.client.kv_calls import KeyValueCalls
 from raft.changes import LEARNER, VOTER, Change
 from raft.config import Config
 from raft.driver.requests import LINEARIZABLE, STALE
@@ -30,6 +29,7 @@ from raft.machines import result_codec
 from raft.machines.session_commands import close, in_session, register
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
+from tests.contract.blocking_client import BlockingClient
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
 from tests.transport_zmq.machines import CountingStore
 from transport_sim import cluster as simulated
@@ -261,7 +261,7 @@ class SimulatedCluster(Cluster):
             self.sleep(PAUSE_S)
 
 
-class SimulatedClient(KeyValueCalls):
+class SimulatedClient(BlockingClient):
     """A client in virtual time, which does one thing at a time."""
 
     def __init__(self, caller, wait, read_at):
@@ -291,6 +291,3 @@ class SimulatedClient(KeyValueCalls):
 
     def waiter(self, timeout=5.0):
         raise AssertionError("simulated clients ask and do not wait for changes; no test here may")
-
-    def _check_key_value(self):
-        pass

@@ -33,7 +33,7 @@ def front(nodes, closing):
 
 
 def sessions_of(front):
-    return front.client._calls._session
+    return front.client._core._session
 
 
 def restart(nodes):
@@ -47,7 +47,7 @@ def test_512_calls_at_once_travel_together_and_each_counts_once(tmp_path, closin
     nodes = cluster(closing, tmp_path, machine=CountingStore)
     front = closing(InAsyncio(endpoints_of(nodes), machine=CountingStore))
     front.put("k", "0")
-    statistics = front.client._calls._network.statistics
+    statistics = front.client._core._network.statistics
     before = statistics.frames_sent
 
     async def count():
@@ -126,7 +126,7 @@ def test_who_is_cancelled_while_the_session_opens_or_a_leader_is_looked_for_hold
         return await asyncio.gather(*tasks, return_exceptions=True)
 
     assert {type(end) for end in front.run(cancel())} == {asyncio.CancelledError}
-    assert front.client._calls.links._waiting == 0
+    assert front.client._core.links._waiting == 0
     for node in nodes:
         node.port.open(node.actor, node.machine)
     assert int(front.propose(b"+total", 30).value) == 1

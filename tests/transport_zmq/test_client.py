@@ -129,7 +129,7 @@ def test_one_endpoint_is_enough_and_a_follower_tells_where_the_leader_is(nodes, 
         client = connect(node.port.address)
         client.put("k", node.id)
         assert client.get("k") == node.id.encode()
-        assert client._calls.links._node(leading(nodes).id).problem is None
+        assert client._core.links._node(leading(nodes).id).problem is None
 
 
 def test_a_leader_whose_client_address_becomes_known_later_is_found(nodes, connect):
@@ -139,7 +139,7 @@ def test_a_leader_whose_client_address_becomes_known_later_is_found(nodes, conne
     address = known.pop(leader.id)
     client = connect(followers_of(nodes)[0].port.address)
     putting = gevent.spawn(client.put, "k", "v", T)
-    wait_until(lambda: client._calls.links.leader() == leader.id)
+    wait_until(lambda: client._core.links.leader() == leader.id)
     gevent.sleep(0.2)
     assert not putting.ready()
 
@@ -265,7 +265,7 @@ def test_a_client_that_knows_one_node_hears_of_a_leader_elected_while_it_waits(n
 
 def test_a_node_that_has_said_that_nobody_leads_is_news_when_it_follows_the_same_leader_again(nodes, blocking):
     blocking.put("k", "1")
-    links = blocking._calls.links
+    links = blocking._core.links
     follower = next(node for node in nodes if node is not leading(nodes))
     link = links._node(follower.id)
     wait_until(lambda: link.greet() or (link.about is not None and link.about.leader is not None))
@@ -286,7 +286,7 @@ def test_what_an_answer_leads_to_is_sent_though_another_answer_meets_an_error(no
     reported = []
     monkeypatch.setattr(gevent.get_hub(), "handle_error", lambda *error: reported.append(error[2]))
     blocking.put("k", "1")
-    link = blocking._calls.links._node(leading(nodes).id)
+    link = blocking._core.links._node(leading(nodes).id)
     told = []
 
     def again(error, result):
@@ -353,7 +353,7 @@ def test_a_node_that_does_not_answer_is_passed_over(nodes, client, monkeypatch):
     client.put("k", "1")
     assert client.get("k") == b"1"
     assert leading(nodes) is not deaf
-    assert client._calls.links._node(deaf.id).about is not None, "it is still connected"
+    assert client._core.links._node(deaf.id).about is not None, "it is still connected"
 
 
 def test_nodes_that_are_not_there(connect):
@@ -438,7 +438,7 @@ def test_endpoints_of_two_clusters_are_never_mixed_up(tmp_path, closing):
         client.put(str(number), "1")
 
     assert sorted(len(node.machine.items()) for node in (one, other)) == [0, 20]
-    links = client._calls.links
+    links = client._core.links
     with pytest.raises(AnotherCluster):
         links._check_cluster(next(node.actor.cluster for node in (one, other) if not node.machine.items()))
     assert links._check_cluster(0) == next(node.actor.cluster for node in (one, other) if node.machine.items())
@@ -502,10 +502,10 @@ def test_a_session_that_has_expired_is_replaced(tmp_path, connect, closing, monk
     nodes = cluster(closing, tmp_path, session_limits=SessionLimits(timeout_ms=200))
     client = connect(endpoints_of(nodes))
     client.put("k", "0")
-    session = client._calls._session._session
+    session = client._core._session._session
     monkeypatch.setattr(session, "used_s", time.monotonic() + 1000)  # so that the client takes it for young
     gevent.sleep(0.5)
 
     client.put("k", "1")  # sent once, and so certainly not applied before
     assert client.get("k") == b"1"
-    assert client._calls._session._session is not session
+    assert client._core._session._session is not session

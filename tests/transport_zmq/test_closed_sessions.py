@@ -107,7 +107,7 @@ def test_clients_cannot_set_limits(tmp_path, closing):
     told = []
     limits = set_limits(SessionLimits(sessions=1).encode())
 
-    client._calls.links.start([Propose(limits, lambda error, reply: told.append(error))])
+    client._core.links.start([Propose(limits, lambda error, reply: told.append(error))])
 
     wait_until(lambda: told)
     assert isinstance(told[0], ProposalRefused)

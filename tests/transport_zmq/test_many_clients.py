@@ -58,9 +58,9 @@ def test_a_client_that_is_not_called_collects_no_reports_about_a_member_that_is_
 
 def test_the_loop_sends_a_full_list_of_a_pipeline_so_that_no_interrupt_leaves_that_half_done(client, monkeypatch):
     client.put("key", "value", 30.0)
-    start, senders = client._calls.links.start, []
+    start, senders = client._core.links.start, []
     monkeypatch.setattr(
-        client._calls._session, "_submit", lambda messages: senders.append(gevent.getcurrent()) or start(messages)
+        client._core._session, "_submit", lambda messages: senders.append(gevent.getcurrent()) or start(messages)
     )
 
     with client.pipeline() as pipeline:

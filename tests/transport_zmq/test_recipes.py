@@ -98,7 +98,7 @@ def test_a_leader_of_an_election_stays_it_when_its_connections_are_lost(nodes, c
     wait_until(lambda: seen)
     for number in range(3):
         for one in (client, other):
-            for link in one._calls.links._nodes:
+            for link in one._core.links._nodes:
                 link._channel._hang_up()
                 link._channel.reconsider()
             assert one.status(0)[0].node is None

@@ -45,7 +45,7 @@ def test_a_member_that_was_left_behind_does_not_decide_for_a_new_client(tmp_path
     behind = closing(ServedNode("n1", tmp_path, {}, advertise="127.0.0.1:0"))
     behind.start(members)
     client = closing(Client([str(behind.port.address), str(place)]))
-    wait_until(lambda: client._calls.links._ready)
+    wait_until(lambda: client._core.links._ready)
 
     restored = closing(ServedNode("n2", tmp_path / "restored", {}, advertise="127.0.0.1:0", listen_to_clients=place))
     restored.start(configuration_of([restored]))

@@ -20,7 +20,7 @@ from transport_zmq import Client
 def asked(client, command):
     """What a client's own request comes to."""
     told = []
-    client._calls.links.start([Propose(command, lambda error, reply: told.append((error, reply)))])
+    client._core.links.start([Propose(command, lambda error, reply: told.append((error, reply)))])
     wait_until(lambda: told)
     error, reply = told[0]
     assert error is None

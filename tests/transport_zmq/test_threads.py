@@ -104,7 +104,7 @@ def test_a_thread_hears_at_once_that_a_call_in_the_pipeline_of_another_has_ended
 
 
 def test_an_interrupted_call_on_the_shared_connections_is_given_up(client, monkeypatch):
-    shared = in_a_thread(lambda: (client.put("before", "", T), client._sides.here())[1])
+    shared = in_a_thread(lambda: (client.put("before", "", T), client._dispatcher.here())[1])
     asked = []
 
     def lose(member, request):
@@ -113,7 +113,7 @@ def test_an_interrupted_call_on_the_shared_connections_is_given_up(client, monke
 
     monkeypatch.setattr(shared.core._session, "_submit", lambda messages: False)
     monkeypatch.setattr(shared.core._client, "_submit", lose)
-    monkeypatch.setattr(client._sides, "here", lambda: shared)
+    monkeypatch.setattr(client._dispatcher, "here", lambda: shared)
     putting = gevent.spawn(client.put, "key", "value", 10 * T)
     wait_until(lambda: asked)
 

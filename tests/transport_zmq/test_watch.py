@@ -110,9 +110,9 @@ def test_waiting_sends_nothing(nodes, client, closing):
     wait_until(lambda: sum(waiting_at(node)[0] for node in nodes) == 1, NEXT_S)
     gevent.sleep(0.1)
 
-    asked = sum(link._last for link in client._calls.links._nodes)
+    asked = sum(link._last for link in client._core.links._nodes)
     gevent.sleep(0.6)
-    assert sum(link._last for link in client._calls.links._nodes) == asked
+    assert sum(link._last for link in client._core.links._nodes) == asked
 
     client.put("a", "1")
     wait_until(lambda: collector.events, NEXT_S)

@@ -17,17 +17,19 @@ from typing import Any, NoReturn
 import click
 
 from actors.errors import Unavailable
+from actors.runtime.loop import Loop
 from actors.runtime.poll_loop import PollLoop
 from actors.text import one_line
 from quorate.cli.path_type import PathType
 from quorate.client.client import Client
-from quorate.client.sides import Make, OneSide, Sides
+from quorate.client.client_core import ClientCore
+from quorate.client.dispatch import Dispatcher, Runner
 from raft.errors import InvalidConfig, OutcomeUnknown, RaftError
 from raft.machines.kv_commands import OutOfBounds
 from raft.storage.errors import StorageError
 from transport_zmq.errors import BackupCutOff, TransportError
 from transport_zmq.security.keys import KeyPair
-from transport_zmq.sockets.address import look_up
+from transport_zmq.sockets.address import Resolve, look_up
 
 NO = 1  # the command worked, and its answer is no
 USAGE = 2  # the command line is wrong; click uses the same code
@@ -115,8 +117,8 @@ def _decoded(key: str) -> bytes:
 class _PlainClient(Client):
     """A client without gevent, because importing gevent takes longer than a command takes to run."""
 
-    def _connect(self, make: Make) -> Sides:
-        return OneSide(make(PollLoop(), look_up))
+    def _connect(self, new_core: Callable[[Loop, Resolve], ClientCore]) -> Dispatcher[ClientCore]:
+        return Dispatcher(Runner(new_core(PollLoop(), look_up)))
 
 
 def pause(seconds: float) -> None:

@@ -73,7 +73,7 @@ def command(
             raise click.UsageError(f"{file} is a directory; also give the FILE to write the backup to")
         with connected(endpoints, key_file, server_key, as_json) as client:
             try:
-                written = client.backup(file, timeout, force=force)
+                written = client.cluster.backup(file, timeout, force=force)
             except (StorageError, OSError) as error:
                 fail(error, as_json)
     else:

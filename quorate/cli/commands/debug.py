@@ -48,7 +48,7 @@ def dump(client: Client, timeout: float, as_json: bool, cluster: bool) -> None:
     thread stacks, event loop stalls, and its last 1,000 events. It never contains stored keys, values or secret keys. A
     member that fails writes the same dump to crash.json in its data directory.
     """
-    found = client.debug_dump(timeout, cluster=_asks_all(cluster))
+    found = client.cluster.debug_dump(timeout, all_members=_asks_all(cluster))
     nodes = [
         {"endpoint": each.endpoint, "problem": each.problem, **({} if each.value is None else json.loads(each.value))}
         for each in found
@@ -63,7 +63,7 @@ def dump(client: Client, timeout: float, as_json: bool, cluster: bool) -> None:
 @asks
 def log_level(client: Client, timeout: float, as_json: bool, level: str | None, cluster: bool) -> None:
     """Set the log level until the daemon restarts. Without LEVEL, show the current level."""
-    found = client.log_level(level, timeout, cluster=_asks_all(cluster))
+    found = client.cluster.log_level(level, timeout, all_members=_asks_all(cluster))
     if as_json:
         nodes = [{"endpoint": each.endpoint, "problem": each.problem, "level": each.value} for each in found]
         click.echo(json.dumps({"ok": _is_complete(found), "nodes": nodes}))

@@ -11,7 +11,7 @@ import click
 from actors.text import lines
 from quorate.cli.path_type import PathType
 from quorate.client.client import Client
-from quorate.client.ranges import Page
+from quorate.client.kv_types import Page
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.machines.kv_ranges import after_prefix
 

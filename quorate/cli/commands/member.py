@@ -134,7 +134,7 @@ def add(
         number = int(incarnation, 16)
     except ValueError:
         raise click.BadParameter("must be a hexadecimal number", param_hint="--incarnation") from None
-    client.add(id, address, number, learner=learner, witness=witness, priority=priority, timeout=timeout)
+    client.cluster.add_member(id, address, number, learner=learner, witness=witness, priority=priority, timeout=timeout)
     tell(as_json, {"member": id}, f"{id} is a {'learner' if learner else 'voter'}{', witness' if witness else ''}")
 
 
@@ -149,7 +149,7 @@ def remove(client: Client, timeout: float, as_json: bool, id: str) -> None:
     members = _members(client, min(timeout, LOOK_S))
     if members is not None and id not in members:
         id = next((member for member in members if one_line(member) == id), id)
-    client.remove(id, timeout)  # even if it is not on the list, which may be out of date; this is harmless
+    client.cluster.remove_member(id, timeout)  # even if unlisted: the list may be stale, and this is idempotent
     if members is None or id in members:
         tell(as_json, {"member": id, "was_member": None if members is None else True}, f"{id} is removed")
     else:
@@ -162,7 +162,7 @@ def remove(client: Client, timeout: float, as_json: bool, id: str) -> None:
 @asks
 def promote(client: Client, timeout: float, as_json: bool, id: str) -> None:
     """Make the learner ID a voter, once it has caught up."""
-    client.promote(id, timeout)
+    client.cluster.promote_member(id, timeout)
     tell(as_json, {"member": id}, f"{id} is a voter")
 
 
@@ -171,7 +171,7 @@ def promote(client: Client, timeout: float, as_json: bool, id: str) -> None:
 @asks
 def demote(client: Client, timeout: float, as_json: bool, id: str) -> None:
     """Make the voter ID a learner, which receives the log but does not vote."""
-    client.demote(id, timeout)
+    client.cluster.demote_member(id, timeout)
     tell(as_json, {"member": id}, f"{id} is a learner")
 
 

@@ -156,7 +156,7 @@ def export(directory: Path, file: Path, force: bool, as_json: bool) -> None:
 def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> None:
     """Create DIRECTORY for a new member that starts from the snapshot FILE instead of an empty log.
 
-    Then add the member to the cluster from which the snapshot was taken, as in LocalCluster.add("n4"). The leader sends
+    Then add the member to the cluster from which the snapshot was taken, as with `add_member("n4")`. The leader sends
     it only what came after the snapshot, so a large state need not travel over the network.
 
     Nothing is overwritten: DIRECTORY must be empty or not exist. No member of the snapshot may have the same id. To

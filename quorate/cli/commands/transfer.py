@@ -29,5 +29,5 @@ def command(client: Client, timeout: float, as_json: bool, target: str | None) -
       4  outcome unknown
       5  refused, or the target did not take over
     """
-    leader = client.transfer(target, timeout)
+    leader = client.cluster.transfer_leadership(target, timeout)
     tell(as_json, {"leader": leader}, f"{leader} leads")

@@ -1,0 +1,218 @@
+"""Cluster administration: membership, leadership, backups and debugging."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from actors.client.deadline import Deadline
+from actors.runtime.loop import run
+from raft.changes import LEARNER, REMOVED, VOTER, Change
+from transport_zmq.wire.client_codec import DUMP, LOG_LEVEL
+
+if TYPE_CHECKING:
+    from actors.storage.backup_file import BackupFile
+
+    from .client_core import EndpointAnswer
+    from .dispatch import Core, Dispatcher
+
+
+class ClusterAdmin:
+    """Administers a cluster. This is the `cluster` attribute of `Client` and `LocalCluster`.
+
+        client.cluster.transfer_leadership("n2")
+        client.cluster.remove_member("n1")
+
+    Membership changes run one at a time. They are idempotent: a change is retried while its outcome is unknown, and
+    does nothing if the cluster is already in the requested state. A `LocalCluster` also starts the members that you
+    add, and stops the members that you remove and deletes their data.
+
+    Timeouts are in seconds. In a cluster with keys, the client needs the admin role, or calls raise `Unauthorized`.
+    """
+
+    def __init__(self, dispatcher: Dispatcher[Core]) -> None:
+        self._async = AsyncClusterAdmin(dispatcher)
+
+    def add_member(
+        self,
+        member: str,
+        address: str | None = None,
+        incarnation: int = 0,
+        *,
+        learner: bool = False,
+        witness: bool = False,
+        priority: int = 0,
+        timeout: float = 10.0,
+    ) -> None:
+        """Add a member. It joins as a learner and becomes a voter once it has caught up.
+
+        Raises the same errors as `change_members`.
+
+        Args:
+            member: its id, 1 to 64 characters.
+            address: the address at which its peers reach it. A `LocalCluster` needs none.
+            incarnation: identifies its storage; `Client.status_of` reports it. A `LocalCluster` needs none.
+            learner: keep it a learner, which receives the log but does not vote.
+            witness: make it a witness, which votes but has no state machine. This cannot be changed later.
+            priority: 0 to 1000; the cluster prefers a leader with a higher priority.
+            timeout: includes the time that the member needs to catch up.
+        """
+        run(
+            self._async.add_member(
+                member, address, incarnation, learner=learner, witness=witness, priority=priority, timeout=timeout
+            )
+        )
+
+    def remove_member(self, member: str, timeout: float = 10.0) -> None:
+        """Remove a member, even if it is down or the leader. Raises the same errors as `change_members`."""
+        run(self._async.remove_member(member, timeout))
+
+    def promote_member(self, member: str, timeout: float = 10.0) -> None:
+        """Make a learner a voter once it has caught up. Raises the same errors as `change_members`."""
+        run(self._async.promote_member(member, timeout))
+
+    def demote_member(self, member: str, timeout: float = 10.0) -> None:
+        """Make a voter a learner. Raises the same errors as `change_members`."""
+        run(self._async.demote_member(member, timeout))
+
+    def change_members(self, *changes: Change, timeout: float = 10.0) -> None:
+        """Change several members atomically, by joint consensus.
+
+            client.cluster.change_members(Change("n3", REMOVED), Change("n4", VOTER))  # n4 is a learner so far
+
+        Args:
+            changes: one for each member. Over the network, a new member needs its address and incarnation.
+            timeout: includes the time that new voters need to catch up.
+
+        Raises:
+            InvalidChange: the changes are invalid, or too few of the new voters respond. The voters are unchanged.
+            LastVoter: no voter with a state machine would remain.
+            WitnessMajority: the witnesses would form a majority.
+            NotCaughtUp: a new voter did not catch up. It stays a learner; promote it later.
+            Unavailable: no leader accepted the change in time. It had no effect.
+            OutcomeUnknown: a leader accepted the change but did not finish in time. It may still take effect.
+            UnknownNode: a `LocalCluster` has no such member.
+            NoMoreNodes: a `LocalCluster` already has 9 members.
+            DirectoryInTheWay: in a `LocalCluster`, the new member's directory holds other data.
+        """
+        run(self._async.change_members(*changes, timeout=timeout))
+
+    def transfer_leadership(self, target: str | None = None, timeout: float = 5.0) -> str:
+        """Transfer leadership to `target`, by default the most up-to-date voter, and return the new leader's id.
+
+        This takes at most about one election timeout. Writes wait meanwhile.
+
+        Raises:
+            TransferRefused: the target is already the leader or cannot lead, or no other voter can.
+            TransferFailed: the target did not take over.
+            Unavailable: no leader was found in time. Nothing changed.
+            OutcomeUnknown: the call timed out, or the leader failed, during the transfer.
+            UnknownNode: a `LocalCluster` has no such member.
+        """
+        return run(self._async.transfer_leadership(target, timeout))
+
+    def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
+        """Write a point-in-time backup, from which `quorate restore` creates a new cluster.
+
+        The backup contains every command acknowledged before the call, and all client sessions. The cluster keeps
+        serving meanwhile. The file appears only once it is complete and durable.
+
+        Args:
+            file: the path to write to.
+            timeout: limits the search for an up-to-date member. Fetching and writing the data may take longer.
+            force: overwrite an existing file.
+
+        Raises:
+            FileIsThere: the file exists and `force` is not set.
+            TakesNoSnapshots: the state machine lacks `snapshot` and `restore`.
+            Unavailable: no up-to-date member was found in time.
+            NotUnderstood: the members run a version without backups.
+            BackupCutOff: the connection was lost during the download.
+            OSError: the file could not be written.
+        """
+        return run(self._async.backup(file, timeout, force=force))
+
+    def log_level(
+        self, level: str | None = None, timeout: float = 5.0, *, all_members: bool = False
+    ) -> list[EndpointAnswer]:
+        """Set the daemons' log level until they restart, and return each one's level. A `LocalCluster` has no daemons.
+
+        Args:
+            level: "error", "warning", "info", "debug" or "trace"; None only reads the level.
+            timeout: how long to wait for daemons that do not respond.
+            all_members: ask every member, not only the client's endpoints.
+        """
+        return run(self._async.log_level(level, timeout, all_members=all_members))
+
+    def debug_dump(self, timeout: float = 5.0, *, all_members: bool = False) -> list[EndpointAnswer]:
+        """Return each daemon's diagnostics as JSON bytes, like `quorate debug dump`. Arguments as for `log_level`."""
+        return run(self._async.debug_dump(timeout, all_members=all_members))
+
+
+class AsyncClusterAdmin:
+    """The `cluster` attribute of `AsyncClient`. Arguments and errors are those of `ClusterAdmin`."""
+
+    def __init__(self, dispatcher: Dispatcher[Core]) -> None:
+        self._dispatcher = dispatcher
+
+    async def add_member(
+        self,
+        member: str,
+        address: str | None = None,
+        incarnation: int = 0,
+        *,
+        learner: bool = False,
+        witness: bool = False,
+        priority: int = 0,
+        timeout: float = 10.0,
+    ) -> None:
+        """Add a member. It joins as a learner and becomes a voter once it has caught up."""
+        change = Change(member, LEARNER if learner else VOTER, address, incarnation, witness, priority)
+        await self.change_members(change, timeout=timeout)
+
+    async def remove_member(self, member: str, timeout: float = 10.0) -> None:
+        """Remove a member, even if it is down or the leader."""
+        await self.change_members(Change(self._id(member), REMOVED), timeout=timeout)
+
+    async def promote_member(self, member: str, timeout: float = 10.0) -> None:
+        """Make a learner a voter once it has caught up."""
+        await self.change_members(Change(self._id(member), VOTER), timeout=timeout)
+
+    async def demote_member(self, member: str, timeout: float = 10.0) -> None:
+        """Make a voter a learner."""
+        await self.change_members(Change(self._id(member), LEARNER), timeout=timeout)
+
+    async def change_members(self, *changes: Change, timeout: float = 10.0) -> None:
+        """Change several members atomically, by joint consensus."""
+        await self._dispatcher.call(lambda core, deadline: core.change(changes, deadline), timeout)
+
+    async def transfer_leadership(self, target: str | None = None, timeout: float = 5.0) -> str:
+        """Transfer leadership to `target`, by default the most up-to-date voter, and return the new leader's id."""
+        return await self._dispatcher.call(lambda core, deadline: core.transfer(target, deadline), timeout)
+
+    async def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
+        """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""
+        runner = self._dispatcher.here()
+        runner.core.check_open()
+        # The runner gets no deadline, because a large backup legitimately outlasts the timeout.
+        return await runner.call(runner.core.backup(Path(file), Deadline(timeout), force))
+
+    async def log_level(
+        self, level: str | None = None, timeout: float = 5.0, *, all_members: bool = False
+    ) -> list[EndpointAnswer]:
+        """Set the daemons' log level until they restart, and return each one's level."""
+        return await self._ask_each(LOG_LEVEL, level, timeout, all_members)
+
+    async def debug_dump(self, timeout: float = 5.0, *, all_members: bool = False) -> list[EndpointAnswer]:
+        """Return each daemon's diagnostics as JSON bytes, like `quorate debug dump`."""
+        return await self._ask_each(DUMP, None, timeout, all_members)
+
+    def _id(self, member: str) -> str:
+        return self._dispatcher.here().core.member_id(member)
+
+    async def _ask_each(
+        self, kind: int, argument: str | None, timeout: float, all_members: bool
+    ) -> list[EndpointAnswer]:
+        return await self._dispatcher.call(
+            lambda core, deadline: core.ask_each(kind, argument, deadline, all_members), timeout, is_read=True
+        )

@@ -1,0 +1,163 @@
+"""Takes each call to a core, in the thread that owns the core's sockets and event loop.
+
+This module must not import gevent, which would slow down the command line. `thread_dispatch` has the parts that do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+
+from actors.client.blocking_query import Waiter
+from actors.client.deadline import Deadline
+from actors.errors import Unavailable
+
+if TYPE_CHECKING:
+    from actors.client.stale_read import StaleRead
+    from actors.storage.backup_file import BackupFile
+    from raft.changes import Change
+
+    from .client_core import EndpointAnswer
+
+
+class Core(Protocol):
+    """The requests on which every call is built. Its coroutines must run in the core's own thread."""
+
+    def check_open(self) -> None:
+        """Raise an error if the core is closed."""
+
+    def check_key_value(self) -> None:
+        """Raise an error if the core is closed, or its state machine is not the key-value store."""
+
+    def close(self) -> None:
+        """Release all resources. Idempotent."""
+
+    def propose(self, command: bytes, deadline: Deadline, session: bool) -> Coroutine[Any, Any, Any]:
+        """Commit a command and return its result."""
+
+    async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
+        """Serve a linearizable or lease read."""
+
+    async def read_stale(self, query: Any, deadline: Deadline, node: str | int | None) -> StaleRead[Any]:
+        """Serve a read from one member's local state."""
+
+    async def waiter(self, deadline: Deadline) -> Waiter:
+        """Check the cluster's state machine, then return `new_waiter()`."""
+
+    def new_waiter(self) -> Waiter:
+        """Return a sender of blocking queries."""
+
+    def member_id(self, member: str) -> str:
+        """Return the id of a member that the caller expects to exist."""
+
+    async def change(self, changes: Sequence[Change], deadline: Deadline) -> None:
+        """Commit a membership change."""
+
+    async def transfer(self, target: str | None, deadline: Deadline) -> str:
+        """Transfer leadership and return the new leader's id."""
+
+    async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
+        """Write a backup. The deadline covers only the search for an up-to-date member."""
+
+    async def ask_each(
+        self, kind: int, argument: str | None, deadline: Deadline, all_members: bool
+    ) -> list[EndpointAnswer]:
+        """Send a request to each daemon."""
+
+
+C = TypeVar("C", bound=Core, covariant=True)
+T = TypeVar("T")
+
+
+class Runner(Generic[C]):
+    """Runs the calls of a core directly, in the calling thread."""
+
+    is_direct = True
+
+    def __init__(self, core: C) -> None:
+        self.core = core
+
+    def call(
+        self, coroutine: Coroutine[Any, Any, T], deadline: Deadline | None = None, is_read: bool = False
+    ) -> Coroutine[Any, Any, T]:
+        """Return a coroutine that runs the given one in the core's thread.
+
+        Args:
+            coroutine: a call of the core.
+            deadline: when the call times out by itself; None if it may take arbitrarily long.
+            is_read: whether the call is free of side effects, so that its outcome is never unknown.
+        """
+        return coroutine
+
+    def do(self, function: Callable[[], object]) -> None:
+        """Call a non-blocking function in the core's thread."""
+        function()
+
+    def close(self) -> None:
+        """Close the core."""
+        self.core.close()
+
+
+class Dispatcher(Generic[C]):
+    """Chooses the runner for a call. This base class has only one."""
+
+    def __init__(self, runner: Runner[C]) -> None:
+        self._runner = runner
+
+    @property
+    def core(self) -> C:
+        """Any of the cores, for inspection only."""
+        return self._runner.core
+
+    @property
+    def is_thread_safe(self) -> bool:
+        """Whether any thread may make calls."""
+        return not self._runner.is_direct
+
+    def here(self) -> Runner[C]:
+        """Return the runner for the calling thread."""
+        return self._runner
+
+    def call(
+        self, start: Callable[[C, Deadline], Coroutine[Any, Any, T]], timeout: float, *, is_read: bool = False
+    ) -> Coroutine[Any, Any, T]:
+        """Return a coroutine that runs `start(core, deadline)` on the calling thread's runner."""
+        runner = self.here()
+        runner.core.check_open()
+        deadline = Deadline(timeout)
+        return runner.call(start(runner.core, deadline), deadline, is_read)
+
+    def close(self) -> None:
+        """Close every core. Idempotent."""
+        self._runner.close()
+
+
+class DispatchedWaiter(Waiter):
+    """A waiter that may move between threads. When its runner changes, it sends the pending query again."""
+
+    def __init__(self, dispatcher: Dispatcher[Core], first: Waiter) -> None:
+        self._dispatcher = dispatcher
+        self._runner = dispatcher.here()
+        self._waiter = first
+        self._closed = False
+
+    async def answer(self, query: Any, timeout: float | None = None) -> Any:
+        """Return the state machine's next answer to the query; None on timeout or after `close`."""
+        runner = self._dispatcher.here()
+        if runner is not self._runner:
+            # A late answer to the old query must not be mistaken for the answer to the next one.
+            self._runner.do(self._waiter.close)
+            self._runner, self._waiter = runner, runner.core.new_waiter()
+            if self._closed:
+                self._waiter.close()
+        deadline = None if timeout is None else Deadline(timeout)
+        try:
+            return await runner.call(self._waiter.answer(query, timeout), deadline, True)
+        except Unavailable:  # the background thread is blocked
+            return None
+
+    def close(self) -> None:
+        """Stop waiting. Any thread may call this, more than once."""
+        self._closed = True
+        self._runner.do(self._waiter.close)

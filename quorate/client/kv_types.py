@@ -1,0 +1,94 @@
+"""Results of key-value calls: items, pages and leases."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from .kv_calls import AsyncKeyValueCalls, KeyValueCalls
+
+
+@dataclass(frozen=True)
+class Item:
+    """A key with its value.
+
+    Attributes:
+        revision: the revision of its last change. It is 0 until the store's first watch, transaction or lease.
+        lease: the id of its lease, or 0.
+    """
+
+    key: bytes
+    value: bytes
+    revision: int
+    lease: int
+
+
+@dataclass(frozen=True)
+class Page:
+    """Items in key order, all read at the same revision.
+
+    Attributes:
+        revision: the store's revision. It is 0 until the store's first watch, transaction or lease.
+        next_key: the first key that did not fit; None on the last page.
+    """
+
+    items: list[Item]
+    revision: int
+    next_key: bytes | None
+
+
+class BaseLease:
+    """The id of a lease, and its time to live in seconds."""
+
+    def __init__(self, id: int, ttl: float) -> None:
+        self.id = id
+        self.ttl = ttl
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.id}, {self.ttl:g} s)"
+
+
+class Lease(BaseLease):
+    """A lease, as returned by `grant`. When it expires, the keys attached to it are deleted.
+
+    A lease lives at least `ttl` seconds from the moment you requested or last renewed it, so read your clock before
+    that call. It may live longer: log time never runs faster than real time, and stops while there is no leader.
+
+    Attributes:
+        id: identifies the lease in calls and in `Item.lease`.
+        ttl: the time to live, in seconds.
+    """
+
+    def __init__(self, calls: KeyValueCalls, id: int, ttl: float) -> None:
+        super().__init__(id, ttl)
+        self._calls = calls
+
+    def keep_alive(self, timeout: float = 5.0) -> None:
+        """Renew the lease for its full time to live. Raises `LeaseExpired` if it is too late."""
+        self._calls.keep_alive(self.id, timeout)
+
+    def revoke(self, timeout: float = 5.0) -> bool:
+        """Revoke the lease and delete its keys. Return whether it still existed."""
+        return self._calls.revoke(self.id, timeout)
+
+
+class AsyncLease(BaseLease):
+    """A `Lease` for asyncio, as returned by `AsyncClient.grant`."""
+
+    def __init__(self, calls: AsyncKeyValueCalls, id: int, ttl: float) -> None:
+        super().__init__(id, ttl)
+        self._calls = calls
+
+    async def keep_alive(self, timeout: float = 5.0) -> None:
+        """Renew the lease for its full time to live. Raises `LeaseExpired` if it is too late."""
+        await self._calls.keep_alive(self.id, timeout)
+
+    async def revoke(self, timeout: float = 5.0) -> bool:
+        """Revoke the lease and delete its keys. Return whether it still existed."""
+        return await self._calls.revoke(self.id, timeout)
+
+
+def lease_id(lease: int | BaseLease) -> int:
+    """Return the id of a lease given as an object or an id."""
+    return lease.id if isinstance(lease, BaseLease) else lease
