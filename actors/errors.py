@@ -22,7 +22,7 @@ class NodeStopped(ProposalRefused):
 
     def __init__(self, node: str, cause: str | None = None) -> None:
         if cause is not None:
-            self.advice = "mend the cause, then restart a majority of them"
+            self.advice = "fix the cause, then restart a majority of them"
         self.state = "down" if cause is None else f"down: {cause}"
         super().__init__(f"node {node} is {self.state}; restart it, or ask another node")
         self.node = node
@@ -47,9 +47,9 @@ class Unavailable(ProposalRefused):
         what: str,
         timeout_s: float,
         attempts: dict[str, str],
-        advice: str = "is a majority of the members up and connected, with disks that work? Their logs say more",
+        advice: str = "is a majority of the members up and connected, with working disks? Check their logs",
     ) -> None:
-        tried = "; ".join(f"{member}: {attempts[member]}" for member in sorted(attempts)) or "nobody was asked"
+        tried = "; ".join(f"{member}: {attempts[member]}" for member in sorted(attempts)) or "no member was tried"
         super().__init__(f"{what} within {round(timeout_s, 3):g} s ({tried}); {advice}")
         self.timeout_s = timeout_s
         self.attempts = attempts
@@ -65,7 +65,7 @@ class SessionExpired(OutcomeUnknown):
     """
 
     def __init__(self, session: int) -> None:
-        super().__init__(f"session {session} has expired, and the cluster no longer knows its commands")
+        super().__init__(f"session {session} has expired, and the cluster no longer has the results of its commands")
         self.session = session
 
 
@@ -132,7 +132,7 @@ class ClusterClosed(UsageError):
     """The cluster is closed and cannot be used again."""
 
     def __init__(self) -> None:
-        super().__init__("the cluster is closed; make a new one")
+        super().__init__("the cluster is closed; create a new one")
 
 
 class WrongThread(UsageError):
@@ -252,7 +252,7 @@ class TooManyLeases(ProposalRefused):
     """
 
     def __init__(self, limit: int) -> None:
-        super().__init__(f"there are {limit} leases, which is the limit; revoke some, or wait until they expire")
+        super().__init__(f"the limit of {limit} leases is reached; revoke some, or wait until they expire")
         self.limit = limit
 
 
@@ -268,11 +268,11 @@ class Compacted(NoEffect):
 
     def __init__(self, revision: int, first: int) -> None:
         problem = (
-            f"the store no longer keeps changes from revision {revision} on; the first one is {first}"
+            f"the store no longer keeps changes from revision {revision}; the oldest available is {first}"
             if first > revision
             else f"the store has not reached revision {revision}, it continues at {first}: the cluster was restored "
-            "from a backup, or is another one"
+            "from a backup, or this is a different cluster"
         )
-        super().__init__(f"{problem}; read the present state, then watch from the next revision on")
+        super().__init__(f"{problem}; read the current state, then watch from the next revision")
         self.revision = revision
         self.first = first

@@ -67,7 +67,7 @@ def make_machine(factory: object) -> StateMachine:
     if not _has(machine, "apply"):
         raise InvalidConfig("machine", factory, _A_CLASS)
     if _is_async(machine, "apply"):
-        raise InvalidConfig("machine", factory, f"{_A_CLASS} that is not async: nobody would await it")
+        raise InvalidConfig("machine", factory, f"{_A_CLASS} that is not async: it is never awaited")
     for pair in _IN_PAIRS:
         there = [method for method in pair if _has(machine, method.partition("(")[0])]
         if len(there) == 1:
@@ -75,9 +75,11 @@ def make_machine(factory: object) -> StateMachine:
             lacks = pair[1 - pair.index(has)]
             raise InvalidConfig("machine", factory, f"a class that has {lacks} too, or no {has}: one needs the other")
     if _is_async(machine, "read"):
-        raise InvalidConfig("machine", factory, "a class whose read is not async: nobody would await it")
+        raise InvalidConfig("machine", factory, "a class whose read is not async: it is never awaited")
     if _is_async(machine, "snapshot") or _is_async(machine, "restore"):
-        raise InvalidConfig("machine", factory, "a class whose snapshot and restore are not async: nobody would await")
+        raise InvalidConfig(
+            "machine", factory, "a class whose snapshot and restore are not async: they are never awaited"
+        )
     return machine
 
 

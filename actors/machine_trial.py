@@ -49,13 +49,13 @@ def _problem_of(factory: type) -> str:
     try:
         other.restore(_halves(saved))
     except Exception as error:
-        return f"restore() raises {describe(error)} when it gets what snapshot() has returned, in two chunks"
+        return f"restore() raises {describe(error)} when given the output of snapshot() in two chunks"
     try:
         again = b"".join(chunks_of(other.snapshot()))
     except Exception as error:
         return f"snapshot() raises {describe(error)} after restore()"
     if again != saved:
-        return "after restore(), snapshot() returns other bytes than those that were restored"
+        return "after restore(), snapshot() returns different bytes from those restored"
     return ""
 
 

@@ -30,4 +30,4 @@ def text_of(error: BaseException | None, form: Callable[[object], str] = str) ->
     try:
         return form(error).encode(errors="backslashreplace").decode()
     except Exception as failure:
-        return f"{type(error).__name__}, whose text raises {type(failure).__name__}"
+        return f"{type(error).__name__}, whose message raises {type(failure).__name__}"

@@ -26,9 +26,9 @@ def decoded(content: bytes) -> str:
         text = content.decode("utf-16" if content.startswith(_UTF16) else "utf-8")
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
-        raise NotText(f"line {line} is not text in UTF-8; save the file as UTF-8") from None
+        raise NotText(f"line {line} is not valid UTF-8; save the file as UTF-8") from None
     if "\0" in text:
-        raise NotText("it has zero bytes, so it is damaged, or in UTF-16 without a mark; save it as UTF-8")
+        raise NotText("it contains NUL bytes, so it is corrupt or is UTF-16 without a BOM; save it as UTF-8")
     return _MARKS.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
 
 

@@ -113,7 +113,7 @@ class LoopWatch:
             used_s, worked_s = time.process_time() - worked_s, time.process_time()
             if stood_s > HANGS_S and used_s < stood_s / 10:
                 logger.warning(
-                    "this process did not run for {:.0f} s: it, or its machine, was stopped or starved", stood_s
+                    "this process did not run for {:.0f} s: it or its host was suspended or starved of CPU", stood_s
                 )
             since_s = self._since_s
             lasted_s = 0.0 if since_s is None else time.monotonic() - since_s

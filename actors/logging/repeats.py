@@ -71,6 +71,6 @@ class Repeats:
 
 def _sum(known: _Known, now_s: float) -> Line:
     newest = known.newest
-    times = "once more" if known.more == 1 else f"{known.more:,} times more"
+    times = "once more" if known.more == 1 else f"{known.more:,} more times"
     text = f"{newest.message} [{times} in {max(1, round(now_s - known.since_s))} s]"
     return newest._replace(message=text, fields={**newest.fields, "repeated": known.more})

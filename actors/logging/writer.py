@@ -111,7 +111,7 @@ class Writer:
         elif isinstance(item, _Gap):
             with self._lock:
                 self._gap = None
-            lines.append(self._missing(item.lines, "the log was not read, or its disk was too slow"))
+            lines.append(self._missing(item.lines, "the log's reader or disk was too slow"))
         return lines
 
     def _missing(self, count: int, why: str) -> Line:
@@ -127,7 +127,7 @@ class Writer:
     def _write(self, lines: list[Line]) -> None:
         """Write lines. What the descriptor does not take is lost, and a later line says so."""
         if self._unwritten:
-            missing = self._missing(self._unwritten, "the disk of the log was full, or its reader had gone")
+            missing = self._missing(self._unwritten, "the log's disk was full, or its pipe was closed")
             if self._put([missing]):
                 self._unwritten += len(lines)
                 return

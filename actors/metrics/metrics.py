@@ -76,7 +76,7 @@ class Metrics:
             InvalidConfig: another cluster uses it.
         """
         if self._is_in_use:
-            raise InvalidConfig("metrics", self, "used by no other cluster")
+            raise InvalidConfig("metrics", self, "a Metrics object that no other cluster is using")
         self._is_in_use = True
         self._loop.begin()
         if self._statsd is not None:

@@ -26,7 +26,7 @@ class UnknownMetric(UsageError):
 
     def __init__(self, unknown: str) -> None:
         nearest = difflib.get_close_matches(unknown, STATSD_NAMES, n=1, cutoff=0.5)
-        hint = f"did you mean {nearest[0]!r}?" if nearest else "docs/metrics.md has them all"
+        hint = f"did you mean {nearest[0]!r}?" if nearest else "docs/metrics.md lists them"
         self.bound = f"a list of metrics, such as raft_term,disk_*, but there is no {unknown!r}; {hint}"
         super().__init__(self.bound)
 

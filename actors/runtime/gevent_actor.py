@@ -371,7 +371,7 @@ class GeventActor(Actor):
         try:
             self.on_failure(exception_type, exception_value, traceback)
         except Exception as error:
-            logger.error("{} has failed while it handled a failure: {}", self, describe(error))
+            logger.error("{} has failed while handling a failure: {}", self, describe(error))
 
     def _actor_loop_teardown(self) -> None:
         ActorRegistry.unregister(self.actor_ref)

@@ -46,7 +46,7 @@ class ClusterClock:
     def __init__(self, longest_stretch_ms: int, source: Clock) -> None:
         loop: Any = get_hub().loop
         if "libuv" in type(loop).__module__:
-            raise InvalidConfig("GEVENT_LOOP", "libuv", "left out, or libev: clusters cannot run on other event loops")
+            raise InvalidConfig("GEVENT_LOOP", "libuv", "unset or libev: clusters cannot run on other event loops")
         self._longest_stretch_ms = longest_stretch_ms
         self._source = source
         self._read_ms = self._now_ms = source.now_ms()

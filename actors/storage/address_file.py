@@ -70,7 +70,7 @@ def read(directory: Path) -> dict[str, Entry]:
         disk.close()
     if entries is None:
         logger.warning(
-            "{} cannot be read; comparing --peers with the addresses of the new cluster instead",
+            "{} cannot be read; comparing --peers with the cluster's initial addresses instead",
             directory / FILE,
         )
     return entries or {}

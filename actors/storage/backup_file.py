@@ -62,7 +62,7 @@ class DamagedBackup(StorageError):
 
     def __init__(self, file: Path, offset: int, reason: str) -> None:
         super().__init__(
-            f"{file} is damaged at offset {offset}, or not a backup: {reason}. It was not used: take another copy"
+            f"{file} is damaged at offset {offset}, or not a backup: {reason}. It was not used: try another copy"
         )
         self.file = file
         self.offset = offset
@@ -171,7 +171,7 @@ class BackupWriter:
     def _perform(self, operations: list[Any]) -> None:
         with self._lock:
             if self._is_closed:
-                raise InterruptedError(errno.EINTR, "the backup was given up", str(self._file))
+                raise InterruptedError(errno.EINTR, "the backup was aborted", str(self._file))
             try:
                 self._carry_out(self._disk, operations)
             except OSError as error:  # users do not know the name under which the file is written
@@ -216,7 +216,7 @@ def opened_backup(file: Path) -> Iterator[SnapshotFile]:
         opened = SnapshotFile(disk, file.name)
         snapshot = opened.snapshot
         if max(snapshot.index, snapshot.term, snapshot.stamp_ms) >= LARGEST_NUMBER:
-            raise DamagedBackup(file, 0, "its index, term or log time is higher than in any cluster")
+            raise DamagedBackup(file, 0, "its index, term or log time is implausibly large")
         yield opened
     except DamagedStorage as damage:
         raise DamagedBackup(file, damage.offset, damage.reason) from damage

@@ -74,8 +74,8 @@ class MachineFailed(StorageError):
 
     def __init__(self, error: Exception) -> None:
         super().__init__(
-            f"the state machine has failed: {describe(error)}; name the one that the cluster runs, in the version that "
-            "has applied these commands"
+            f"the state machine has failed: {describe(error)}; specify the machine that the cluster runs, in the "
+            "version that applied these commands"
         )
 
 
@@ -106,14 +106,14 @@ def import_snapshot(file: Path, directory: Path, node: str, told: Told = lambda 
         snapshot = source.snapshot
         if node in snapshot.configuration.members:
             raise NotImportable(
-                f"{node!r} is a member in this snapshot, and a member must not lose its votes and acknowledgements by "
+                f"{node!r} is a member in this snapshot, and would lose its votes and acknowledgements by "
                 "starting from another directory: use a new id, or remove that member and take a new snapshot; to make "
                 "a new cluster, use quorate restore"
             )
         if not snapshot.configuration.cluster:
             raise NotImportable(
-                "the file does not say which cluster agreed on this state: it is the backup of a single member, or is "
-                "older than the cluster's id; use quorate restore to make a new cluster, or take a newer snapshot"
+                "the file has no cluster id: it is the backup of a single member, or was written before the cluster "
+                "had an id; use quorate restore to make a new cluster, or take a newer snapshot"
             )
         _check_is_plain({node: ""}, snapshot.configuration)
         with _complete_or_absent(directory) as folder:
@@ -223,7 +223,7 @@ def _check_is_plain(members: Mapping[str, str], stored: Configuration) -> None:
     for node, address in members.items():
         for text, is_old in ((node, node in stored.members), (address, address == stored.addresses.get(node, ""))):
             if not is_old and not is_plain(text):
-                raise InvalidConfig("member", text, "text that can be printed, without line ends or control characters")
+                raise InvalidConfig("member", text, "printable text, without newlines or control characters")
 
 
 def _drawn() -> int:
@@ -240,7 +240,7 @@ def floor_at(unix_time_s: float) -> int:
     """
     floor = max(0, int((unix_time_s - EPOCH_S) * 1_000_000))
     if floor >= MAX_FLOOR:
-        raise InvalidConfig("clock", time.ctime(unix_time_s), "the present time; set this host's clock and try again")
+        raise InvalidConfig("clock", time.ctime(unix_time_s), "the current time; set this host's clock and try again")
     return floor
 
 
@@ -293,7 +293,7 @@ def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, co
         skipped = skipped_by(make_machine(machine), saved, count)
         logger.warning(
             "the state machine cannot skip {} numbers ({}), so it skips {}; if you have restored this cluster before, "
-            "use a larger gap than then, or numbers will repeat",
+            "use a larger gap than last time, or numbers will repeat",
             floor,
             describe(error.__cause__ or error),
             count,

@@ -319,7 +319,7 @@ class DirectoryStorage:
             left = operations
             while left := self._carry_out_timed(left):
                 if self._is_closed.wait(RETRY_S):
-                    raise OSError(errno.ENOSPC, "no space is left, and the node stops")
+                    raise OSError(errno.ENOSPC, "no space left while the node was stopping")
 
         self._run(work, lambda _: done())
 
@@ -378,7 +378,7 @@ class DirectoryStorage:
     def _unless_failed(self, work: Callable[[], Any]) -> Any:
         """Do some work, unless an earlier one has failed: after an error nothing is tried again (contract D2)."""
         if self._has_failed:
-            raise OSError("it has failed before")
+            raise OSError("an earlier disk operation failed")
         try:
             return work()
         except BaseException:

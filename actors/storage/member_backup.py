@@ -43,8 +43,8 @@ class MachineNeeded(StorageError):
 
     def __init__(self, covered: int, last: int) -> None:
         super().__init__(
-            f"the log goes on to entry {last:,}, and the newest snapshot ends at {covered:,}: name the cluster's state "
-            "machine, so that the commands between can be applied (for the key-value store: --machine actors:KeyValue)"
+            f"the log ends at entry {last:,}, but the newest snapshot ends at {covered:,}: name the cluster's state "
+            "machine, so that the later commands can be applied (for the key-value store: --machine actors:KeyValue)"
             + (", or use quorate snapshot export to leave them out" if covered else "")
         )
         self.covered = covered
@@ -123,7 +123,7 @@ def stored_by(directory: Path) -> tuple[str, Snapshot]:
     node, snapshot = found.identity.node, _described(found)
     if node not in snapshot.configuration.members:
         raise NothingToBackUp(
-            f"{node!r} is not a member according to its own log, and others may know much more: name a member's "
+            f"{node!r} is not a member according to its own log, so its data may be far out of date: name a member's "
             "directory, or use quorate backup and quorate restore if this is all that is left"
         )
     return node, snapshot

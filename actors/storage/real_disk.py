@@ -126,7 +126,7 @@ class WritableDirectory(ReadableDirectory):
         while written < len(data):
             more = os.pwrite(file, data[written:], offset + written)
             if not more:
-                raise OSError(errno.EIO, "nothing more can be written", name)
+                raise OSError(errno.EIO, "the write made no progress", name)
             written += more
 
     def sync(self, name: str) -> None:

@@ -36,6 +36,6 @@ def log_recovery(node: str, directory: Path, recovered: Recovered) -> None:
         )  # fmt: skip
     for damage in recovered.passed_over:
         logger.error(
-            "node {}: {} is damaged at offset {:,} ({}); an older snapshot, or the log, takes its place",
+            "node {}: {} is damaged at offset {:,} ({}); using an older snapshot or the log instead",
             node, directory / damage.file, damage.offset, damage.reason,
         )  # fmt: skip

@@ -73,10 +73,10 @@ class Reporting(SpanExporter):
             result = SpanExportResult.FAILURE
         failed = result is not SpanExportResult.SUCCESS
         if failed and not self.fails:
-            why = _attempts.problem or "it gives no reason"
-            logger.warning("traces are lost until the collector at {} takes them: {}", self._endpoint, why)
+            why = _attempts.problem or "no reason given"
+            logger.warning("dropping traces until the collector at {} accepts them: {}", self._endpoint, why)
         elif self.fails and not failed:
-            logger.info("the collector at {} takes traces again", self._endpoint)
+            logger.info("the collector at {} accepts traces again", self._endpoint)
         self.fails = failed
         logging.getLogger(_QUEUE).disabled = failed and not self._is_over  # the log says already that spans are lost
         return result

@@ -73,7 +73,7 @@ class Span:
         try:
             self._spans.processor.on_end(self._finished())
         except Exception as error:  # of a library; no member stops for a span
-            logger.warning("a span is lost: {}", text_of(error, repr))
+            logger.warning("dropped a span: {}", text_of(error, repr))
 
     def _finished(self) -> ReadableSpan:
         return ReadableSpan(

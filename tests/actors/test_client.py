@@ -179,7 +179,7 @@ def test_when_no_node_runs_the_error_says_so_and_why(leadership):
 
     assert str(caught.value) == (
         "no leader accepted the request within 0.05 s (n1: down: ValueError: boom; n2: down; n3: down); "
-        "mend the cause, then restart a majority of them"
+        "fix the cause, then restart a majority of them"
     )
 
 

@@ -181,10 +181,10 @@ class AsyncRestore(SavedOnly):
         (None, "a class with a method apply(command)"),
         (5, "a class with a method apply(command)"),
         (NoMachine, "a class with a method apply(command)"),
-        (AsyncMachine, "a class with a method apply(command) that is not async: nobody would await it"),
+        (AsyncMachine, "a class with a method apply(command) that is not async: it is never awaited"),
         (SavedOnly, "a class that has restore(chunks) too, or no snapshot(): one needs the other"),
         (RestoredOnly, "a class that has snapshot() too, or no restore(chunks): one needs the other"),
-        (AsyncRestore, "a class whose snapshot and restore are not async: nobody would await"),
+        (AsyncRestore, "a class whose snapshot and restore are not async: they are never awaited"),
     ],
 )
 def test_a_bad_machine_is_refused_with_what_is_wanted(machine, wanted):
@@ -244,7 +244,7 @@ def test_a_closed_cluster_says_so(cluster):
         lambda: cluster.sleep(1),
         waiting.get,
     ):
-        with pytest.raises(ClusterClosed, match="the cluster is closed; make a new one"):
+        with pytest.raises(ClusterClosed, match="the cluster is closed; create a new one"):
             use()
     assert not any(member.running for member in cluster.status())
     assert cluster.leader() is None

@@ -325,4 +325,4 @@ def test_a_damaged_snapshot_that_is_passed_over_is_logged_with_its_place(storage
     assert storage.load().snapshot.index == 4
     (line,) = logged
     assert line.startswith(f"ERROR node n1: {newest} is damaged at offset ")
-    assert line.endswith("an older snapshot, or the log, takes its place\n")
+    assert line.endswith("using an older snapshot or the log instead\n")

@@ -114,7 +114,7 @@ def test_a_backup_and_a_restore_say_what_the_machine_raised(tmp_path, logged):
             cluster.backup(tmp_path / "another", T)
         assert cluster.propose(b"add drying", T) == 2
 
-    with pytest.raises(MachineFailed, match=r"ValueError: none today \(\S+ in snapshot\); name the one"):
+    with pytest.raises(MachineFailed, match=r"ValueError: none today \(\S+ in snapshot\); specify the machine"):
         restore(tmp_path / "backup", tmp_path / "restored", {"n1": ""}, machine=Numbered)
     assert not (tmp_path / "restored").exists()
     Numbered.is_broken = False
@@ -141,7 +141,7 @@ def test_a_mistake_in_snapshots_shows_when_the_cluster_starts(logged):
         assert cluster.propose(b"add one", T) == 1, "it works until it needs a snapshot"
 
     assert logged[0].startswith("WARNING the snapshots of Forgetful do not work: restore() raises TypeError: ")
-    assert "in restore) when it gets what snapshot() has returned" in warned(logged)
+    assert "in restore) when given the output of snapshot()" in warned(logged)
 
 
 def test_whatever_is_wrong_with_snapshots_is_told_once(logged):
@@ -168,7 +168,7 @@ def test_whatever_is_wrong_with_snapshots_is_told_once(logged):
     told = {
         Text: f"{wrong}of str",
         Nothing: f"{wrong}NoneType",
-        Different: "after restore(), snapshot() returns other bytes than those that were restored",
+        Different: "after restore(), snapshot() returns different bytes from those restored",
         Impatient: "restore() raises AssertionError: ",
     }
     for machine, problem in told.items():

@@ -52,7 +52,7 @@ def test_the_disk_has_a_thread_of_its_own(lines, tmp_path):
 def test_a_cluster_refuses_an_event_loop_on_which_it_cannot_run(where, settings):
     program = f"from actors import LocalCluster; LocalCluster({settings})"
     ended = run([sys.executable, "-c", program], 20, {**os.environ, "GEVENT_LOOP": "libuv"})
-    told = "GEVENT_LOOP is 'libuv'; it must be left out, or libev: clusters cannot run on other event loops"
+    told = "GEVENT_LOOP is 'libuv'; it must be unset or libev: clusters cannot run on other event loops"
     assert ended.stderr.splitlines()[-1] == f"quorate.InvalidConfig: {told}"
 
 

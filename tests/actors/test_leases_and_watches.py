@@ -209,9 +209,9 @@ def test_errors_say_what_to_do(cluster, monkeypatch):
             cluster.grant(ttl)
     monkeypatch.setattr(kv_leases, "MAX_LEASES", 1)
     cluster.grant(10, 20)
-    with pytest.raises(TooManyLeases, match="there are 1 leases, which is the limit; revoke some"):
+    with pytest.raises(TooManyLeases, match="the limit of 1 leases is reached; revoke some"):
         cluster.grant(10, 20)
-    with pytest.raises(Compacted, match=r"the first one is 2; read the present state"):
+    with pytest.raises(Compacted, match=r"the oldest available is 2; read the current state"):
         raise Compacted(1, 2)
     watch = cluster.watch("k", from_revision=5)
     cluster.close()

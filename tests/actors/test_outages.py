@@ -246,7 +246,7 @@ def test_an_error_that_cannot_even_be_shown_takes_its_node_down(logged):
             raise Odd
 
     with LocalCluster(1, machine=Machine) as cluster:
-        with pytest.raises(OutcomeUnknown, match="node n1 has failed: Odd: Odd, whose text raises ValueError"):
+        with pytest.raises(OutcomeUnknown, match="node n1 has failed: Odd: Odd, whose message raises ValueError"):
             cluster.propose(kv_commands.put(b"key", b"1"), T, session=False)
         (status,) = cluster.status()
         assert (status.running, type(status.failure)) == (False, Odd)

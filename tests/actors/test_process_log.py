@@ -57,7 +57,7 @@ def test_equal_lines_are_summed_up():
     assert repeats.due_s == 100.0 + AFTER_S[0]
     assert repeats.sums(100.0 + AFTER_S[0] - 0.1) == []
     (told,) = repeats.sums(100.0 + AFTER_S[0])
-    assert told == line("again [5 times more in 10 s]", index=SHOWN + 4, repeated=5)
+    assert told == line("again [5 more times in 10 s]", index=SHOWN + 4, repeated=5)
 
 
 def test_trouble_that_goes_on_is_written_once_and_summed_up_less_and_less_often():
@@ -71,10 +71,10 @@ def test_trouble_that_goes_on_is_written_once_and_summed_up_less_and_less_often(
     assert told == [
         (0, "trouble"),
         (10, "trouble [once more in 10 s]"),
-        (70, "trouble [12 times more in 60 s]"),
-        (670, "trouble [120 times more in 600 s]"),
-        (4270, "trouble [720 times more in 3600 s]"),
-        (7870, "trouble [720 times more in 3600 s]"),
+        (70, "trouble [12 more times in 60 s]"),
+        (670, "trouble [120 more times in 600 s]"),
+        (4270, "trouble [720 more times in 3600 s]"),
+        (7870, "trouble [720 more times in 3600 s]"),
     ]
     assert not repeats.admit(line("trouble", "WARNING"), 8000 + NEWS_S / 2)
     assert repeats.admit(line("trouble", "WARNING"), 8000 + 2 * NEWS_S), "it had ended, and is news"
@@ -185,7 +185,7 @@ def test_what_a_full_disk_did_not_take_is_counted_when_it_has_space_again(tmp_pa
     whole, torn, missing, last = (tmp_path / "log").read_text().splitlines()
     assert whole.endswith("n1: this line fits")
     assert not torn.endswith("is torn")
-    assert "WARNING n1: 2 lines are missing here: the disk of the log was full" in missing
+    assert "WARNING n1: 2 lines are missing here: the log's disk was full" in missing
     assert last.endswith("n1: there is space again")
 
 
@@ -243,7 +243,7 @@ def test_all_that_a_process_reports_comes_by_its_log():
         "an unexpected error in a Greenlet",
         "pykka: fine",
         *["again"] * SHOWN,
-        "again [6 times more in 1 s]",
+        "again [6 more times in 1 s]",
         "the end",
     ]
     assert "UserWarning: old" in lines[2]["message"]
@@ -251,6 +251,6 @@ def test_all_that_a_process_reports_comes_by_its_log():
         assert (said["node"], said["term"], said["role"]) == ("n1", 3, "leader")
         assert said["index"] == (5 if "again" in said["message"] else 7)
     assert lines[3]["exception"] == r"ValueError('two\nlines')"
-    assert lines[5]["exception"] == "Odd, whose text raises ValueError"
+    assert lines[5]["exception"] == "Odd, whose message raises ValueError"
     assert lines[3]["where"].startswith("fail ")
     assert "ValueError: two\nlines" in rest, "once the log is closed, Python reports errors itself"

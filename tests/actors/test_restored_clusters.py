@@ -249,7 +249,7 @@ def test_the_state_of_another_machine_stays_as_it_is(words, tmp_path):
 
 def test_the_wrong_machine_is_told_and_nothing_is_made(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
-    with pytest.raises(MachineFailed, match="name the one that the cluster runs"):
+    with pytest.raises(MachineFailed, match="specify the machine that the cluster runs"):
         restore(file, tmp_path / "new", ONE, machine=Tickets)
     assert list(tmp_path.iterdir()) == [file]
 

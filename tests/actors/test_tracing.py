@@ -103,7 +103,7 @@ def test_what_a_library_raises_stops_no_command(traced, logged, monkeypatch):
     traced.propose(b"11").reply(None, 7)
 
     assert traced.replies == [(None, 7)]
-    assert logged == ["WARNING a span is lost: RuntimeError('its queue is gone')\n"]
+    assert logged == ["WARNING dropped a span: RuntimeError('its queue is gone')\n"]
 
 
 def test_a_part_of_the_commands_is_drawn():
@@ -298,9 +298,9 @@ def test_a_collector_that_fails_is_reported_once_until_it_works_again(collector,
 
     assert len(collector.spans) == 3
     lost, again = logged
-    assert lost.startswith(f"WARNING traces are lost until the collector at {collector.url}/v1/traces takes them: ")
+    assert lost.startswith(f"WARNING dropping traces until the collector at {collector.url}/v1/traces accepts them: ")
     assert "Bad Request" in lost
-    assert again == f"INFO the collector at {collector.url}/v1/traces takes traces again\n"
+    assert again == f"INFO the collector at {collector.url}/v1/traces accepts traces again\n"
     assert not caplog.records
 
 

@@ -11,40 +11,40 @@ HEAD = """\
 
 <!-- Written by `python -m tests.docs.metrics_page` from the code. Change the texts there. -->
 
-Each member has metrics. Where etcd has one of the same meaning, it has the same name after the prefix `quorate_`.
+Every member exports metrics. Those with an etcd equivalent use etcd's name, with the prefix `quorate_`.
 
 ## Prometheus
 
-Each member serves its metrics at `/metrics` of its [HTTP address](daemon.md#http). Name these addresses to Prometheus
-as targets.
+Each member serves its metrics at `/metrics` of its [HTTP address](daemon.md#http). Add these addresses to Prometheus
+as scrape targets.
 
 ```sh
 curl http://127.0.0.1:7301/metrics
 ```
 
-If Prometheus reaches the members under public host names, [name them](daemon.md#http) in `http-hosts`.
+If Prometheus reaches the members by public host names, [list them](daemon.md#http) in `http-hosts`.
 
 ## Dashboard and alerts
 
-The repository has them in [`ops/`](../ops).
+Both are in [`ops/`](../ops).
 
 - **Alerts** for Prometheus: [`quorate.rules.yml`](../ops/prometheus/quorate.rules.yml). The [runbook](runbook.md) says
-  what to do when one fires. [`prometheus.yml`](../ops/prometheus/prometheus.yml) is an example that has them. Make one
-  job for each cluster, with a name that begins with `quorate`.
+  what to do when one fires. [`prometheus.yml`](../ops/prometheus/prometheus.yml) is an example that loads them. Use one
+  job per cluster, with a name that starts with `quorate`.
 - **A dashboard** for Grafana: copy the content of [`ops/grafana/`](../ops/grafana) to `/etc/grafana/provisioning`, and
-  name your Prometheus in `datasources/prometheus.yml`; or import
+  set your Prometheus URL in `datasources/prometheus.yml`; or import
   [`quorate.json`](../ops/grafana/dashboards/quorate.json) by hand.
 
 ## Statsd
 
-`quorate serve --statsd HOST:PORT` sends the metrics by UDP, every ten seconds and at the end. A name is `quorate.` and
-the name below, followed by the values of its labels: `quorate.raft_term.n1`. Characters that statsd does not take
-become `_`. With `--statsd-tags` the labels are tags, as DogStatsD and the CloudWatch agent read them.
+`quorate serve --statsd HOST:PORT` sends the metrics by UDP, every ten seconds and at shutdown. Each name is `quorate.`,
+the name listed below, and the label values: `quorate.raft_term.n1`. Characters that statsd does not allow
+become `_`. With `--statsd-tags` labels are sent as tags, for DogStatsD and the CloudWatch agent.
 
-Counters are sent as their increase, and not while they stand still; those in seconds are gauges. Of a histogram,
-statsd gets the number of new values, `…_count`, and their mean, `…_mean`.
+Counters are sent as increments, and only when they change; those in seconds are sent as gauges. For a histogram,
+statsd gets the number of new observations, `…_count`, and their mean, `…_mean`.
 
-Where each metric costs money, name those that you need: `--statsd-metrics 'server_has_leader,disk_*'`.
+If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 
 ## Embedded clusters
 
@@ -57,12 +57,12 @@ with LocalCluster(3, metrics=metrics) as cluster:
     print(metrics.text())  # for Prometheus
 ```
 
-It has no metrics of clients and of the network, and those of disks only with a directory.
+An embedded cluster has no client or network metrics, and has disk metrics only if it uses a data directory.
 
 ## All metrics
 
-Every metric has the label `node`, the id of the member. In an embedded cluster it is empty for what all nodes share:
-the process and its event loop.
+Every metric has the label `node`, the id of the member. In an embedded cluster it is empty for the process and
+event loop metrics, which all members share.
 """
 
 

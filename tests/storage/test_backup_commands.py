@@ -194,7 +194,7 @@ def test_a_member_of_nothing_has_nothing_to_back_up(tmp_path):
 def test_the_view_of_one_member_founds_a_cluster_and_joins_none(made, tmp_path):
     run("backup", made / "data" / "n1", tmp_path / "backup", *STORE)
     ran = run("snapshot", "import", tmp_path / "backup", tmp_path / "n9")
-    refused(ran, 2, "the file does not say which cluster agreed on this state")
+    refused(ran, 2, "the file has no cluster id")
     refused(run("snapshot", "import", made / "cluster.backup", tmp_path / "n1"), 2, "'n1' is a member in this snap")
     refused(run("snapshot", "import", made / "cluster.backup", tmp_path / "x", "--node", "n2"), 2, "'n2' is a member")
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup"]
@@ -258,7 +258,7 @@ def test_what_is_not_there_or_no_backup_is_named(made, tmp_path):
         assert (ran.exit_code, ran.stdout) == (2, "")
     for members in ("n1\x1b[2J", "n1=h\n:1"):
         ran = run("restore", made / "cluster.backup", tmp_path / "new", "--members", members)
-        refused(ran, 2, "it must be text that can be printed, without line ends or control characters")
+        refused(ran, 2, "it must be printable text, without newlines or control characters")
     assert sorted(path.name for path in tmp_path.iterdir()) == ["text"]
 
 

@@ -58,7 +58,7 @@ def test_a_backup_whose_numbers_leave_no_room_for_later_ones_is_refused(numbers,
     for arguments in (["restore", "--members", "n1"], ["snapshot", "import", "--node", "n1"]):
         ran = CliRunner().invoke(cli, [*arguments, str(tmp_path / "file"), str(tmp_path / "new")])
         assert ran.exit_code == 1, ran.exception
-        assert "higher than in any cluster" in ran.stderr
+        assert "implausibly large" in ran.stderr
         assert not (tmp_path / "new").exists()
 
 

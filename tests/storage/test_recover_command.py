@@ -139,7 +139,7 @@ def test_a_member_that_runs_is_no_survivor(made, tmp_path):
 def test_another_machine_is_never_taken_for_the_store(made, tmp_path):
     """The store would answer every command as malformed, and the new cluster be empty."""
     survivor = made / "queue" / "n1"
-    refused(run("recover", survivor, tmp_path / "new", "--yes"), 2, "name the one that the cluster runs")
+    refused(run("recover", survivor, tmp_path / "new", "--yes"), 2, "specify the machine that the cluster runs")
     assert list(tmp_path.iterdir()) == []
     queue = ("--machine", "examples.fifo_queue:FifoQueue")
     ran = run("recover", survivor, tmp_path / "new", "--yes", *queue)

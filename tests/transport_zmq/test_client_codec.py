@@ -225,7 +225,7 @@ def test_an_error_that_cannot_be_shown_is_an_answer():
     back = error_in(of_error(1, Odd()))
 
     assert type(back) is NotAnswerable
-    assert "Odd, whose text raises ValueError" in str(back)
+    assert "Odd, whose message raises ValueError" in str(back)
     told = error_in(of_error(1, ZeroDivisionError("x" * 5000)))
     assert type(told) is NotAnswerable
     assert "ZeroDivisionError" in str(told)

@@ -230,7 +230,7 @@ def test_watch(shell, nodes):
 
 
 def test_a_watch_that_cannot_be(shell, nodes):
-    assert "the first one is" not in shell("watch", "", code=2)
+    assert "the oldest available is" not in shell("watch", "", code=2)
     with Client(endpoints_of(nodes)) as client:
         for _ in range(6):
             with client.batch(20) as batch:

@@ -102,7 +102,7 @@ def test_a_file_that_a_full_disk_has_emptied_cuts_nobody_off(tmp_path, kind, tex
     listed = kind(write(tmp_path, text))
     for content in ("", "\n", "\0" * 4096):
         write(tmp_path, content)
-        with pytest.raises(KeyFileError, match="full disk|zero bytes"):
+        with pytest.raises(KeyFileError, match="full disk|NUL bytes"):
             listed.reload()
     assert listed.grants if kind is AllowList else list(listed) == ["b1", "b2"]
 
@@ -126,8 +126,8 @@ def test_a_comment_may_stand_behind_any_key(tmp_path):
 @pytest.mark.parametrize(
     ("content", "problem"),
     [
-        (ALLOWED.replace("n1", "n\xfc").encode("latin-1"), "line 2 is not text in UTF-8; save the file as UTF-8"),
-        (ALLOWED.encode("utf-16-le"), "in UTF-16 without a mark; save it as UTF-8"),
+        (ALLOWED.replace("n1", "n\xfc").encode("latin-1"), "line 2 is not valid UTF-8; save the file as UTF-8"),
+        (ALLOWED.encode("utf-16-le"), "UTF-16 without a BOM; save it as UTF-8"),
     ],
 )
 def test_another_encoding_is_named_with_the_way_out(tmp_path, content, problem):

@@ -182,7 +182,7 @@ def test_the_file_is_named_by_the_environment_too(tmp_path):
         ("statsd", "127.0.0.1", "host:port, for example 127.0.0.1:7101 or [::1]:7101, or off"),
         ("statsd", "0.0.0.0:8125", "others can connect to"),
         ("statsd-metrics", "raft_term,disk_fre_bytes", "there is no 'disk_fre_bytes'; did you mean 'disk_free_bytes'?"),
-        ("statsd-metrics", "", "there is no ''; docs/metrics.md has them all"),
+        ("statsd-metrics", "", "there is no ''; docs/metrics.md lists them"),
         ("log-level", "loud", "one of error, warning, info, debug, trace"),
         ("log-format", "xml", "one of human, text, json"),
         ("otlp", "127.0.0.1:4318", "http://host:port"),
