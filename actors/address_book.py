@@ -1,10 +1,10 @@
-"""Where one member looks for the others (contract M11, docs/adr/0061). It does no IO.
+"""Tracks the addresses at which one member can reach the others (contract M11, docs/adr/0061). It does no IO.
 
 Any member may have moved, even all at once, so every address is only a *hint*. There are three sources:
 
 1. the member's own *report*, in the header of each frame;
 2. the *listed* address: that of the configuration, unless an *entry* of `--peers` has changed since the last start;
-3. what other members pass on.
+3. addresses relayed by other members.
 
 A hint is *proven* when the member, with the expected incarnation, answers a probe that was sent there. Messages go to
 the proven address, or to all hints while there is none. That is safe because each frame names its receiver.
@@ -22,11 +22,11 @@ from raft.messages import REFUSALS, Message, PreVoteReply, VoteReply
 
 NOWHERE = ""
 KEPT_REPORTS = 3  # for each member id: a member that was replaced may still send frames
-MAX_PEERS = 2 * MAX_MEMBERS  # nodes outside the configuration are answered, too
+MAX_PEERS = 2 * MAX_MEMBERS  # nodes outside the configuration also get replies
 _FOR_THE_ASKER = {*REFUSALS, PreVoteReply}
 
 Proven = dict[str, tuple[int, str]]
-"""Proven addresses, as members pass them on: (incarnation, address) by member id."""
+"""Proven addresses, as relayed between members: (incarnation, address) by member id."""
 
 
 class Entry(NamedTuple):
@@ -49,7 +49,7 @@ class Moved(NamedTuple):
 
     Attributes:
         changes: changes that correct the configuration. Request them all at once: members may have swapped addresses.
-        disputes: a list of (member, address, other): the member reports the address that another one has or reports.
+        disputes: a list of (member, address, other): `member` reports an address that `other` also claims.
     """
 
     changes: list[Change]
@@ -57,22 +57,22 @@ class Moved(NamedTuple):
 
 
 class AddressBook:
-    """The hints and proofs that one member has.
+    """The address hints and proofs of one member.
 
     Args:
-        member: the id of the member that this book belongs to.
-        entries: the addresses in the settings of this start, by member id.
-        remembered: the entries that an earlier start has stored, by member id.
+        member: the id of this member.
+        entries: the addresses in the current settings, by member id.
+        remembered: the entries stored by an earlier run, by member id.
         founding: the addresses with which the cluster was bootstrapped; used where no entry was stored.
         advertise: the address that this member reports, if the settings contain one.
 
     Attributes:
         entries: the entries to store, by member id.
-        listens: the listening address, which this member reports if it knows no better; may be set.
-        incarnation: of this member, 0 if unknown; may be set.
-        leader: the leader as far as this member knows; may be set.
-        proofs: by member id, the incarnation that has answered at each address that is still connected; may be set.
-        passed_on: the latest proven addresses of each other member, by its id; may be set.
+        listens: the listening address, reported as a last resort.
+        incarnation: of this member, 0 if unknown.
+        leader: the leader as far as this member knows.
+        proofs: by member id, the incarnation that has answered at each address that is still connected.
+        passed_on: the latest proven addresses relayed by each other member.
     """
 
     def __init__(
@@ -94,15 +94,15 @@ class AddressBook:
         self._founding = dict(founding or {})
         self.entries = {id: Entry(address) for id, address in self._founding.items()} | dict(remembered or {})
         self._configuration = Configuration.unknown()
-        self._last_index = 0  # of the log at the start
-        self._started_elsewhere = False  # whether this member's own entry counted at the start
+        self._last_index = 0  # of the log at startup
+        self._started_elsewhere = False  # whether this member's own entry counted at startup
         self._reports: dict[str, dict[int, Report]] = {}  # by member and incarnation, the latest last
         self._led_as: dict[str, int] = {}  # the incarnation that last sent a leader's message, by member
 
     def begin(self, configuration: Configuration, last_index: int) -> None:
         """Find the entries that have changed since the last start, given the newest configuration and log index."""
         self._last_index = last_index
-        # The first list of a joining member has nothing to be compared with, and may be older than the configuration.
+        # A joining member's first list has no baseline to compare with, and may be older than the configuration.
         counts = bool(configuration.members or self.entries)
         for id, address in self._given.items():
             if id not in self.entries or self.entries[id].address != address:
@@ -113,17 +113,17 @@ class AddressBook:
         self.follow(configuration)
 
     def follow(self, configuration: Configuration) -> None:
-        """Note the configuration in force, committed or not, and forget the nodes that it does not name."""
+        """Record the current configuration, committed or not, and forget the nodes outside it."""
         self._configuration = configuration
         for known in (self._reports, self._led_as, self.proofs, self.passed_on):
             for id in known.keys() - configuration.members:
                 del known[id]
 
     def settle(self, commit_index: int, committed: Configuration) -> bool:
-        """Stop counting entries that the cluster has caught up with; return whether anything has changed.
+        """Stop counting entries that the cluster has caught up with; return whether anything changed.
 
-        A member that lags behind receives configurations that are older than its entries. In a copy of the cluster they
-        have the addresses of the original, so merely another address in the log does not end an entry.
+        A lagging member receives configurations that are older than its entries. In a cloned cluster these hold the
+        original's addresses, so a different address in the log is not enough to retire an entry.
 
         Args:
             commit_index: the index up to which the log is committed and durable here, so that it survives a crash.
@@ -136,14 +136,14 @@ class AddressBook:
         for id, entry in before.items():
             address = committed.addresses.get(id)
             if id == self.member and self._started_elsewhere:
-                # After a return to an earlier address the log is right at first, and then has the address in between.
+                # After moving back to an earlier address, the log matches at first and then shows the interim one.
                 self.entries[id] = Entry(entry.address, address not in (entry.address, self.own))
             elif address in (entry.address, self._claimed(id)) or (is_current and id not in committed.members):
                 self.entries[id] = Entry(entry.address)
         return self.entries != before
 
     def hear(self, sender: str, address: str, incarnation: int, cluster: int, leads: bool = False) -> bool:
-        """Note a node's report, and whether it came with a leader's message; return whether hints may have changed."""
+        """Record a node's report, and whether it came from a leader; return whether hints may have changed."""
         if not address or (sender not in self._reports and len(self._reports) >= MAX_PEERS):
             return False
         before = self._report(sender)
@@ -161,7 +161,7 @@ class AddressBook:
         return self._report(member) is not None
 
     def hints(self, member: str) -> list[str]:
-        """Return the addresses to connect to and probe. They end with the proven one, if there is one."""
+        """Return the addresses to connect to and probe. The proven one, if any, is last."""
         report, incarnation = self._report(member), self._incarnation(member)
         passed = [proven[member] for proven in self.passed_on.values() if member in proven]
         found = [report.address if report else NOWHERE, self._listed(member)]
@@ -175,14 +175,14 @@ class AddressBook:
         return hints[-1:] if hints and self._is_proven(member, hints[-1]) else hints
 
     def proven(self) -> Proven:
-        """Return the proven addresses of the others, to pass on."""
+        """Return the proven addresses of the others, for relaying."""
         used = {id: address for id in self.proofs for address in self.addresses(id) if self._is_proven(id, address)}
         return {id: (self._incarnation(id), address) for id, address in used.items()}
 
     def namesake(self, member: str, message: Message) -> str | None:
-        """Return the address of the one node with this id that a message is for.
+        """Return which node should get a message, when several have used the same member id.
 
-        A refusal is for a node that was replaced. A vote is for whoever has asked: this member's log may be outdated.
+        A refusal goes to the replaced node. A vote goes to its requester, because this member's log may be outdated.
 
         Returns:
             `NOWHERE` if the message is for the member, at its `addresses`; None if it must not be sent.
@@ -198,13 +198,13 @@ class AddressBook:
         return NOWHERE
 
     def is_replaced(self, member: str) -> bool:
-        """Whether the last node that sent frames under a member's id has another disk than the member."""
+        """Whether the last node to send frames under this id has a different disk from the member's."""
         bound = self._configuration.incarnations.get(member, 0)
         return next(reversed(self._reports.get(member, {})), bound) not in (0, bound) and bound != 0
 
     @property
     def own(self) -> str:
-        """The address that this member reports. It does not take that of an earlier incarnation from the log."""
+        """The address that this member reports; never one that the log has for an earlier incarnation."""
         bound = self._configuration.incarnations.get(self.member, 0)
         is_earlier = bound != self.incarnation and 0 not in (bound, self.incarnation)
         listed = NOWHERE if is_earlier or self._started_elsewhere else self._listed(self.member)
@@ -227,7 +227,7 @@ class AddressBook:
         claims = {id: self._claimed(id) for id in configuration.members}
         claims = {id: at for id, at in claims.items() if at and at != configuration.addresses.get(id)}
         moves = {id: at for id, at in claims.items() if reached(id) == at}
-        # A member whose move is dropped keeps its old address, which another one may have moved to.
+        # If a move is dropped, the member keeps its old address, which another member may have moved to.
         while taken := [id for id, at in moves.items() if [*(configuration.addresses | moves).values()].count(at) > 1]:
             moves = {id: at for id, at in moves.items() if id not in taken}
         addresses = configuration.addresses | moves
@@ -241,7 +241,7 @@ class AddressBook:
         return Moved(changes, disputes)
 
     def _candidate(self, member: str, incarnation: int) -> str | None:
-        """Return where to send a vote, as `namesake` does. At any other disk it could elect a second leader."""
+        """Return where to send a vote, like `namesake`. Sent to any other incarnation, it could elect two leaders."""
         reports, addresses = self._reports.get(member, {}), self.addresses(member)
         proofs = self.proofs.get(member, {})
         if self._incarnation(member) in (0, incarnation):
@@ -254,7 +254,7 @@ class AddressBook:
         return NOWHERE if [report.address] == addresses else report.address
 
     def _listed(self, member: str) -> str:
-        """Return the entry or the configured address, never both: a copy of the cluster must not probe the original."""
+        """Return the entry or the configured address, never both: a cloned cluster must not probe the original."""
         entry = self.entries.get(member, Entry(NOWHERE))
         if entry.counts:
             return entry.address
@@ -263,9 +263,9 @@ class AddressBook:
         return self._configuration.addresses.get(member) or entry.address  # a restored log may have no addresses
 
     def _incarnation(self, member: str) -> int:
-        """Return the incarnation to look for: the bound one, or else the last that was heard; 0 if there is none.
+        """Return the incarnation to look for: the bound one, or else the last one heard from; 0 if there is none.
 
-        The leader is an exception: while this member catches up, its log may bind the id to an incarnation of long ago.
+        The leader is an exception: while this member catches up, its log may bind the id to an old incarnation.
         """
         if member == self.leader and member in self._led_as:
             return self._led_as[member]
@@ -285,6 +285,6 @@ class AddressBook:
         report = self._reports.get(member, {}).get(configuration.incarnations.get(member, -1))
         if report is None or not report.cluster or report.cluster != configuration.cluster:
             return NOWHERE
-        # Releases of the base level report the address of the bootstrap wherever they run, and answer no probes.
+        # Base-level releases report their bootstrap address wherever they run, and do not answer probes.
         may_repeat = configuration.feature_level == BASE_LEVEL and report.address == self._founding.get(member)
         return NOWHERE if may_repeat and not self._is_proven(member, report.address) else report.address

@@ -1,4 +1,4 @@
-"""Checks of arguments. Each returns the value in the form that the code uses, or raises an error."""
+"""Argument validation. Each function returns the normalized value or raises."""
 
 from __future__ import annotations
 
@@ -14,26 +14,14 @@ _LONGEST_S = sys.float_info.max
 
 
 def checked_timeout(timeout: object) -> float:
-    """Return a valid timeout in seconds.
-
-    Raises:
-        InvalidConfig: the timeout is not a finite number, or is negative.
-    """
+    """Return a timeout in seconds, or raise `InvalidConfig` if it is negative or not a finite number."""
     if isinstance(timeout, (int, float)) and not isinstance(timeout, bool) and 0 <= timeout <= _LONGEST_S:
         return timeout
     raise InvalidConfig("timeout", timeout, "a number of seconds, 0 or more")
 
 
 def as_bytes(field: str, given: object) -> bytes:
-    """Return a key or a value as bytes; a str stands for its UTF-8 bytes.
-
-    Args:
-        field: the name of the argument for the error: "key", "value" or "expected".
-        given: a str, bytes, bytearray or memoryview.
-
-    Raises:
-        OutOfBounds: it has another type, or is a str that UTF-8 cannot encode.
-    """
+    """Return a key or value as bytes, encoding a str as UTF-8; raise `OutOfBounds` for `field` if that fails."""
     if type(given) is bytes:
         return given
     if isinstance(given, str):
@@ -47,15 +35,10 @@ def as_bytes(field: str, given: object) -> bytes:
 
 
 def disjoint_groups(groups: Iterable[object], member: Callable[[object], str]) -> list[list[str]]:
-    """Return groups of nodes as lists of ids.
-
-    Args:
-        groups: each an iterable of nodes.
-        member: returns the id of a node, or raises an error.
+    """Return groups of nodes as lists of ids; `member` maps a node to its id.
 
     Raises:
         InvalidGroups: a group is not a list of nodes, or a node is in two groups.
-        Exception: any error that `member` raises.
     """
     parts = []
     taken: set[str] = set()

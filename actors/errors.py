@@ -8,10 +8,6 @@ from raft.errors import NoEffect, OutcomeUnknown, ProposalRefused, QuorateError,
 class NodeStopped(ProposalRefused):
     """The node is down; the request had no effect.
 
-    Args:
-        node: the node's id.
-        cause: the error that stopped it, in one line; None if it was killed or stopped.
-
     Attributes:
         node: the node's id.
         state: "down", followed by the cause if there is one.
@@ -29,13 +25,7 @@ class NodeStopped(ProposalRefused):
 
 
 class Unavailable(ProposalRefused):
-    """No node accepted the request in time. It had no effect, and it is safe to repeat it.
-
-    Args:
-        what: what did not happen in time.
-        timeout_s: the timeout, in seconds.
-        attempts: the last answer of each member that was asked, by id.
-        advice: what to check.
+    """No node accepted the request in time. It had no effect, and is safe to retry.
 
     Attributes:
         timeout_s: the timeout, in seconds.
@@ -56,9 +46,9 @@ class Unavailable(ProposalRefused):
 
 
 class SessionExpired(OutcomeUnknown):
-    """The client's session has ended, so the cluster no longer knows whether it applied the command.
+    """The client's session has expired, so the cluster no longer knows whether it applied the command.
 
-    The client does not repeat the command, because under a new session it could take effect a second time.
+    The client does not retry the command, because under a new session it could take effect a second time.
 
     Attributes:
         session: the id of the session.
@@ -74,12 +64,7 @@ class TookEffect(QuorateError):
 
 
 class ResultNotKept(TookEffect):
-    """The command was applied, but its result cannot be returned, because the cluster cannot store it for a retry.
-
-    Args:
-        problem: what is wrong with the result.
-        advice: what to do.
-    """
+    """The command was applied, but the cluster cannot store its result for retries, and so cannot return it."""
 
     def __init__(
         self,
@@ -105,7 +90,7 @@ class UnknownNode(UsageError):
 
 
 class AlreadyRunning(UsageError):
-    """The node runs already; this call is only for a node that is down.
+    """The node is already running; this call requires a node that is down.
 
     Attributes:
         node: the node's id.
@@ -117,7 +102,7 @@ class AlreadyRunning(UsageError):
 
 
 class NotRunning(UsageError):
-    """The node is down already, so it cannot be killed or stopped.
+    """The node is already down, so it cannot be killed or stopped.
 
     Attributes:
         node: the node's id.
@@ -136,7 +121,7 @@ class ClusterClosed(UsageError):
 
 
 class WrongThread(UsageError):
-    """A cluster or client was called from another thread or process than the one that made it; nothing was done.
+    """A cluster or client was used outside the thread or process that created it; nothing was done.
 
     Attributes:
         thread: the name of the calling thread; None in a forked process.
@@ -160,10 +145,10 @@ class InvalidGroups(UsageError):
 
 
 class NoMoreNodes(NoEffect):
-    """The cluster already has the largest allowed number of nodes; none was added.
+    """The cluster already has the maximum number of nodes; none was added.
 
     Attributes:
-        limit: that number.
+        limit: the maximum.
     """
 
     def __init__(self, limit: int) -> None:
@@ -196,7 +181,7 @@ class TakesNoSnapshots(UsageError):
 
 
 class NotKeyValue(UsageError):
-    """The cluster does not run the key-value store, but another state machine.
+    """The cluster runs a custom state machine, not the key-value store.
 
     Attributes:
         machine: the name of its class.
@@ -222,11 +207,7 @@ class NotWatchable(UsageError):
 
 
 class CommandRefused(ProposalRefused):
-    """The key-value store rejects a command or a query; nothing was changed.
-
-    Args:
-        problem: what is wrong with it.
-    """
+    """The key-value store rejected a command or query; nothing was changed."""
 
     def __init__(self, problem: str) -> None:
         super().__init__(f"the store rejects the request: {problem}; nothing was changed")
@@ -245,10 +226,10 @@ class LeaseExpired(ProposalRefused):
 
 
 class TooManyLeases(ProposalRefused):
-    """The store already has the largest allowed number of leases; none was granted.
+    """The store already has the maximum number of leases; none was granted.
 
     Attributes:
-        limit: that number.
+        limit: the maximum.
     """
 
     def __init__(self, limit: int) -> None:
@@ -259,7 +240,7 @@ class TooManyLeases(ProposalRefused):
 class Compacted(NoEffect):
     """The requested changes are gone: the store has compacted them, or was restored and never had them.
 
-    Read the present state, then watch from the next revision on.
+    Read the current state, then watch from the next revision.
 
     Attributes:
         revision: the first requested revision.

@@ -1,6 +1,6 @@
-"""Lists as people write them in settings and options."""
+"""Parses comma-separated lists in settings and options."""
 
 
 def parts(text: str) -> list[str]:
-    """Return the parts of a comma-separated list; there may be blanks around them, and a comma behind the last."""
+    """Split a comma-separated list, ignoring surrounding whitespace and empty items."""
     return [part for part in map(str.strip, text.split(",")) if part]

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class _Logger:
-    """Loguru's logger, imported at the first message: clients and commands seldom have one."""
+    """Loguru's logger, imported on first use: clients and commands rarely log anything."""
 
     _logger: Logger
 

@@ -1,6 +1,6 @@
-"""State machines of users: imported by name, created and checked, and wrapped for the core.
+"""Imports, creates and validates user state machines, and wraps them for the core.
 
-A user's machine applies commands. The core hands out entries of the log, and wants client sessions and snapshots.
+A user's machine applies commands. The core delivers log entries, and needs client sessions and snapshots.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _IN_PAIRS = (
 
 
 def import_machine(name: str) -> Callable[[], Any]:
-    """Import the class of a state machine, or a function that makes one, by its name.
+    """Import a state machine's class or factory function by name.
 
     Args:
         name: MODULE:NAME, as in `my_module:MyMachine`. The module may be installed or be in the working directory.
@@ -39,7 +39,7 @@ def import_machine(name: str) -> Callable[[], Any]:
         raise InvalidConfig("machine", name, "MODULE:NAME, as in actors:KeyValue or my_module:MyMachine")
     folder = str(Path.cwd())
     if folder not in sys.path:
-        sys.path.append(folder)  # last, so that no file there hides an installed module
+        sys.path.append(folder)  # last, so that no file there shadows an installed module
     try:
         module = importlib.import_module(module_name)
     except Exception as error:
@@ -58,7 +58,6 @@ def make_machine(factory: object) -> StateMachine:
 
     Raises:
         InvalidConfig: `factory` is not a class or function, or does not make a state machine.
-        Exception: any error that `factory` raises.
     """
     if not callable(factory):
         given = type(factory).__name__
@@ -87,8 +86,7 @@ def with_sessions(machine: StateMachine, limits: SessionLimits, wanted: SessionL
     """Wrap a user's state machine for the core: with client sessions, and with snapshots if it has methods for them.
 
     Args:
-        machine: the user's state machine.
-        limits: limits of client sessions that apply until the log sets others.
+        limits: the session limits that apply until the log sets others.
         wanted: limits that a leader writes to the log; the same when None.
     """
     if takes_snapshots(machine):
@@ -107,7 +105,7 @@ def declared_name(machine: object) -> str:
 
 
 def _has(machine: StateMachine, method: str) -> bool:
-    """Whether a machine has a method; data under its name does not count."""
+    """Whether a machine has a method; a non-callable attribute does not count."""
     return callable(getattr(machine, method, None))
 
 

@@ -1,7 +1,7 @@
-"""Tries the snapshots of a state machine before a member needs them, so that a mistake shows at once.
+"""Tests a state machine's snapshots at startup, so that bugs show before a member depends on them.
 
-Only classes are tried, each once in a process. Another factory may count its calls, or have one machine for each
-member. What is wrong is logged, and nothing is refused: a machine may work for long before it needs a snapshot.
+Only classes are tested, once per process: a factory function may count its calls, or hold one machine per member.
+Problems are logged rather than raised, because a machine can run for a long time before it needs a snapshot.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from actors.runtime.gevent_actor import describe
 from raft.machines.chunks import chunks_of
 
 PATIENCE_S = 0.1
-"""A machine that takes longer than this to make is not made again for a trial."""
+"""A machine that takes longer than this to construct is not tested."""
 
 _tried: WeakSet[type] = WeakSet()
 
 
 def try_snapshots(factory: object) -> None:
-    """Take a snapshot of a fresh machine, restore another one from it, and log if that fails or if they differ."""
+    """Snapshot a fresh machine, restore a second one from it, and log a warning if that fails or they differ."""
     if not isinstance(factory, type) or factory in _tried:
         return
     _tried.add(factory)
@@ -40,7 +40,7 @@ def _problem_of(factory: type) -> str:
             return ""
         other = make_machine(factory)
     except Exception:
-        return ""  # whoever makes the first machine of a member says why
+        return ""  # the error is reported when the member creates its own machine
     assert takes_snapshots(other)
     try:
         saved = b"".join(chunks_of(machine.snapshot()))
@@ -60,7 +60,7 @@ def _problem_of(factory: type) -> str:
 
 
 def _halves(content: bytes) -> Iterator[bytes]:
-    """Yield a content in two chunks: members divide it as they like."""
+    """Yield the content in two chunks, because members may split it anywhere."""
     middle = len(content) // 2
     for half in (content[:middle], content[middle:]):
         if half:

@@ -1,4 +1,4 @@
-"""Paths as people write them where no shell reads them: in files, variables and `--option=~/path`."""
+"""Expands paths where no shell does: in files, environment variables and `--option=~/path`."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import os
 
 
 def with_home(path: str) -> str:
-    """Return a path with the home directory in the place of a ~ at its beginning.
+    """Expand a leading ~ to the home directory.
 
-    It stays as it is if there is no such user, and if there is a file of this very name, which may have data.
+    The path is unchanged if there is no such user, or if a file with that literal name exists, since it may hold data.
     """
     return path if os.path.lexists(path) else os.path.expanduser(path)

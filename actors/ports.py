@@ -1,7 +1,7 @@
-"""The ports of a node actor, with types: `raft.driver.ports` as this runtime uses them.
+"""The typed ports of a node actor: `raft.driver.ports` as this runtime uses them.
 
 Storage and transport belong to a member and outlive its actor. They are opened with the actor's mailbox when it starts,
-and closed when it goes down. The timer is always the one in `runtime/timers.py`.
+and closed when it stops. The timer is always the one in `runtime/timers.py`.
 """
 
 from __future__ import annotations
@@ -17,20 +17,20 @@ from raft.snapshot import ChunkRequest, Snapshot
 
 
 class Clock(Protocol):
-    """A clock."""
+    """A monotonic clock."""
 
     def now_ms(self) -> int:
-        """Return the time in whole milliseconds since a fixed moment in the past; it never goes back."""
+        """Return whole milliseconds since an arbitrary fixed point."""
 
 
 class Transport(Protocol):
     """Connects one member with the others."""
 
     def open(self, mailbox: ActorRef[Any]) -> None:
-        """Begin to deliver messages for this member to `mailbox`."""
+        """Start delivering messages for this member to `mailbox`."""
 
     def send(self, messages: list[tuple[str, Message]]) -> None:
-        """Send a list of (receiver id, message). Messages may be lost, repeated or reordered. Never blocks."""
+        """Send a list of (receiver id, message). Messages may be lost, duplicated or reordered. Never blocks."""
 
     def close(self) -> None:
         """Stop delivering messages; may be called when not open."""
@@ -41,7 +41,7 @@ class Storage(Protocol):
 
     @property
     def incarnation(self) -> int:
-        """A random number that was drawn when the storage was made (contract M6); known after `load`."""
+        """A random id chosen when the storage was created, to detect a replaced disk (contract M6). Set by `load`."""
 
     def load(self) -> Restored:
         """Return the durable state; called before `open`."""
@@ -50,22 +50,22 @@ class Storage(Protocol):
         """Send reports to `mailbox`."""
 
     def write(self, write: Write) -> bool:
-        """Begin a write. Return True if it is durable already, and all earlier writes, too.
+        """Start a write. Return True if it and all earlier writes are already durable.
 
         Otherwise return False, and report `Persisted` when it is durable or `StorageBroke` if it fails.
         """
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
-        """Begin to store a snapshot; report `SnapshotSaved` when it is durable, but not during this call.
+        """Start storing a snapshot; report `SnapshotSaved` when it is durable, but not during this call.
 
-        If reading the content raises, keep nothing of it, and report `SnapshotAborted`.
+        If reading the content raises, discard the partial snapshot and report `SnapshotAborted`.
         """
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
-        """Store a piece of a leader's snapshot, which a later write installs. Offset 0 begins a new snapshot."""
+        """Store a chunk of a leader's snapshot, for a later write to install. Offset 0 starts a new snapshot."""
 
     def read_chunk(self, request: ChunkRequest) -> None:
-        """Begin to read a piece of a stored snapshot; report `ChunkRead`, but not during this call."""
+        """Start reading a chunk of a stored snapshot; report `ChunkRead`, but not during this call."""
 
     def read_snapshot(self, snapshot: Snapshot) -> Iterable[bytes]:
         """Return the content of a stored snapshot."""

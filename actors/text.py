@@ -1,7 +1,7 @@
-"""Escapes text from others before it is printed or logged: ids, addresses, keys, values and errors (contract A4).
+"""Escapes untrusted text before it is printed or logged: ids, addresses, keys, values and errors (contract A4).
 
-A terminal obeys escape sequences, and readers of lines, such as a log or systemd, take each line for a separate
-message. Escape text only where it leaves the process, never before: stored and compared text must stay unchanged.
+Terminals interpret escape sequences, and line-oriented readers such as systemd treat each line as a separate message.
+Escape text only where it leaves the process: stored and compared text must stay unchanged.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ TAB = "\t"
 
 
 def one_line(text: object) -> str:
-    r"""Return a text as one printable line; other characters are escaped as in Python, a line end as \n."""
+    r"""Return text as one printable line, escaping other characters as Python does: a newline becomes \n."""
     shown = str(text)
     if shown.isprintable():
         return shown
@@ -21,12 +21,12 @@ def one_line(text: object) -> str:
 
 
 def lines(text: str) -> str:
-    """Return a printable text that keeps its lines and tabs."""
+    """Escape unprintable characters, except newlines and tabs."""
     return LINE_END.join(TAB.join(map(one_line, line.split(TAB))) for line in text.split(LINE_END))
 
 
 def text_of(error: BaseException | None, form: Callable[[object], str] = str) -> str:
-    """Return the text of an error of any origin, in a form that UTF-8 can encode. Its own methods may raise."""
+    """Return the message of any exception as UTF-8-encodable text, even if its `__str__` raises."""
     try:
         return form(error).encode(errors="backslashreplace").decode()
     except Exception as failure:

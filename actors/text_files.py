@@ -1,4 +1,4 @@
-"""Text files as editors, spreadsheets and Windows save them: with a byte-order mark, in UTF-16, with any line ends."""
+"""Decodes text files as editors and Windows save them: with a byte-order mark, in UTF-16, with any line endings."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ import re
 from raft.errors import PortableError
 
 _MARK = "\ufeff"
-_UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)  # UTF-8 never has these bytes
-_MARKS = re.compile(f"^{_MARK}", re.MULTILINE)  # joined files have some in the middle
+_UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)  # these bytes never occur in UTF-8
+_MARKS = re.compile(f"^{_MARK}", re.MULTILINE)  # concatenated files have marks in the middle
 
 
 class NotText(PortableError, ValueError):
-    """A file is not text; the message says where, and what to do. It never repeats the content."""
+    """A file is not text; the message says where, and what to do. It never quotes the content."""
 
 
 def decoded(content: bytes) -> str:
-    r"""Return the text in a file without byte-order marks, with lines that end in \n.
+    r"""Decode a file, removing byte-order marks and normalizing line endings to \n.
 
     Raises:
         NotText: it is neither UTF-8 nor marked as UTF-16.
@@ -33,7 +33,7 @@ def decoded(content: bytes) -> str:
 
 
 def without_mark(line: bytes) -> bytes:
-    """Return a line of a file that is too long to be read at once, without a byte-order mark.
+    """Strip the byte-order mark from a line of a file that is read as a stream.
 
     Raises:
         NotText: the file is in UTF-16.

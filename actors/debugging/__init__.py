@@ -1,1 +1,1 @@
-"""What helps to find out why a member does what it does: its recent events, its insides, and blocks of its loop."""
+"""Debugging aids: a member's recent events, its internal state, and event loop stalls."""

@@ -1,4 +1,4 @@
-"""The last events of a node, for `quorate debug dump` and for the time after a crash."""
+"""A node's most recent events, for `quorate debug dump` and crash reports."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ MOST_EVENTS = 1000
 
 
 class FlightRecorder:
-    """Keeps the newest events; an `Observer`.
+    """An `Observer` that keeps the most recent events.
 
-    It asks only for events that are rare. Events of higher levels are there, too, while the log wants them.
+    It subscribes only to infrequent events. More verbose ones are included while the log level asks for them.
     """
 
     level = INFO
@@ -25,7 +25,7 @@ class FlightRecorder:
         self._events: deque[dict[str, Any]] = deque(maxlen=MOST_EVENTS)
 
     def observe(self, event: object) -> None:
-        """Add an event, without what users have stored."""
+        """Record an event, with user data redacted."""
         names = [name for name in getattr(type(event), "FIELDS", ()) if name != "node"]
         fields = {name: redacted(getattr(event, name)) for name in names}
         self._events.append({"at_ms": time.time_ns() // 1_000_000, "event": type(event).__name__, **fields})

@@ -1,4 +1,4 @@
-"""The insides of a node and the mailboxes of all actors, as JSON objects without what users have stored."""
+"""A node's internal state and all actor mailboxes, as JSON objects with user data redacted."""
 
 from __future__ import annotations
 
@@ -20,13 +20,7 @@ _PARTS = ("role", "log", "snapshots", "reads", "outbox", "eligibility", "disk_sp
 
 
 def of_node(node: Node, now_ms: int, alarm_ms: int | None) -> dict[str, Any]:
-    """Return the state of a node: its figures, what is under way to each follower, and its timers.
-
-    Args:
-        node: the node.
-        now_ms: the time on its clock.
-        alarm_ms: when its timer wakes it; None if it is not set.
-    """
+    """Return a node's fields, in-flight window per follower, and timers; `alarm_ms` is its next wake-up, if any."""
     leader = node.leading
     deadlines = {
         "alarm": alarm_ms,
@@ -47,7 +41,7 @@ def of_node(node: Node, now_ms: int, alarm_ms: int | None) -> dict[str, Any]:
 
 
 def of_actors() -> list[dict[str, Any]]:
-    """Return each running actor of this process, and how many messages of each kind wait in its mailbox."""
+    """Return the running actors of this process, with their queued messages counted by type."""
     return [
         {"actor": actor.actor_class.__name__, "urn": actor.actor_urn, "mailbox": actor.actor_inbox.kinds()}
         for actor in ActorRegistry.get_all()

@@ -1,9 +1,8 @@
-"""Reports when code has kept the event loop from running, and where that code is.
+"""Reports when and where code blocks the event loop.
 
-While the loop is blocked, a member sends no heartbeats and answers nobody. The loop notes when it stops waiting, and
-when it waits again. A thread looks at that from time to time, and takes the stack of what has been running for long.
-
-Each look costs an idle process as much as a heartbeat. So there are few until a first block shows that more are needed.
+While the loop is blocked, a member sends no heartbeats and answers no requests. The loop records when each iteration
+starts and ends. A thread polls that record, and captures the stack of a long-running iteration. In an idle process a
+poll costs as much as a heartbeat, so polling is slow until the first block is seen.
 """
 
 from __future__ import annotations
@@ -21,14 +20,14 @@ from actors.log import logger
 from actors.logging.stack import stack_of
 from actors.runtime.native_threads import NativeEvent
 
-LIMIT_S = 0.05  # shorter blocks do not count
-WARNS_S = 0.25  # from here on they are logged; a busy machine causes many shorter ones
-LOOK_S = LIMIT_S / 2  # so that there is a look at each block before it reaches the limit
-SELDOM_S = 0.8 * WARNS_S  # the same while there are no blocks; those that are logged are still seen
-AGAIN_S = 60.0  # for this time after a block another one is likely
-HANGS_S = 1.0  # after this time a block is reported although it has not ended
-SAME_S = 10.0  # blocks in the same function are reported once in this time
-MOST_PLACES = 5  # and those in others up to this number: on a machine that is overloaded they are everywhere
+LIMIT_S = 0.05  # shorter blocks are ignored
+WARNS_S = 0.25  # longer blocks are logged; a busy host causes many shorter ones
+LOOK_S = LIMIT_S / 2  # poll interval: every block is sampled before it reaches the limit
+SELDOM_S = 0.8 * WARNS_S  # poll interval while there are no blocks; still catches those that are logged
+AGAIN_S = 60.0  # how long to keep polling fast after a block
+HANGS_S = 1.0  # a block this long is reported before it ends
+SAME_S = 10.0  # blocks in the same function are reported once per this interval
+MOST_PLACES = 5  # functions reported per interval: an overloaded host blocks everywhere
 MOST_BLOCKS = 50
 
 
@@ -37,15 +36,15 @@ class LoopWatch:
 
     def __init__(self) -> None:
         self._since_s: float | None = None  # when the loop last stopped waiting; None while it waits
-        self._stack = (0.0, "")  # the stack of the block that began at this time
+        self._stack = (0.0, "")  # (start time, stack) of the last sampled block
         self._blocks: deque[dict[str, Any]] = deque(maxlen=MOST_BLOCKS)
-        self._reported: dict[str, tuple[float, int]] = {}  # by place: when it was last reported, and how often since
-        self._reports_s: deque[float] = deque([-math.inf] * MOST_PLACES, maxlen=MOST_PLACES)  # when they were made
+        self._reported: dict[str, tuple[float, int]] = {}  # by function: time of the last report, blocks since
+        self._reports_s: deque[float] = deque([-math.inf] * MOST_PLACES, maxlen=MOST_PLACES)  # times of recent reports
         self._blocked_s = -math.inf  # when the last block ended
         self._thread_id = threading.get_ident()
         self._over = NativeEvent()
         loop: Any = get_hub().loop
-        # Nothing of the loop runs between these two but its wait; `ClusterClock` does the same.
+        # Only the loop's wait runs between these two watchers; `ClusterClock` uses the same technique.
         self._before_waiting: Any = loop.prepare(ref=False, priority=loop.MINPRI)
         self._before_waiting.start(self._waits)
         self._after_waiting: Any = loop.check(ref=False, priority=loop.MAXPRI)
@@ -53,15 +52,15 @@ class LoopWatch:
         threading.Thread(target=self._look, name="loop watch", daemon=True).start()
 
     def blocks(self) -> list[dict[str, Any]]:
-        """Return the newest blocks as JSON objects, oldest first: when they ended, how long they were, and where."""
+        """Return recent blocks as JSON objects, oldest first: end time, duration and stack."""
         return list(self._blocks)
 
     def interval_s(self, now_s: float) -> float:
-        """Return how long the thread waits until it looks again."""
+        """Return the current poll interval."""
         return LOOK_S if now_s - self._blocked_s < AGAIN_S else SELDOM_S
 
     def close(self) -> None:
-        """Watch no more; may be called more than once."""
+        """Stop watching. Idempotent."""
         self._over.set()
         self._since_s = None
         for watcher in (self._before_waiting, self._after_waiting):
@@ -106,7 +105,7 @@ class LoopWatch:
     # In the thread
 
     def _look(self) -> None:
-        hanging_s = 0.0  # the beginning of the block that was last reported as not ended
+        hanging_s = 0.0  # start time of the last block reported while still in progress
         looked_s, worked_s = time.monotonic(), time.process_time()
         while not self._over.wait(self.interval_s(looked_s)):
             stood_s, looked_s = time.monotonic() - looked_s, time.monotonic()

@@ -1,4 +1,4 @@
-"""Shows objects without what users have stored: of all bytes only the size, and of unknown objects only the type."""
+"""Redacts user data: bytes are reduced to their size, and unknown objects to their type."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from raft.membership import Configuration
 from raft.messages import Message
 from raft.snapshot import Snapshot
 
-MOST_CHARACTERS = 300  # of a text
+MOST_CHARACTERS = 300  # per string
 _USER = re.compile(r"//[^/\s]*@")
 _PARTS = ("voters", "outgoing", "learners", "witnesses")
 
 
 def redacted(value: object) -> Any:
-    """Return a field of an event or of a message as a value for JSON."""
+    """Return a field of an event or message as a JSON value."""
     if value is None or isinstance(value, (int, float)):
         return value
     if isinstance(value, str):
@@ -37,12 +37,12 @@ def redacted(value: object) -> Any:
 
 
 def without_passwords(text: str) -> str:
-    """Return a text without the names and passwords in its URLs."""
+    """Mask the credentials of all URLs in a string."""
     return _USER.sub("//***@", text)
 
 
 def figures(thing: object) -> dict[str, Any]:
-    """Return the fields of an object of the core: numbers and words as they are, of collections only the size."""
+    """Return the fields of a core object: numbers and strings by value, collections by size."""
     names = [name for kind in type(thing).__mro__ for name in getattr(kind, "__slots__", ())]
     fields = {
         **{name: getattr(thing, name) for name in names if hasattr(thing, name)},
@@ -57,4 +57,4 @@ def _figure(value: object) -> Any:
         return redacted(value)
     if isinstance(value, (dict, list, set, frozenset, tuple)):
         return len(value)
-    return ...  # an object of its own, or bytes
+    return ...  # a nested object or bytes: omitted

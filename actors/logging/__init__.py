@@ -1,1 +1,1 @@
-"""The log of a process that only serves a member: its lines, their formats, and the thread that writes them."""
+"""The daemon's log: lines, formats, and the writer thread."""

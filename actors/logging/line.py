@@ -1,4 +1,4 @@
-"""One line of the log, and its formats: for people, for people with the most important fields, and as JSON."""
+"""A log line and its formats: human-readable, human-readable with key fields, and JSON."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from actors.text import one_line
 
-MOST_CHARACTERS = 4000  # of a message; an error of a state machine may have any length
+MOST_CHARACTERS = 4000  # per message; a state machine's error can be any length
 _SHOWN = ("term", "role", "index", "trace_id")
 _BOLD, _PLAIN = "\033[1m", "\033[0m"
 _COLORS = {"TRACE": "\033[36m", "DEBUG": "\033[34m", "WARNING": "\033[33m", "ERROR": "\033[31m", "CRITICAL": "\033[31m"}
@@ -19,10 +19,9 @@ class Line(NamedTuple):
     """One line of the log.
 
     Attributes:
-        time: when it was written.
-        level: its severity, in capitals.
-        message: its text, which is printable and has no line ends.
-        fields: more about it, by name; `node` is always among them.
+        level: the severity, in upper case.
+        message: printable text without newlines.
+        fields: structured context; always includes `node`.
         exception: the error that it reports, or empty.
         where: where that was raised, or empty.
     """
@@ -39,17 +38,17 @@ Format = Callable[[Line], str]
 
 
 def as_human(line: Line) -> str:
-    """Return a line for people: time, level, node and message."""
+    """Format a line as time, level, node and message."""
     return _human(line, f"{line.level: <7}")
 
 
 def as_colored(line: Line) -> str:
-    """Return the same with colors, for a terminal."""
+    """Like `as_human`, with terminal colors."""
     return _human(line, f"{_BOLD}{_COLORS.get(line.level, '')}{line.level: <7}{_PLAIN}")
 
 
 def as_text(line: Line) -> str:
-    """Return a line for people that ends with term, role, index and trace, each as name=value."""
+    """Like `as_human`, followed by term, role, index and trace id as name=value."""
     known = [f"{name}={one_line(line.fields[name])}" for name in _SHOWN if line.fields.get(name) is not None]
     return " ".join((as_human(line), *known))
 

@@ -1,7 +1,4 @@
-"""Brings into the log what others report.
-
-That is what the loggers of the standard library get, among them pykka's, warnings, and errors that nobody has caught.
-"""
+"""Redirects standard library logging (including pykka's), warnings and uncaught exceptions to the log."""
 
 from __future__ import annotations
 
@@ -19,13 +16,12 @@ _LEVELS = ("CRITICAL", "ERROR", "WARNING", "INFO")
 
 
 class _Forward(logging.Handler):
-    """Passes records of the standard library to the log."""
+    """Forwards standard library records to the log."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Log a record under the name of its logger."""
         try:
-            message = record.getMessage().strip()  # a warning ends with a line end
-        except Exception as error:  # the arguments do not fit the text; `logging` itself would print a traceback
+            message = record.getMessage().strip()  # warnings end with a newline
+        except Exception as error:  # arguments do not match the format; `logging` would print a traceback
             message = f"{record.msg} ({type(error).__name__} in its arguments)"
         exception = record.exc_info if record.exc_info and record.exc_info[0] is not None else None
         name = next((name for name in _LEVELS if record.levelno >= getattr(logging, name)), "DEBUG")
@@ -33,11 +29,7 @@ class _Forward(logging.Handler):
 
 
 def take_over(level: str) -> None:
-    """Let everything that this process reports come by the log. Call it in the thread of the event loop.
-
-    Args:
-        level: see `follow_level`.
-    """
+    """Redirect everything that this process reports to the log. Call it in the event loop's thread."""
     logging.basicConfig(handlers=[_Forward()], force=True)
     logging.captureWarnings(True)
     follow_level(level)
@@ -48,12 +40,12 @@ def take_over(level: str) -> None:
 
 
 def follow_level(level: str) -> None:
-    """Let the standard library's loggers make records from a level on: that of the log, in capitals."""
+    """Set the level of the standard library's loggers to that of the log, given in upper case."""
     logging.getLogger().setLevel("DEBUG" if level == "TRACE" else level)
 
 
 def let_go() -> None:
-    """Let the interpreter print errors that nobody catches, because the log is closed."""
+    """Restore the default handling of uncaught exceptions once the log is closed."""
     sys.excepthook = sys.__excepthook__
     threading.excepthook = threading.__excepthook__
     hub: Any = get_hub()
@@ -72,5 +64,5 @@ def _uncaught_in_thread(failure: threading.ExceptHookArgs) -> None:
 
 
 def _uncaught_in_greenlet(context: object, kind: type[BaseException], error: Any, traceback: Any) -> None:
-    # The context may show the arguments of a call, and so what users have stored.
+    # The context may include call arguments, and so user data.
     logger.opt(exception=(kind, error, traceback)).error("an unexpected error in a {}", type(context).__name__)

@@ -19,17 +19,15 @@ if TYPE_CHECKING:
     from loguru import Message
 
 STDERR = 2
-END_S = 2.0  # for writing the last lines, if the log is not read
+END_S = 2.0  # how long to wait for the last lines if the log is not being read
 
 
 class ProcessLog:
-    """Collects all that this process reports. There is one at a time.
+    """The process-wide log. Only one may exist at a time.
 
     Args:
         node: the id of the member, a field of every line.
-        level: the least severe level to log, in capitals.
-        format: of the lines.
-        descriptor: where to write.
+        level: the minimum level, in upper case.
 
     Attributes:
         position: returns the term, the role and the commit index of the member, for lines that have none of their own;
@@ -44,19 +42,18 @@ class ProcessLog:
         other_loggers.take_over(level)
 
     def set_level(self, level: str) -> None:
-        """Log from another level on."""
         earlier = self._handler
         self._handler = logger.add(self._take, level=level, format=_nothing, backtrace=False, diagnose=False)
         logger.remove(earlier)
         other_loggers.follow_level(level)
 
     def sum_up(self) -> None:
-        """Tell at once how often lines have repeated. Call it before the last line, so that it stays the last."""
+        """Flush the summaries of repeated lines. Call it before logging the final line, so that it stays last."""
         self._writer.sum_up()
 
     def close(self) -> None:
-        """Write what waits; give up soon if nobody reads it. What is logged later is lost. May be called again."""
-        with suppress(ValueError):  # somebody has removed all handlers
+        """Flush, giving up soon if the log is not being read. Later lines are lost. Idempotent."""
+        with suppress(ValueError):  # other code has removed all handlers
             logger.remove(self._handler)
         other_loggers.let_go()
         self._writer.close(END_S)
@@ -78,12 +75,12 @@ class ProcessLog:
 
 
 def _nothing(record: object) -> str:
-    """Format a line for loguru, which would otherwise add a traceback."""
+    """An empty format; loguru would otherwise append a traceback."""
     return ""
 
 
 def _trace_id() -> str | None:
-    """Return the id of the trace to which the current code belongs, if there is tracing and it belongs to one."""
+    """Return the id of the current trace, if any."""
     tracing = sys.modules.get("opentelemetry.trace")
     context = None if tracing is None else tracing.get_current_span().get_span_context()
     return f"{context.trace_id:032x}" if context is not None and context.is_valid else None

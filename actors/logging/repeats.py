@@ -1,4 +1,4 @@
-"""Sums up lines that repeat, so that one cause cannot fill the log."""
+"""Summarizes repeated lines, so that one problem cannot flood the log."""
 
 from __future__ import annotations
 
@@ -7,31 +7,31 @@ from itertools import takewhile
 
 from .line import Line
 
-SHOWN = 3  # of equal lines, this many are written at once
-TROUBLE = ("WARNING", "ERROR", "CRITICAL")  # of these, only the first
-AFTER_S = (10.0, 60.0, 600.0, 3600.0)  # from one sum to the next, while a line goes on
-NEWS_S = 60.0  # a line is written at once again after so long a silence
-MOST_KNOWN = 1000  # different lines that are remembered
+SHOWN = 3  # identical lines written before summarizing starts
+TROUBLE = ("WARNING", "ERROR", "CRITICAL")  # at these levels only the first line is written
+AFTER_S = (10.0, 60.0, 600.0, 3600.0)  # intervals between summaries while a line keeps repeating
+NEWS_S = 60.0  # after this much silence a line is written immediately again
+MOST_KNOWN = 1000  # distinct lines tracked
 
 
 @dataclass
 class _Known:
-    since_s: float  # the last sum, or the first line
+    since_s: float  # time of the last summary, or of the first line
     last_s: float
     shown: int
     newest: Line
-    more: int = 0  # since the last sum
+    more: int = 0  # repeats since the last summary
 
 
 class Repeats:
     """Decides which lines to write. Lines are equal if their level, message and exception are."""
 
     def __init__(self) -> None:
-        # By how long a line has gone on. In each part the one that is due first comes first.
+        # One dict per interval in `AFTER_S`, each ordered by due time.
         self._known: tuple[dict[tuple[str, str, str], _Known], ...] = tuple({} for _ in AFTER_S)
 
     def admit(self, line: Line, now_s: float) -> bool:
-        """Return whether to write a line; if not, `sums` will tell of it."""
+        """Return whether to write a line now; if not, `sums` reports it later."""
         key = (line.level, line.message, line.exception)
         known = next((part[key] for part in self._known if key in part), None)
         if known is None:
@@ -48,9 +48,9 @@ class Repeats:
         return False
 
     def sums(self, now_s: float, all: bool = False) -> list[Line]:
-        """Return a line for each one that has repeated and is due, or for all that have."""
+        """Return the summaries that are due, or all pending ones."""
         told = []
-        for stage in reversed(range(len(AFTER_S))):  # so that none is looked at twice
+        for stage in reversed(range(len(AFTER_S))):  # in reverse, so that no line is visited twice
             part = self._known[stage]
             later = self._known[min(stage + 1, len(AFTER_S) - 1)]
             due = takewhile(lambda each: all or now_s - each[1].since_s >= AFTER_S[stage], part.items())  # noqa: B023
@@ -64,7 +64,7 @@ class Repeats:
 
     @property
     def due_s(self) -> float | None:
-        """The time, on the clock of the arguments above, at which `sums` may have something; None if it has nothing."""
+        """When `sums` may next return something, on the caller's clock; None if nothing is tracked."""
         parts = zip(self._known, AFTER_S, strict=True)
         return min((next(iter(part.values())).since_s + after_s for part, after_s in parts if part), default=None)
 

@@ -1,4 +1,4 @@
-"""Stacks as one line: the innermost call first. They show places in the code, never values."""
+"""Formats stacks as one line, innermost call first. They show source locations, never values."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _OF_LIBRARIES = {*_OWN, "gevent", "greenlet", "pykka", *sys.stdlib_module_names}
 
 
 def stack_of(frame: FrameType | None) -> str:
-    """Return the calls that have led to a frame."""
+    """Format the stack that ends in a frame."""
     calls: list[str] = []
     while frame is not None and len(calls) < MOST_CALLS:
         calls.append(_call(frame.f_code, frame.f_lineno))
@@ -20,7 +20,7 @@ def stack_of(frame: FrameType | None) -> str:
 
 
 def raised_at(traceback: TracebackType | None) -> str:
-    """Return the calls through which an exception has passed."""
+    """Format a traceback."""
     calls = []
     while traceback is not None:
         calls.append(_call(traceback.tb_frame.f_code, traceback.tb_lineno))
@@ -29,14 +29,14 @@ def raised_at(traceback: TracebackType | None) -> str:
 
 
 def innermost(traceback: TracebackType) -> TracebackType:
-    """Return the call that has raised an exception."""
+    """Return the traceback entry where the exception was raised."""
     while traceback.tb_next is not None:
         traceback = traceback.tb_next
     return traceback
 
 
 def users_calls(traceback: TracebackType | None) -> list[TracebackType]:
-    """Return the calls in users' code through which an exception has passed, the outermost first."""
+    """Return the traceback entries that are in user code, outermost first."""
     calls = []
     while traceback is not None:
         module = str(traceback.tb_frame.f_globals.get("__name__", ""))

@@ -1,4 +1,4 @@
-"""Writes the log in a thread of its own. Who logs never waits, even if nobody reads the log or its disk hangs."""
+"""Writes the log in a separate thread, so that logging never blocks, even on an unread pipe or a stalled disk."""
 
 from __future__ import annotations
 
@@ -13,49 +13,43 @@ from typing import Any
 from .line import Format, Line
 from .repeats import Repeats
 
-MOST_LINES = 5000  # that wait to be written; more are dropped and counted
+MOST_LINES = 5000  # queue capacity; further lines are dropped and counted
 BATCH_BYTES = 64 * 1024
 
 
 class _Gap:
-    """Stands in the queue for lines that were dropped."""
+    """Marks the position of dropped lines in the queue."""
 
     def __init__(self) -> None:
         self.lines = 0
 
 
 class _Sum:
-    """Stands in the queue where all repeated lines are to be summed up."""
+    """Asks the thread to flush all summaries of repeated lines."""
 
 
 class _End(_Sum):
-    """Ends the thread."""
+    """Stops the thread."""
 
 
 class Writer:
-    """Writes lines to a file descriptor.
-
-    Args:
-        descriptor: of a file, a pipe or a terminal; it stays open.
-        format: turns a line into text.
-        node: the member, for lines of the writer itself.
-    """
+    """Writes lines to a file descriptor, which it never closes. `node` labels the writer's own lines."""
 
     def __init__(self, descriptor: int, format: Format, node: str) -> None:
         self._descriptor = descriptor
         self._format = format
         self._node = node
-        self._queue: SimpleQueue[Any] = SimpleQueue()  # `put` never waits
+        self._queue: SimpleQueue[Any] = SimpleQueue()  # `put` never blocks
         self._repeats = Repeats()
-        self._lock = threading.Lock()  # of the next one; held for an instant, and only while lines are dropped
+        self._lock = threading.Lock()  # guards `_gap`; held briefly, and only while lines are dropped
         self._gap: _Gap | None = None
-        self._unwritten = 0  # lines that the descriptor did not take
-        self._is_torn = False  # whether it took only the beginning of the last line
+        self._unwritten = 0  # lines lost to write errors
+        self._is_torn = False  # whether the last line was only partly written
         self._thread = threading.Thread(target=self._run, name="log", daemon=True)
         self._thread.start()
 
     def put(self, line: Line) -> None:
-        """Write a line soon; drop it if too many wait."""
+        """Queue a line, or drop it if the queue is full."""
         if self._queue.qsize() < MOST_LINES:
             self._queue.put(line)
             return
@@ -66,11 +60,11 @@ class Writer:
             self._gap.lines += 1
 
     def sum_up(self) -> None:
-        """Tell at once how often lines have repeated, so that the next line comes after that."""
+        """Flush the summaries of repeated lines before the next line."""
         self._queue.put(_Sum())
 
     def close(self, timeout_s: float) -> bool:
-        """Write what waits, for at most some seconds; return whether that has worked. Nothing may be put after it."""
+        """Flush and stop; return whether that finished in time. Do not call `put` afterwards."""
         self._queue.put(_End())
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
@@ -87,7 +81,7 @@ class Writer:
                 self._write(lines)
 
     def _next_items(self) -> list[Any]:
-        """Wait for the next items, or until a sum is due."""
+        """Wait for the next items, or until a summary is due."""
         due_s = self._repeats.due_s
         try:
             items = [self._queue.get(timeout=None if due_s is None else max(0.0, due_s - time.monotonic()))]
@@ -101,7 +95,6 @@ class Writer:
         return items
 
     def _lines(self, item: Any) -> list[Line]:
-        """Return the lines to write for an item."""
         now_s = time.monotonic()
         if isinstance(item, _Sum):
             return _at_once(self._repeats.sums(now_s, all=True))
@@ -121,11 +114,11 @@ class Writer:
     def _text(self, line: Line) -> str:
         try:
             return self._format(line)
-        except Exception as error:  # a field is an object of somebody else, which may raise anything
+        except Exception as error:  # fields can be arbitrary objects, which may raise anything
             return self._format(line._replace(fields={"node": self._node, "unprintable": type(error).__name__}))
 
     def _write(self, lines: list[Line]) -> None:
-        """Write lines. What the descriptor does not take is lost, and a later line says so."""
+        """Write lines. Those that fail are lost, and a later line reports how many."""
         if self._unwritten:
             missing = self._missing(self._unwritten, "the log's disk was full, or its pipe was closed")
             if self._put([missing]):
@@ -142,7 +135,7 @@ class Writer:
                 written = os.write(self._descriptor, left)
             except BlockingIOError:  # another process has made the same pipe or terminal non-blocking
                 select.select((), (self._descriptor,), ())
-            except OSError:  # the reader is gone, or the disk is full; nobody can be told yet
+            except OSError:  # the reader is gone or the disk is full; this cannot be reported yet
                 return min(len(lines), bytes(left).count(b"\n"))
             else:
                 self._is_torn = left[written - 1] != ord("\n")
@@ -151,7 +144,7 @@ class Writer:
 
 
 def _at_once(sums: list[Line]) -> list[Line]:
-    """Date lines by when they are written, since others have come after what they tell of."""
+    """Stamp summaries with the current time, so that the log stays in order."""
     return [line._replace(time=_now()) for line in sums]
 
 

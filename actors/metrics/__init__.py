@@ -1,1 +1,1 @@
-"""Metrics: `catalogue.py` names them, sources deliver their values, and sinks pass these on."""
+"""Metrics: `catalogue.py` defines them, sources provide their values, and sinks export them."""

@@ -1,6 +1,6 @@
-"""Every metric of a member: name, kind, unit, labels and meaning. `docs/metrics.md` is written from this table.
+"""Every metric of a member: name, kind, unit, labels and help text. `docs/metrics.md` is generated from this table.
 
-Where etcd has a metric of the same meaning, it has the same name after the prefix.
+Metrics with an etcd equivalent use etcd's name after the prefix.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ class Metric(NamedTuple):
     """One metric.
 
     Attributes:
-        name: without the prefix; its end names the unit, if it has one, and `_total` a counter.
+        name: without the prefix; ends with the unit, if any, and with `_total` for a counter.
         kind: `COUNTER`, `GAUGE` or `HISTOGRAM`.
-        meaning: one sentence.
-        labels: beside `NODE`.
-        buckets: the upper bounds of a histogram's buckets, without the last one, which has none.
+        meaning: the help text.
+        labels: in addition to `NODE`.
+        buckets: the upper bounds of a histogram's buckets, excluding +Inf.
     """
 
     name: str
@@ -39,7 +39,7 @@ class Metric(NamedTuple):
 
     @property
     def unit(self) -> str:
-        """The base unit, or an empty text for a plain number."""
+        """The base unit, or an empty string for a plain number."""
         last = self.name.removesuffix("_total").rpartition("_")[2]
         return last if last in ("seconds", "bytes") else ""
 

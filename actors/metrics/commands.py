@@ -1,6 +1,6 @@
-"""How long each command of a user's state machine takes, by its name.
+"""Times the commands of a user's state machine, by name.
 
-Only machines with a method `command_name` are measured, and only while there are metrics.
+Only machines with a `command_name` method are timed, and only if metrics are enabled.
 """
 
 from __future__ import annotations
@@ -17,21 +17,20 @@ from .registry import Histogram, Sample
 DURATION = "machine_command_duration_seconds"
 MOST_NAMES = 100  # each is a label, and costs a time series for every bucket
 MAX_NAME_LENGTH = 100  # a name is repeated in every line of its histogram
-OTHER = "other"  # the name of all further ones
+OTHER = "other"  # the label for all further names
 
 
 class CommandTimes:
-    """The durations of commands, over all starts of a node."""
+    """Command durations, accumulated across restarts of a node."""
 
     def __init__(self) -> None:
         self._by_name: dict[str, Histogram] = {}
 
     def measured(self, machine: StateMachine) -> StateMachine:
-        """Return a state machine that does the same, and whose commands are measured."""
+        """Wrap a state machine so that its commands are timed."""
         return _Measured(machine, self._observe) if callable(getattr(machine, "command_name", None)) else machine
 
     def samples(self) -> Iterator[Sample]:
-        """Yield the present values."""
         for name, durations in self._by_name.items():
             yield Sample(DURATION, durations, (name,))
 
@@ -45,7 +44,7 @@ class CommandTimes:
 
 
 class _Measured:
-    """A state machine with another `apply`; everything else is that of the machine."""
+    """Times `apply`, and delegates everything else to the machine."""
 
     def __init__(self, machine: Any, observe: Callable[[str, float], None]) -> None:
         self._machine = machine
@@ -67,4 +66,4 @@ class _Measured:
         try:
             return one_line(str(self._machine.command_name(command))[:MAX_NAME_LENGTH])
         except Exception:
-            return OTHER  # members without metrics go on, too
+            return OTHER  # must not fail: members without metrics would continue

@@ -19,12 +19,9 @@ PATIENCE_S = 1.0
 
 
 class DiskMetrics:
-    """Knows how much space a data directory takes, and how long its disk takes to sync; a `Source`.
+    """A `Source` for the size of a data directory and the sync latency of its disk.
 
-    A thread asks the disk, so a disk that hangs holds up nobody; then the figures are those of the last answer.
-
-    Args:
-        directory: the data directory.
+    Sizes are read in a thread, so a stalled disk does not block the event loop; the last known values are reported.
 
     Attributes:
         fsyncs: for `DirectoryStorage.fsyncs`.
@@ -37,7 +34,6 @@ class DiskMetrics:
         self._asking: AsyncResult[None] | None = None
 
     def samples(self) -> Iterator[Sample]:
-        """Yield the present values."""
         yield Sample("disk_wal_fsync_duration_seconds", self.fsyncs)
         if self._asking is None or self._asking.ready():
             self._asking = get_hub().threadpool.spawn(self._ask)
@@ -49,7 +45,7 @@ class DiskMetrics:
         try:
             files = {entry.name: entry.stat().st_blocks * BLOCK_BYTES for entry in os.scandir(self._directory)}
             disk = os.statvfs(self._directory)
-        except OSError:  # the directory does not exist yet, or a file was deleted meanwhile
+        except OSError:  # the directory does not exist yet, or a file was just deleted
             return
         self._sizes = {
             "disk_log_bytes": sum(size for name, size in files.items() if name == SPARE or number_of(name) is not None),

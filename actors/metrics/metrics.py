@@ -1,4 +1,4 @@
-"""The metrics of a cluster in this process, for its user."""
+"""The public interface to the metrics of an embedded cluster."""
 
 from __future__ import annotations
 
@@ -25,21 +25,20 @@ class Metrics:
             cluster.put("greeting", "hello")
             print(metrics.text())
 
-    It serves one cluster at a time. Counters go on when the next one uses it.
+    It serves one cluster at a time. Counters keep their values when the next cluster uses it.
 
     Args:
-        statsd: the address of a statsd daemon, as "host:port", to which to send the metrics every ten seconds, by UDP.
+        statsd: the address of a statsd daemon, as "host:port". Metrics are sent there over UDP every ten seconds.
         statsd_tags: whether to send labels as tags, which DogStatsD and the CloudWatch agent understand. By default
-            their values are parts of the names.
+            their values become part of the metric names.
         statsd_metrics: which metrics to send to statsd, as a list of names and patterns: "raft_term,disk_*".
-        node: the id of the only node in this process; empty if there may be more, which share the figures of the
-            process.
+        node: the id of the only node in this process; empty if several nodes share the process metrics.
 
     Raises:
-        InvalidConfig: `statsd` is not an address, or `statsd_metrics` has a name that no metric has.
+        InvalidConfig: `statsd` is not an address, or `statsd_metrics` names an unknown metric.
 
     Attributes:
-        registry: has all sources.
+        registry: all metric sources.
     """
 
     def __init__(
@@ -62,7 +61,7 @@ class Metrics:
         self._is_in_use = False
 
     def text(self) -> str:
-        """Return the present values in the text format of Prometheus; call it in the thread of the cluster."""
+        """Return the current values in Prometheus text format. Call it in the cluster's thread."""
         from .prometheus import exposition
 
         return exposition(self.registry)
@@ -70,7 +69,7 @@ class Metrics:
     # For the cluster
 
     def begin(self) -> None:
-        """Begin to measure and to send.
+        """Start measuring and sending.
 
         Raises:
             InvalidConfig: another cluster uses it.
@@ -83,27 +82,27 @@ class Metrics:
             self._statsd.begin()
 
     def end(self) -> None:
-        """Stop measuring and sending; harmless if it has not begun."""
+        """Stop measuring and sending; a no-op if not started."""
         self._is_in_use = False
         self._loop.end()
         if self._statsd is not None:
             self._statsd.close()
 
     def of_node(self, id: str) -> NodeMetrics:
-        """Return the metrics of a node, the same for all its starts."""
+        """Return the metrics of a node, which persist across its restarts."""
         if id not in self._nodes:
             self._nodes[id] = NodeMetrics()
             self.registry.add(id, self._nodes[id])
         return self._nodes[id]
 
     def of_disk(self, id: str, directory: Path) -> Histogram:
-        """Add the data directory of a node; return where to note how long its syncs take."""
+        """Add a node's data directory, and return the histogram for its sync latency."""
         disk = DiskMetrics(directory)
         self.registry.add(id, disk)
         return disk.fsyncs
 
     def forget(self, id: str) -> None:
-        """Remove a node that is gone for good."""
+        """Remove a node that has left the cluster."""
         self._nodes.pop(id, None)
         self.registry.remove(id)
 

@@ -1,8 +1,7 @@
 """The metrics of one node.
 
-Most are read from the node when somebody asks. What happens between two readings is counted from its events, which are
-few up to the level `INFO`, and once after each turn: a turn handles everything that has arrived, so under load it
-handles many commands.
+Most are read from the node on demand. The rest are counted from its events, which are infrequent up to level `INFO`,
+and once per batch of messages, which under load covers many commands.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ from .commands import CommandTimes
 from .registry import Histogram, Sample
 
 ROLES = ("follower", "pre-candidate", "candidate", "leader")
-MOST_BATCHES = 1024  # of which the time is taken at once; without a quorum there may be ever more
+MOST_BATCHES = 1024  # uncommitted batches being timed; without a quorum their number is unbounded
 
 # Events that are counted: the metric, and the field that is its label.
 _COUNTED: dict[type, tuple[str, str]] = {
@@ -50,7 +49,7 @@ _COUNTED: dict[type, tuple[str, str]] = {
     DownloadRefused: ("snapshot_refused_total", ""),
 }
 _TRANSFERS = "raft_leadership_transfers_total"
-# Counters begin at 0, where their labels are known in advance: an increase from nothing is none to Prometheus.
+# Counters with known labels start at 0: Prometheus sees no increase in a series that has just appeared.
 _FROM_ZERO = (
     *((name, ()) for name, field in _COUNTED.values() if not field),
     *(("raft_elections_total", (kind,)) for kind in ("pre-vote", "vote", "transfer")),
@@ -69,7 +68,7 @@ class Member(Protocol):
         """Return the status of the node."""
 
     def staleness_ms(self) -> int | None:
-        """Return how long ago the state machine was last known to have every committed entry."""
+        """Return the time since the state machine was last known to be up to date."""
 
     @property
     def committed(self) -> tuple[int, Configuration]:
@@ -77,19 +76,15 @@ class Member(Protocol):
 
     @property
     def machine_failures(self) -> int:
-        """How many exceptions the state machine has contained since the node started."""
+        """How many exceptions the state machine has caught since the node started."""
 
     @property
     def diverged(self) -> tuple[str, ...]:
-        """The members whose state differs, if this one leads."""
+        """The members whose state has diverged; known only to the leader."""
 
 
 class NodeMetrics:
-    """Counts what happens at a node, over all its starts; an `Observer` and a `Source`.
-
-    Attributes:
-        commands: measures the commands of its state machine.
-    """
+    """An `Observer` and `Source` whose counters persist across restarts of the node."""
 
     level = INFO
 
@@ -99,24 +94,24 @@ class NodeMetrics:
         self._leader_changes = 0
         self._leader: str | None = None
         self._proposals = 0
-        self._earlier_failures = 0  # of the state machine, before the last start
+        self._earlier_failures = 0  # state machine failures before the last restart
         self._batches = Histogram("raft_batch_entries")
         self._commits = Histogram("raft_commit_duration_seconds")
-        self._uncommitted: deque[tuple[int, float]] = deque(maxlen=MOST_BATCHES)  # last index, beginning of the turn
+        self._uncommitted: deque[tuple[int, float]] = deque(maxlen=MOST_BATCHES)  # (last index, batch start time)
         self._member: Member | None = None
         self._node: Node | None = None
-        self._first_index = 0  # the end of the log when the node started
-        self._last_index = 0  # the same after the last turn
+        self._first_index = 0  # the last log index when the node started
+        self._last_index = 0  # the last log index after the previous batch
 
     def begin(self, member: Member, node: Node) -> None:
-        """Follow a node that starts."""
+        """Attach to a node that is starting."""
         self._member = member
         self._node = node
         self._first_index = self._last_index = node.log.last_index
         self._uncommitted.clear()
 
     def end(self) -> None:
-        """The node has gone down: from now on there are only counters."""
+        """Detach from a stopped node; only counters are reported until it restarts."""
         self._earlier_failures = self._failures
         self._member = self._node = None
 
@@ -125,7 +120,6 @@ class NodeMetrics:
         return self._earlier_failures + (0 if self._member is None else self._member.machine_failures)
 
     def observe(self, event: object) -> None:
-        """Count an event of the node."""
         kind = type(event)
         if isinstance(event, RoleChanged):
             if event.leader is not None and event.leader != self._leader:
@@ -138,12 +132,7 @@ class NodeMetrics:
             self._counts[name, (getattr(event, field),) if field else ()] += 1
 
     def after_turn(self, node: Node, began_s: float) -> None:
-        """Take note of what a turn has added and committed.
-
-        Args:
-            node: the node.
-            began_s: when the turn began, by `time.monotonic`.
-        """
+        """Record what a batch appended and committed; `began_s` is its start, by `time.monotonic`."""
         log = node.log
         last_index = log.last_index
         uncommitted = self._uncommitted
@@ -164,7 +153,6 @@ class NodeMetrics:
                     self._commits.observe(now_s - uncommitted.popleft()[1])
 
     def samples(self) -> Iterator[Sample]:
-        """Yield the present values."""
         for (name, labels), count in self._counts.items():
             yield Sample(name, count, labels)
         yield Sample("server_leader_changes_seen_total", self._leader_changes)

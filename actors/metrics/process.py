@@ -29,21 +29,20 @@ def _version() -> str:
 
 
 class ProcessMetrics:
-    """Knows the figures of this process, as far as the system tells them; a `Source`."""
+    """A `Source` for the process metrics that the operating system provides."""
 
     def samples(self) -> Iterator[Sample]:
-        """Yield the present values."""
         used = resource.getrusage(resource.RUSAGE_SELF)
         yield Sample("build_info", 1, (_version(), sys.version.split()[0]))
         yield Sample("process_cpu_seconds_total", used.ru_utime + used.ru_stime)
         yield Sample("process_max_fds", resource.getrlimit(resource.RLIMIT_NOFILE)[0])
         try:
-            fields = (_PROC / "stat").read_text().rpartition(")")[2].split()  # from the third on, see proc(5)
+            fields = (_PROC / "stat").read_text().rpartition(")")[2].split()  # from field 3, see proc(5)
             pages = int((_PROC / "statm").read_text().split()[1])
             files = len(os.listdir(_PROC / "fd"))
-        except OSError:  # not Linux, or no descriptor is left
+        except OSError:  # not Linux, or out of file descriptors
             return
-        began_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")  # since the machine started
+        began_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")  # since boot
         yield Sample("process_start_time_seconds", time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + began_s)
         yield Sample("process_threads", int(fields[17]))
         yield Sample("process_resident_memory_bytes", pages * resource.getpagesize())
@@ -51,23 +50,22 @@ class ProcessMetrics:
 
 
 class LoopMetrics:
-    """Measures how late a timer of this thread's event loop would be, ten times a second; a `Source`.
+    """A `Source` for event loop lag: how late a timer that fires ten times a second would be.
 
-    There is no such timer, since it would wake an idle process. While the loop waits, any timer would be in time.
+    The timer is simulated, because a real one would wake an idle process. While the loop waits, the lag is zero.
     """
 
     def __init__(self) -> None:
         self._lags = Histogram("event_loop_lag_seconds")
         self._watchers: list[Any] = []
-        self._due_s = 0.0  # when the timer would ring next
+        self._due_s = 0.0  # when the timer would fire next
         self._since_s = 0.0  # when the loop last stopped waiting
 
     def begin(self) -> None:
-        """Begin to measure."""
         self._since_s = time.monotonic()
         self._due_s = self._since_s + EVERY_S
         loop: Any = get_hub().loop
-        # Nothing of the loop runs between these two but its wait; `ClusterClock` does the same.
+        # Only the loop's wait runs between these two watchers; `ClusterClock` uses the same technique.
         for watcher, action in (
             (loop.prepare(ref=False, priority=loop.MINPRI), self._waits),
             (loop.check(ref=False, priority=loop.MAXPRI), self._runs),
@@ -76,14 +74,13 @@ class LoopMetrics:
             self._watchers.append(watcher)
 
     def end(self) -> None:
-        """Stop measuring; harmless if it does not measure."""
+        """Stop measuring; a no-op if not started."""
         for watcher in self._watchers:
             watcher.stop()
             watcher.close()
         self._watchers.clear()
 
     def samples(self) -> Iterator[Sample]:
-        """Yield the present values."""
         yield Sample("event_loop_lag_seconds", self._lags)
 
     def _runs(self) -> None:

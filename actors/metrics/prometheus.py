@@ -1,4 +1,4 @@
-"""The text format of Prometheus."""
+"""The Prometheus text format."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from .registry import Histogram, Reading, Registry
 
 
 class _Families:
-    """The metrics as `prometheus_client` collects them."""
+    """Adapts a `Registry` to the collector interface of `prometheus_client`."""
 
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
 
     def collect(self) -> Iterator[Family]:
-        """Return each metric with all its samples: the format wants them together."""
+        """Group the samples by metric, as the format requires."""
         families: dict[str, Family] = {}
         for reading in self._registry.read():
             name, kind, meaning, *_ = reading.metric
@@ -29,7 +29,7 @@ class _Families:
 
 
 def exposition(registry: Registry) -> str:
-    """Return the present value of every metric."""
+    """Return the current value of every metric."""
     return generate_latest(_Families(registry)).decode()
 
 

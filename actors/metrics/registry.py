@@ -1,4 +1,4 @@
-"""Where metrics come together: sources tell their values when somebody reads, and not before."""
+"""The registry of metric sources, which are evaluated only when read."""
 
 from __future__ import annotations
 
@@ -11,14 +11,10 @@ from .catalogue import METRICS, Metric
 
 
 class Histogram:
-    """Counts values by size.
-
-    Args:
-        name: of its metric, which says the buckets.
+    """Counts observations in the buckets that the catalogue defines for the metric `name`.
 
     Attributes:
         counts: the number of values in each bucket; the last one has no upper bound.
-        sum: of all values.
     """
 
     __slots__ = ("_bounds", "counts", "sum")
@@ -29,23 +25,16 @@ class Histogram:
         self.sum = 0.0
 
     def observe(self, value: float, times: int = 1) -> None:
-        """Count a value, which was measured once or several times."""
         self.counts[bisect_left(self._bounds, value)] += times
         self.sum += value * times
 
     def cumulative(self) -> list[int]:
-        """Return for each bucket how many values are in it or below; the last number is that of all values."""
+        """Return the cumulative count of each bucket; the last is the total."""
         return list(accumulate(self.counts))
 
 
 class Sample(NamedTuple):
-    """The value of a metric at one moment.
-
-    Attributes:
-        name: of the metric, without the prefix.
-        value: a number or a histogram.
-        labels: the values of `Metric.labels`.
-    """
+    """The value of a metric at one moment. `name` has no prefix, and `labels` holds the values of `Metric.labels`."""
 
     name: str
     value: float | Histogram
@@ -53,14 +42,7 @@ class Sample(NamedTuple):
 
 
 class Reading(NamedTuple):
-    """A sample with what the catalogue says about it.
-
-    Attributes:
-        metric: the metric.
-        node: the member; empty for what all members in this process share.
-        value: a number or a histogram.
-        labels: the values of `Metric.labels`.
-    """
+    """A sample with its catalogue entry. `node` is empty for metrics that all members in this process share."""
 
     metric: Metric
     node: str
@@ -69,10 +51,10 @@ class Reading(NamedTuple):
 
 
 class Source(Protocol):
-    """Something that has metrics."""
+    """A provider of metrics."""
 
     def samples(self) -> Iterable[Sample]:
-        """Return the present values; may wait by gevent."""
+        """Return the current values; may yield to other greenlets."""
 
 
 class Registry:
@@ -82,12 +64,7 @@ class Registry:
         self._sources: dict[tuple[str, str], Source] = {}
 
     def add(self, node: str, source: Source) -> None:
-        """Add a source; it replaces an earlier one of the same class and member.
-
-        Args:
-            node: the member that it belongs to; empty if all members in this process share it.
-            source: the source.
-        """
+        """Add a source, replacing any of the same class and member. An empty `node` means the whole process."""
         self._sources[node, type(source).__name__] = source
 
     def remove(self, node: str) -> None:
@@ -95,7 +72,6 @@ class Registry:
         self._sources = {key: source for key, source in self._sources.items() if key[0] != node}
 
     def read(self) -> Iterator[Reading]:
-        """Yield the present value of each metric."""
         for (node, _), source in list(self._sources.items()):
             for name, value, labels in source.samples():
                 yield Reading(METRICS[name], node, value, labels)

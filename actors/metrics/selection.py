@@ -1,4 +1,4 @@
-"""Which metrics statsd gets. Some services behind it charge for each."""
+"""Selects the metrics sent to statsd, because some backends charge per metric."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class UnknownMetric(UsageError):
     """A name or a pattern matches no metric.
 
     Attributes:
-        bound: what is valid, in words that follow "must be".
+        bound: describes a valid value; completes the phrase "must be".
     """
 
     def __init__(self, unknown: str) -> None:
@@ -32,13 +32,10 @@ class UnknownMetric(UsageError):
 
 
 def selected(text: str) -> frozenset[str]:
-    """Return the names, as statsd gets them without `quorate.`, that match a list of names and patterns.
-
-    Args:
-        text: `raft_term,disk_*`; spaces around the commas do not matter.
+    """Return the statsd names, without `quorate.`, that match a list such as `raft_term,disk_*`.
 
     Raises:
-        UnknownMetric: a part of the list matches nothing.
+        UnknownMetric: an item matches nothing.
     """
     found: set[str] = set()
     for pattern in (part.strip() for part in text.split(",")):

@@ -1,8 +1,8 @@
-"""Sends the metrics to a statsd daemon, by UDP.
+"""Sends the metrics to a statsd daemon over UDP.
 
-A counter is sent as its increase since the last time, and so is the number of values in a histogram; their mean is a
-gauge. Statsd has no labels. By default their values are parts of the name, `quorate.raft_term.n1`; as tags they follow
-the value, as DogStatsD and the CloudWatch agent read them: `quorate.raft_term:3|g|#node:n1`.
+Counters and histogram counts are sent as increments; a histogram's mean is sent as a gauge. Statsd has no labels, so by
+default label values become part of the name: `quorate.raft_term.n1`. With tags, they use the format of DogStatsD and
+the CloudWatch agent: `quorate.raft_term:3|g|#node:n1`.
 """
 
 from __future__ import annotations
@@ -21,18 +21,17 @@ from .catalogue import COUNTER, NODE, PREFIX
 from .registry import Histogram, Reading, Registry
 from .selection import ALL, selected
 
-EVERY_S = 10.0  # the interval at which statsd passes on what it has
-LAST_S = 1.0  # for sending the last values
+EVERY_S = 10.0  # statsd's flush interval
+LAST_S = 1.0  # timeout for the final send
 PACKET_BYTES = 1432  # fits into one Ethernet frame
-_NOT_IN_NAMES = re.compile("[^A-Za-z0-9_-]+")  # statsd would take it for punctuation, or drop it
+_NOT_IN_NAMES = re.compile("[^A-Za-z0-9_-]+")  # statsd would treat these as syntax, or drop them
 _NOT_IN_TAGS = re.compile("[^A-Za-z0-9_.-]+")
 
 
 class StatsdSink:
-    """Sends the metrics again and again until it is closed.
+    """Sends the metrics periodically until closed.
 
     Args:
-        registry: the metrics.
         host, port: the address of the daemon. The name is looked up each time, since the daemon may move.
         tags: whether to send labels as tags.
         names: the names to send, see `selected`; all by default.
@@ -49,11 +48,10 @@ class StatsdSink:
         self._sending: gevent.Greenlet[[], None] | None = None
 
     def begin(self) -> None:
-        """Begin to send."""
         self._sending = gevent.spawn(self._run)
 
     def close(self) -> None:
-        """Send the last values, and stop; harmless if it does not send."""
+        """Send the final values and stop; a no-op if not started."""
         if self._sending is not None:
             self._sending.kill(block=False)
             self._sending = None
@@ -61,17 +59,17 @@ class StatsdSink:
                 gevent.with_timeout(LAST_S, self.send, timeout_value=None)
 
     def send(self) -> None:
-        """Send the present values once.
+        """Send the current values once.
 
         Raises:
-            OSError, UnicodeError: the name of the host is unknown.
+            OSError, UnicodeError: the host name cannot be resolved.
         """
         with closing(_client_of(*self._address)) as client, client.pipeline() as packets:
             for reading in self._registry.read():
                 labels, tags = self._labels(reading)
                 for name, value in self._stats(reading, labels + tags):
                     if name in self._names:
-                        # The public methods know no tags.
+                        # The public methods do not support tags.
                         packets._send_stat(f"{PREFIX.strip('_')}.{name}{labels}", f"{value}{tags}", 1)
 
     def _run(self) -> None:
@@ -80,7 +78,7 @@ class StatsdSink:
             try:
                 self.send()
                 was_found = True
-            except Exception as error:  # also of a source: one failure is no reason to fall silent for good
+            except Exception as error:  # including a source's: one failure must not stop all future sends
                 if was_found:
                     logger.warning("cannot send metrics to statsd at {}:{}: {}", *self._address, error)
                 was_found = False
@@ -96,7 +94,7 @@ class StatsdSink:
             if count:
                 yield f"{name}_count", f"{count:.15g}|c"
                 yield f"{name}_mean", f"{total / count:.6g}|g"
-        elif metric.kind == COUNTER and metric.unit != "seconds":  # some daemons cut off the fraction of a counter
+        elif metric.kind == COUNTER and metric.unit != "seconds":  # some daemons truncate counters to integers
             increase = self._increase(f"{name}{labels}", value)
             if increase:
                 yield name, f"{increase:.15g}|c"
@@ -104,7 +102,7 @@ class StatsdSink:
             yield name, f"{float(value):.15g}|g"
 
     def _labels(self, reading: Reading) -> tuple[str, str]:
-        """Return the values of the labels as the end of a name, and as tags; one of the two is empty."""
+        """Return the label values as (name suffix, tags); one of the two is empty."""
         labels = [(NODE, reading.node), *zip(reading.metric.labels, reading.labels, strict=True)]
         given = [(label, value) for label, value in labels if value]
         if not self._tags:
@@ -113,15 +111,15 @@ class StatsdSink:
         return "", f"|#{tags}" if tags else ""
 
     def _increase(self, key: str, value: float) -> float:
-        """Return by how much a number has grown since it was last sent; it begins anew with its node."""
+        """Return the increase since the last send, allowing for a reset when the node restarts."""
         last = self._sent.get(key, 0.0)
         self._sent[key] = value
         return value - last if value >= last else value
 
 
 def _client_of(host: str, port: int) -> StatsClient:
-    """Return a client. It gets an address, since it would hold up the event loop while it looks up a name."""
-    host.encode("idna")  # gevent logs what else than an unknown name its threads raise
+    """Return a client. The name is resolved here, because the client's own lookup would block the event loop."""
+    host.encode("idna")  # fail early: gevent would log a UnicodeError raised in its resolver thread
     family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)[0]
     client = StatsClient(address[0], port, maxudpsize=PACKET_BYTES, ipv6=family == socket.AF_INET6)
     client._sock.setblocking(False)  # the network may be slower than the event loop

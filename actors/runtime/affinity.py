@@ -1,8 +1,8 @@
-"""The thread and process in which a cluster or client lives.
+"""Binds a cluster or client to the thread and process that created it.
 
-A forked process starts with a copy of everything, including the event loop, whose descriptors it shares with its
-parent. If that loop ran on, copies of the parent's nodes would write to the same files, and take events from the
-parent's loop. So the child abandons the copied loop, and its thread gets a new one.
+A forked child inherits the event loop, and shares its descriptors with the parent. If that loop kept running, copies of
+the parent's nodes would write to the same files and steal events from the parent. So the child abandons the inherited
+loop and gets a new one.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from greenlet import greenlet
 from actors.errors import WrongThread
 
 _process = object()  # differs in every process
-_open: set[Home] = set()  # of clusters and clients, in all threads
-_abandoned: list[Any] = []  # the hubs of parents; they would run once more if they were collected
+_open: set[Home] = set()  # open clusters and clients, in all threads
+_abandoned: list[Any] = []  # hubs inherited from parents; garbage collection would run them once more
 
 
 class Home:
-    """The thread and process in which something was made.
+    """The thread and process in which an object was created.
 
     Args:
         what: "cluster" or "client", for error messages.
@@ -43,12 +43,12 @@ class Home:
 
     @property
     def is_forked(self) -> bool:
-        """Whether the caller is in a fork of the process in which it was made."""
+        """Whether the caller is in a fork of the owning process."""
         return self._process is not _process
 
     @property
     def is_here(self) -> bool:
-        """Whether the caller is in the thread and process in which it was made."""
+        """Whether the caller is in the owning thread and process."""
         return self._process is _process and main_greenlet() is self.thread
 
     def check(self) -> None:
@@ -59,17 +59,17 @@ class Home:
             raise WrongThread(threading.current_thread().name, self._what)
 
     def leave(self) -> None:
-        """Report that nothing of it runs any longer; may be called again."""
+        """Record that the object has shut down. Idempotent."""
         _open.discard(self)
 
 
 if not monkey.is_module_patched("threading"):
-    # gevent takes the thread that imports it first for the main one. Only the loop of that one hears of Ctrl-C.
+    # gevent assumes that the first thread to import it is the main thread, and delivers Ctrl-C only to its loop.
     gevent.hub.MAIN_THREAD_IDENT = threading.main_thread().ident  # type: ignore[attr-defined]
 
 
 def main_greenlet() -> Any:
-    """Return the greenlet in which this thread began, the root of all its other greenlets.
+    """Return the root greenlet of this thread.
 
     It identifies the thread. `threading` does not if the program uses gevent's monkey-patching: then it returns a
     different thread for each greenlet.
@@ -81,21 +81,21 @@ def main_greenlet() -> Any:
 
 
 def this_process() -> object:
-    """Return an object that stands for this process; a fork has another one."""
+    """Return a token that identifies this process; it differs after a fork."""
     return _process
 
 
 def _take_over(abandoned: Any, fresh: Any) -> None:
-    """Let a fresh hub run a copied loop, from which all is removed that the greenlets of the parent wait for."""
+    """Hand an inherited loop to a new hub, after removing the parent's watchers and callbacks."""
     loop = fresh.loop
     loop.reinit()
     callback: Any = type(loop.run_callback(int))
     watcher: Any = type(loop.timer(0)).__mro__[-2]  # the last one is `object`
-    for each in gc.get_objects():  # the loop has no list of them
+    for each in gc.get_objects():  # the loop does not list its watchers
         if isinstance(each, callback) or (isinstance(each, watcher) and each.loop is loop):
             each.stop()
         elif isinstance(each, greenlet) and each.parent is abandoned:
-            each.parent = fresh  # continues there when it is ended
+            each.parent = fresh  # where control goes when it is killed
 
 
 def _begin_in_child() -> None:
@@ -105,7 +105,7 @@ def _begin_in_child() -> None:
     is_inhabited = any(home.thread is main for home in _open)
     _open.clear()
     if not is_inhabited:
-        return  # gevent is used by others only, who may call gevent.reinit
+        return  # only other code uses gevent, and it may call gevent.reinit itself
     abandoned: Any = get_hub()
     _abandoned.append(abandoned)
     if abandoned.loop.default and monkey.is_module_patched("subprocess"):
@@ -117,7 +117,7 @@ def _begin_in_child() -> None:
     fresh.parent = main
     set_hub(fresh)
     if current is not main:
-        current.parent = fresh  # continues there when it ends
+        current.parent = fresh  # where control goes when it exits
 
 
 os.register_at_fork(after_in_child=_begin_in_child)

@@ -1,9 +1,9 @@
-"""The background thread: it runs an event loop of its own, so that what lives there works whatever other threads do.
+"""The background thread: a separate event loop that keeps running whatever other threads do.
 
     background.call(lambda: client.get("greeting"))
 
-Each process has at most one. It starts when it is first needed, and ends with the process. Clients that several threads
-share keep their connections there, and clusters can live there. A fork begins without it, and starts its own.
+Each process has at most one, started on first use. It holds the connections of clients that are shared between threads,
+and can host clusters. A forked child starts its own.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from .native_threads import LONGEST_WAIT_S, new_lock, start_thread
 
 T = TypeVar("T")
 
-END_S = 1.0  # the longest time that the end of the process waits for the thread
+END_S = 1.0  # how long process exit waits for the thread
 
 
 class Late(TimedOut, PortableError):
-    """A function in the background thread has not ended in time.
+    """A function in the background thread timed out.
 
     Attributes:
-        has_begun: whether it has begun. If not, it never will: something else blocks the thread.
+        has_begun: whether it started. If not, it never will: something else is blocking the thread.
     """
 
     def __init__(self, timeout: float | None, has_begun: bool) -> None:
@@ -46,17 +46,12 @@ class Late(TimedOut, PortableError):
 def call(function: Callable[[], T], timeout: float | None = None) -> T:
     """Run a function in the background thread, and return its result or raise its error.
 
-    The function runs in a greenlet of its own, and may wait by gevent. The caller waits until it has ended. If the
-    caller's thread uses gevent, its other greenlets run meanwhile. If the caller is interrupted, for example by Ctrl-C,
-    the function ends where it waits. In the background thread itself this just calls the function.
-
-    Args:
-        function: takes no arguments.
-        timeout: seconds to wait; no limit when None.
+    The function runs in its own greenlet and may make gevent calls that block. If the caller's thread uses gevent, its
+    other greenlets run in the meantime. If the caller is interrupted, for example by Ctrl-C, the function is killed at
+    its next wait. In the background thread itself, this simply calls the function.
 
     Raises:
-        Late: there was no result in time. The function ends where it waits.
-        Exception: any error of the function.
+        Late: there was no result within `timeout` seconds. The function is killed at its next wait.
     """
     thread = _running()
     if thread.is_here():
@@ -73,16 +68,16 @@ def call(function: Callable[[], T], timeout: float | None = None) -> T:
         try:
             raise work.error
         finally:
-            del work  # its error refers to this frame
+            del work  # break the reference cycle through the traceback
     result: T = work.result
     return result
 
 
 def spawn(function: Callable[[], object]) -> Stop:
-    """Start a function in the background thread, in a greenlet of its own. Errors that it raises are printed.
+    """Start a function in the background thread, in its own greenlet. Errors that it raises are printed.
 
     Returns:
-        A function that ends it where it waits. Any thread may call that, more than once.
+        A thread-safe, idempotent function that kills it.
     """
     thread = _running()
     work = _Work(function, None)
@@ -97,7 +92,7 @@ def is_here() -> bool:
 
 def waits_by_gevent() -> bool:
     """Whether a caller in this thread lets other greenlets run while it waits."""
-    # In a patched program each "thread" is a greenlet, and blocking would stop all of them.
+    # In a monkey-patched program each "thread" is a greenlet, and blocking would stop them all.
     return get_hub_if_exists() is not None or monkey.is_module_patched("threading")
 
 
@@ -105,14 +100,14 @@ class _Alarm(Protocol):
     """Lets one thread wait for another."""
 
     def ring(self) -> None:
-        """End the wait; called once, by the other thread."""
+        """Wake the waiter; called once, by the other thread."""
 
     def wait(self, timeout: float | None) -> bool:
-        """Wait for the ring; return False if the time is up."""
+        """Wait for `ring`; return False on timeout."""
 
 
 class _BlockingAlarm:
-    """Blocks the thread that waits."""
+    """Blocks the waiting thread."""
 
     def __init__(self) -> None:
         self._lock = new_lock()
@@ -141,10 +136,10 @@ class _GeventAlarm:
         try:
             return bool(self._rung.wait(timeout))
         finally:
-            self._bell.ref = False  # a caller who has given up does not keep its loop running
+            self._bell.ref = False  # a caller that has given up must not keep its loop alive
 
     def _on_ring(self) -> None:
-        self._bell.close()  # only here: a ring must always find it open
+        self._bell.close()  # only here, so that `ring` never finds it closed
         self._rung.set()
 
 
@@ -161,7 +156,7 @@ class _Work:
         self._untaken = [None]
 
     def take(self) -> bool:
-        """Return True to the first that calls this, and False to all others. The function runs only if it is `_run`."""
+        """Return True to the first caller only. The function runs only if that caller is `_run`."""
         try:
             self._untaken.pop()
         except IndexError:
@@ -170,7 +165,7 @@ class _Work:
 
     @property
     def alarm(self) -> _Alarm:
-        """Rings when the function has ended."""
+        """Signaled when the function has finished."""
         assert self._alarm is not None
         return self._alarm
 
@@ -178,7 +173,7 @@ class _Work:
         self._greenlet = gevent.spawn(self._run)
 
     def stop(self) -> None:
-        if self._greenlet is not None:  # an interrupt may come just before `start` was ordered
+        if self._greenlet is not None:  # an interrupt may come just before `start` was queued
             self._greenlet.kill(block=False)
 
     def _run(self) -> None:
@@ -200,9 +195,9 @@ class _Thread:
     def __init__(self) -> None:
         self._orders: deque[Callable[[], object]] = deque()
         self._hub: Any = None
-        self._bell: Any = None  # rung by other threads when there are orders
+        self._bell: Any = None  # signaled by other threads when they queue a call
         self._is_over: Any = None
-        self._problem: BaseException | None = None  # the reason why there is no event loop
+        self._problem: BaseException | None = None  # why the event loop could not be created
         self._started, self._ended = new_lock(), new_lock()
         self._started.acquire()
         self._ended.acquire()
@@ -212,16 +207,15 @@ class _Thread:
             raise self._problem
 
     def is_here(self) -> bool:
-        """Whether the caller runs in this thread."""
         return get_hub_if_exists() is self._hub
 
     def do(self, order: Callable[[], object]) -> None:
-        """Call a function in the event loop of the thread, after all earlier ones; it must not wait."""
+        """Queue a call on the thread's event loop. Calls run in order, and must not block."""
         self._orders.append(order)
         self._bell.send()
 
     def end(self) -> None:
-        """End the thread, and wait for it unless something blocks it."""
+        """Stop the thread, and wait briefly for it to exit."""
         self.do(self._is_over.set)
         self._ended.acquire(timeout=END_S)
 
@@ -246,7 +240,7 @@ class _Thread:
 
 _thread: _Thread | None = None
 _starting = new_lock()
-_abandoned: list[_Thread | None] = []  # those of parent processes; their greenlets must not be collected
+_abandoned: list[_Thread | None] = []  # inherited from parent processes; their greenlets must not be collected
 
 
 def _running() -> _Thread:
@@ -268,9 +262,9 @@ def _begin_in_child() -> None:
 
 
 def _end() -> None:
-    # A thread that still ran greenlets when Python ends could crash the process.
+    # A thread that is still running greenlets at interpreter shutdown could crash the process.
     global _thread
-    thread, _thread = _thread, None  # whoever comes later at the end gets another one, and does not wait in vain
+    thread, _thread = _thread, None  # later exit handlers get a new thread instead of hanging
     if thread is not None:
         thread.end()
 

@@ -1,10 +1,10 @@
-"""pykka actors on gevent: the loop of each actor is a greenlet.
+"""pykka actors on gevent: each actor's loop is a greenlet.
 
-pykka leaves three things to a runtime: the future, the inbox and the start of the loop. They use gevent's own
-primitives here, so programs need no monkey-patching. All actors live in the thread of their gevent hub.
+A pykka runtime provides three things: the future, the inbox and a way to start the loop. These use gevent's own
+primitives, so programs need no monkey-patching. All actors live in the thread of their gevent hub.
 
-In one *turn* an actor handles all messages that have arrived, one by one, and then calls `on_drained` once. Work that
-many messages can share, such as a disk write, belongs there: draining the inbox makes a batch.
+An actor handles all queued messages as one batch (a *turn*), and then calls `on_drained` once. Work that many messages
+can share, such as a disk write, belongs there.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ from .references import BareRef
 T = TypeVar("T")
 ExcInfo = tuple[type[BaseException] | None, BaseException | None, TracebackType | None]
 
-MAX_TURN_MESSAGES = 4096  # the most messages in one turn, so that a flooded actor lets the others run
-MAX_TURN_S = 0.01  # after this time a turn takes no more messages, and leaves what can wait to the next one
+MAX_TURN_MESSAGES = 4096  # per batch, so that a flooded actor lets others run
+MAX_TURN_S = 0.01  # after this long a batch takes no more messages, and defers non-urgent work
 
 
 class _NoValue(Timeout, TimedOut):
@@ -47,25 +47,22 @@ class _NoValue(Timeout, TimedOut):
 class GeventFuture(Future[T]):
     """A value that may come later. Waiting for it lets other greenlets run."""
 
-    # Initial values, on the class: there may be very many futures, and setting these on each would cost time.
+    # Class-level defaults: futures are numerous, and initializing each one would be slow.
     _is_set = False
     _value: Any = None
     _error: BaseException | None = None
-    _waiting: list[Waiter[Any]] | None = None  # made when somebody first waits
+    _waiting: list[Waiter[Any]] | None = None  # created by the first waiter
     _when_done: Callable[[BaseException | None], object] | None = None
-    _get_hook: Any = None  # of pykka; only a future with a hook needs `Future.__init__`
+    _get_hook: Any = None  # pykka's; only a future with a hook needs `Future.__init__`
 
     def __init__(self) -> None:
-        """Begin without a value."""
+        """Skip `Future.__init__`; see `_get_hook`."""
 
     def get(self, *, timeout: float | None = None) -> Any:
         """Wait for the value.
 
-        Args:
-            timeout: seconds to wait; without a limit when None.
-
         Raises:
-            pykka.Timeout, TimedOut: there was no value after `timeout` seconds. It is both.
+            pykka.Timeout, TimedOut: there was no value after `timeout` seconds. The error is an instance of both.
             Exception: an exception was set instead of a value.
         """
         if self._get_hook is not None:
@@ -77,22 +74,11 @@ class GeventFuture(Future[T]):
         return self._value
 
     def set(self, value: Any = None) -> None:
-        """Set the value and wake all waiting greenlets.
-
-        Raises:
-            queue.Full: the future is set already.
-        """
+        """Set the value and wake all waiters; raise `queue.Full` if the future is already set."""
         self._settle(value, None)
 
     def set_exception(self, exc_info: ExcInfo | None = None) -> None:
-        """Set an exception, which `get` will raise.
-
-        Args:
-            exc_info: as `sys.exc_info()` returns it; the exception that is being handled when None.
-
-        Raises:
-            queue.Full: the future is set already.
-        """
+        """Set the exception that `get` raises, by default the one being handled; raise `queue.Full` if already set."""
         error_type, error, traceback = sys.exc_info() if exc_info is None else exc_info
         if error is None:
             assert error_type is not None, "there is no exception to set"
@@ -100,28 +86,20 @@ class GeventFuture(Future[T]):
         self._settle(None, error.with_traceback(traceback))
 
     def answer(self, error: Exception | None, value: Any) -> None:
-        """Set the reply to a request: the error if there is one, else the value.
-
-        Raises:
-            queue.Full: the future is set already.
-        """
+        """Set the error if there is one, else the value; raise `queue.Full` if the future is already set."""
         self._settle(value, None if error is None else error.with_traceback(None))
 
     def set_get_hook(self, func: Any) -> None:
-        """Let `func(timeout)` make the value when `get` is first called.
-
-        Raises:
-            queue.Full: the future is set already.
-        """
+        """Let `func(timeout)` compute the value on the first `get`; raise `queue.Full` if already set."""
         if self._is_set or self._get_hook is not None:
             raise queue.Full
         super().__init__()
         super().set_get_hook(func)
 
     def when_done(self, action: Callable[[BaseException | None], object]) -> None:
-        """Call `action` with the exception, or None, when the future is set; at once if it is set already.
+        """Call `action` with the exception, or None, when the future is set; immediately if it already is.
 
-        The code that sets the future makes the call, so `action` must neither wait nor raise. A future has one action.
+        The code that sets the future makes the call, so `action` must neither block nor raise. A future has one action.
         """
         if self._is_set:
             action(self._error)
@@ -129,8 +107,8 @@ class GeventFuture(Future[T]):
             self._when_done = action
 
     def _wait(self, timeout: float | None) -> bool:
-        """Wait until there is a value; return False if the time is up."""
-        # The same as with an event and a timeout of gevent, in half the time: every blocking call waits here.
+        """Wait for a value; return False on timeout."""
+        # Equivalent to a gevent event with a timeout, but twice as fast; every blocking call waits here.
         hub = get_hub()
         waiter: Waiter[Any] = Waiter(hub)
         if self._waiting is None:
@@ -139,10 +117,10 @@ class GeventFuture(Future[T]):
         waiting.append(waiter)
         timer: Any = None
         if timeout is not None:
-            timer = hub.loop.timer(timeout, priority=-1)  # after a stall, answers that have arrived come first
+            timer = hub.loop.timer(timeout, priority=-1)  # after a stall, replies win over the timeout
             timer.start(waiter.switch, None, update=True)
         try:
-            if not self._is_set:  # by another thread, meanwhile
+            if not self._is_set:  # another thread may have just set it
                 waiter.get()
         finally:
             waiting.remove(waiter)
@@ -167,10 +145,10 @@ class GeventFuture(Future[T]):
 
 
 class GeventInbox:
-    """The messages that an actor has not handled yet, oldest first: bare ones, and envelopes of pykka.
+    """An actor's FIFO queue of bare messages and pykka envelopes.
 
     Attributes:
-        may_wait: returns whether a message may wait for the next one, so that it does not wake the actor.
+        may_wait: returns whether a message can be queued without waking the actor.
     """
 
     def __init__(self) -> None:
@@ -196,15 +174,14 @@ class GeventInbox:
         return self._items.popleft()
 
     def empty(self) -> bool:
-        """Whether the inbox is empty."""
         return not self._items
 
     def wait(self) -> None:
-        """Let the other greenlets run, at least once and until there is a message."""
+        """Yield to other greenlets at least once, and until there is a message."""
         if self._items:
             gevent.sleep(0)
             return
-        # The same as a gevent event, but for a single greenlet and therefore quicker; this runs in every turn.
+        # Like a gevent event, but for a single greenlet and so faster; this runs for every batch.
         self._waiting = getcurrent()
         try:
             get_hub().switch()
@@ -212,7 +189,7 @@ class GeventInbox:
             self._waiting = None
 
     def kinds(self) -> dict[str, int]:
-        """Return how many messages of each kind wait."""
+        """Count the queued messages by type."""
         messages = [item.message if type(item) is Envelope else item for item in self._items]
         return dict(Counter(type(message).__name__ for message in messages))
 
@@ -239,7 +216,7 @@ class GeventActor(Actor):
 
     actor_inbox: GeventInbox
     _greenlet: gevent.Greenlet[[], None] | None = None
-    _until_s = math.inf  # when the current turn should end
+    _until_s = math.inf  # deadline of the current batch
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         """Create the actor; `start` or `spawn` starts it."""
@@ -265,14 +242,14 @@ class GeventActor(Actor):
         self.actor_inbox.put_all(messages)
 
     def on_drained(self) -> None:
-        """Do the work that the messages of a turn share; called once per turn, after the last message."""
+        """Do the work that a batch of messages shares; called once, after its last message."""
 
     def is_late(self) -> bool:
-        """Return whether the turn has lasted so long that what can wait should wait for the next one."""
+        """Whether the batch has run long enough that non-urgent work should be deferred."""
         return time.monotonic() > self._until_s
 
     def on_undelivered(self, message: Any) -> None:
-        """Handle a message from `tell` that the actor has not handled before it stopped."""
+        """Handle a message from `tell` that was still queued when the actor stopped."""
 
     def on_failure(
         self,
@@ -293,7 +270,7 @@ class GeventActor(Actor):
             self._greenlet.kill(block=False)
 
     def join(self, timeout: float) -> None:
-        """Wait until the loop of a stopped actor has ended, for at most `timeout` seconds."""
+        """Wait up to `timeout` seconds for a stopped actor's loop to exit."""
         if self._greenlet is not None:
             self._greenlet.join(timeout)
 
@@ -330,7 +307,7 @@ class GeventActor(Actor):
             until_s = self._until_s = time.monotonic() + MAX_TURN_S
             for taken in range(min(len(inbox), MAX_TURN_MESSAGES)):
                 if taken and time.monotonic() > until_s:
-                    break  # the next turn takes the rest
+                    break  # the next batch takes the rest
                 item = inbox.get()
                 if type(item) is not Envelope:
                     self.on_receive(item)
@@ -390,10 +367,10 @@ class GeventActor(Actor):
 
 
 def describe(error: BaseException | None, *, with_text: bool = True) -> str:
-    """Describe an exception in one line: its type, its text, its notes, and where it was raised.
+    """Describe an exception in one line: type, message, notes and source location.
 
-    If it has passed through users' code, all calls there are listed, the innermost first, and none in libraries.
-    Text and notes may quote users' data; `with_text=False` leaves them out.
+    If it passed through user code, those frames are listed, innermost first, and library frames are omitted. The
+    message and notes may quote user data; `with_text=False` leaves them out.
     """
     text = f"{type(error).__name__}: {text_of(error)}" if with_text else type(error).__name__
     traceback = None if error is None else error.__traceback__

@@ -1,4 +1,4 @@
-"""gevent's event loop as clients use it."""
+"""The `Loop` implementation for gevent."""
 
 from __future__ import annotations
 
@@ -17,66 +17,54 @@ from .loop import Event, Lock, Loop, Outcome, Stop, run
 
 T = TypeVar("T")
 
-_READABLE = 1  # the event as libev numbers it
+_READABLE = 1  # libev's EV_READ
 
 
 class GeventLoop(Loop):
-    """gevent's event loop of the current thread. The functions passed to it as callbacks must not wait."""
+    """The current thread's gevent loop. Callbacks must not block."""
 
     async def sleep(self, seconds: float) -> None:
-        """See `Loop`."""
         gevent.sleep(seconds)
 
     def event(self) -> Event:
-        """See `Loop`."""
         return GeventEvent()
 
     async def wait(self, event: GeventEvent, timeout: float | None) -> bool:
-        """See `Loop`."""
         return bool(event.wait(timeout))
 
     def lock(self) -> Lock:
-        """See `Loop`."""
         return BoundedSemaphore(1)
 
     async def acquire(self, lock: BoundedSemaphore, timeout: float) -> bool:
-        """See `Loop`."""
-        # First without waiting: with a timeout of 0, gevent reports even a free semaphore as taken.
+        # Try without blocking first: with a timeout of 0, gevent reports even a free semaphore as taken.
         return lock.acquire(blocking=False) or lock.acquire(timeout=timeout)
 
     def future(self) -> Outcome:
-        """See `Loop`."""
         return GeventFuture()
 
     async def outcome(self, future: GeventFuture[Any], timeout: float | None) -> Any:
-        """See `Loop`."""
         return future.get(timeout=timeout)
 
     async def run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
-        """See `Loop`. The function waits by gevent itself, so others run meanwhile."""
+        """Call the function directly: it yields to other greenlets by itself."""
         return function(*arguments)
 
     def call_soon(self, call: Callable[[], None]) -> Stop:
-        """See `Loop`."""
         stop: Stop = get_hub().loop.run_callback(call).stop
         return stop
 
     def call_later(self, seconds: float, call: Callable[[], None]) -> Stop:
-        """See `Loop`."""
         return _started(get_hub().loop.timer(seconds), call, update=True)
 
     def watch(self, descriptor: int, call: Callable[[], None]) -> Stop:
-        """See `Loop`."""
         return _started(get_hub().loop.io(descriptor, _READABLE), call)
 
     def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
-        """See `Loop`."""
-        # The greenlet itself creates the coroutine, so killing it before it runs leaves no coroutine that never ran.
+        # Create the coroutine inside the greenlet, so that an early kill leaves no un-awaited coroutine.
         greenlet: Any = gevent.spawn(lambda: run(function()))
         return partial(greenlet.kill, block=False)
 
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
-        """See `Loop`."""
         loop = get_hub().loop
 
         def call(function: Callable[[], object]) -> None:
@@ -86,7 +74,6 @@ class GeventLoop(Loop):
         return call
 
     def report(self, error: Exception) -> None:
-        """See `Loop`."""
         get_hub().handle_error(self, type(error), error, error.__traceback__)
 
 

@@ -1,8 +1,8 @@
-"""The event loop as clients use it. It lets the same client code run on gevent and on asyncio.
+"""The event loop interface that lets the same client code run on gevent and on asyncio.
 
-Every function that waits is a coroutine, and waits by the methods here. On asyncio such coroutines are awaited as
-usual. On gevent each method blocks its greenlet and returns the result, so the coroutine never suspends: `run` starts
-it and it runs to its end. This costs a blocking call nothing.
+Every function that waits is a coroutine, and waits through the methods here. On asyncio these coroutines are awaited as
+usual. On gevent each method blocks its greenlet and returns the result, so the coroutine never suspends: `run` drives
+it to completion in one step.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ T = TypeVar("T")
 
 Stop = Callable[[], object]  # cancels a call or a watch; may be called once, even after the call was made
 
-# Ctrl-C may come after a coroutine was created and before it was started. That deserves no warning.
+# Ctrl-C can arrive between creating a coroutine and starting it, which does not deserve a warning.
 warnings.filterwarnings(
     "ignore", "coroutine .* was never awaited", RuntimeWarning, r"(actors|quorate|transport_zmq)\.", append=True
 )
@@ -62,12 +62,12 @@ class Tasks(ABC):
 
     @property
     def now_s(self) -> Callable[[], float]:
-        """A function that returns the loop's time in seconds; it never goes back."""
+        """A function that returns the loop's monotonic time in seconds."""
         return time.monotonic
 
     @abstractmethod
     async def sleep(self, seconds: float) -> None:
-        """Wait for some seconds while others run."""
+        """Sleep while other tasks run."""
 
     @abstractmethod
     def event(self) -> Event:
@@ -87,20 +87,11 @@ class Tasks(ABC):
 
     @abstractmethod
     def future(self) -> Outcome:
-        """Return a new outcome, to be answered later."""
+        """Return a new, unresolved `Outcome`."""
 
     @abstractmethod
     async def outcome(self, future: Any, timeout: float | None) -> Any:
-        """Wait for an outcome and return its value.
-
-        Args:
-            future: the outcome.
-            timeout: seconds to wait.
-
-        Raises:
-            TimedOut: there was no outcome in time.
-            Exception: the error that was set.
-        """
+        """Wait for an `Outcome`, and return its value or raise its error; raise `TimedOut` after `timeout` seconds."""
 
     @abstractmethod
     def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
@@ -108,16 +99,16 @@ class Tasks(ABC):
 
 
 class Loop(Tasks):
-    """A whole event loop. Use it only from its own thread."""
+    """A complete event loop. Not thread-safe."""
 
     async def run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
-        """Call a function that may take long, while others run, and return its result."""
+        """Call a blocking function while other tasks run, and return its result."""
         return await self.in_thread(function, *arguments)
 
     async def in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
-        """Call a function in a thread of its own, and return its result.
+        """Call a function in a new thread, and return its result.
 
-        In a pool, a few functions that block for long would hold up all others, and the end of the program.
+        With a pool, a few long-blocking functions would hold up all others, as well as process exit.
         """
         outcome = self.future()
         call = self.from_threads()
@@ -131,7 +122,7 @@ class Loop(Tasks):
             call(partial(outcome.answer, problem, result))
 
         start_thread(work)
-        found: T = await self.outcome(outcome, LONGEST_WAIT_S)  # without a limit, gevent would believe in a deadlock
+        found: T = await self.outcome(outcome, LONGEST_WAIT_S)  # with no timeout, gevent would report a deadlock
         return found
 
     @abstractmethod
@@ -148,7 +139,7 @@ class Loop(Tasks):
 
     @abstractmethod
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
-        """Return a function by which other threads call functions on this loop. After its end they are not called."""
+        """Return a function with which other threads schedule calls on this loop; dropped once the loop is gone."""
 
     @abstractmethod
     def report(self, error: Exception) -> None:
@@ -156,13 +147,13 @@ class Loop(Tasks):
 
 
 class _Gevent:
-    """gevent's event loop, imported when it is used: not every client runs on it."""
+    """gevent's event loop, imported lazily: not every client runs on it."""
 
     def __getattr__(self, name: str) -> Any:
         from .gevent_loop import GeventLoop
 
         found = getattr(GeventLoop(), name)
-        if name != "now_s":  # the clock may be replaced meanwhile
+        if name != "now_s":  # not cached: the clock may be replaced
             self.__dict__[name] = found
         return found
 
@@ -171,7 +162,7 @@ GEVENT: Loop = _Gevent()  # type: ignore[assignment]
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that waits by gevent, and return its result."""
+    """Run a coroutine that blocks on gevent instead of suspending, and return its result."""
     try:
         coroutine.send(None)
     except StopIteration as end:

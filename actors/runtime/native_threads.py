@@ -1,8 +1,8 @@
-"""Threads, locks and queues of the operating system, whether or not the program uses gevent's monkey-patching.
+"""Operating system threads, locks and queues, with or without gevent's monkey-patching.
 
-After `gevent.monkey.patch_all()` the module `threading` makes greenlets. Some work needs a real thread all the same: a
-disk must not stop the event loop. Programs may patch before or after the import of this module, so each function looks
-the original up when it is called. They import gevent for nobody: commands do without it.
+After `gevent.monkey.patch_all()`, `threading` creates greenlets. Some work still needs a real thread: a slow disk must
+not block the event loop. Programs may patch before or after importing this module, so each function looks up the
+original when called. Nothing here imports gevent, because commands run without it.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Protocol
 
-LONGEST_WAIT_S = 1e6  # locks accept no wait of more than some centuries, nor an infinite one
+LONGEST_WAIT_S = 1e6  # locks reject infinite and very large timeouts
 
 
 class NativeLock(Protocol):
     """A lock that blocks the whole thread."""
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
-        """Take the lock; return False if `timeout` seconds were not enough."""
+        """Acquire the lock; return False on timeout."""
 
     def release(self) -> None:
         """Release the lock; any thread may do that."""
@@ -30,12 +30,12 @@ class NativeLock(Protocol):
 
 
 def start_thread(function: Callable[..., object], *arguments: Any) -> None:
-    """Call a function in a new thread, which does not keep the process from ending."""
+    """Call a function in a new daemon thread."""
     original("_thread", "start_new_thread")(function, arguments)
 
 
 def new_lock() -> NativeLock:
-    """Return a lock that is free."""
+    """Return an unpatched lock."""
     lock: NativeLock = original("_thread", "allocate_lock")()
     return lock
 
@@ -52,7 +52,7 @@ def original(module: str, name: str) -> Any:
 
 
 class NativeEvent:
-    """An event for which one thread at a time waits, blocked as a whole."""
+    """An event that blocks the whole thread. It supports one waiter at a time."""
 
     def __init__(self) -> None:
         self._is_set = False
@@ -60,19 +60,18 @@ class NativeEvent:
         self._lock.acquire()
 
     def set(self) -> None:
-        """Set the event, and wake the thread that waits."""
         if not self._is_set:
             self._is_set = True
             self._lock.release()
 
     def clear(self) -> None:
-        """Reset the event; nobody may wait meanwhile."""
+        """Reset the event; no thread may be waiting."""
         if self._is_set:
             self._is_set = False
             self._lock.acquire()
 
     def wait(self, seconds: float) -> bool:
-        """Wait until the event is set, for at most some seconds; return whether it is."""
+        """Wait for the event; return False on timeout."""
         if self._lock.acquire(timeout=seconds):
             self._lock.release()
             return True

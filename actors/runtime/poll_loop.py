@@ -1,6 +1,6 @@
-"""An event loop for a thread that has no other. It runs only while its owner waits, and needs no library.
+"""A minimal event loop with no dependencies, which runs only while its owner waits.
 
-Commands use it, because importing gevent takes longer than a command takes to run.
+Commands use it, because importing gevent takes longer than running a command.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _Call = Callable[[], None]
 
 
 class PollLoop(CoroutineTasks, Loop):
-    """Makes the calls that are due whenever its owner waits.
+    """Runs due callbacks whenever its owner waits.
 
     When the owner calls a coroutine that waits, the loop runs until the wait is over. Spawned coroutines wait
     concurrently.
@@ -36,28 +36,24 @@ class PollLoop(CoroutineTasks, Loop):
         self._watched: dict[int, _Call] = {}
         self._runs_call = False
         self._from_threads: deque[Callable[[], object]] = deque()
-        self._bell: tuple[int, int] | None = None  # a pipe that threads write to, which wakes the loop
+        self._bell: tuple[int, int] | None = None  # a pipe through which other threads wake the loop
 
     def call_soon(self, call: _Call) -> Stop:
-        """See `Loop`."""
         entry = [call]
         self._ready.append(entry)
         return entry.clear
 
     def call_later(self, seconds: float, call: _Call) -> Stop:
-        """See `Loop`."""
         entry = [call]
         heapq.heappush(self._timers, (time.monotonic() + seconds, next(self._numbers), entry))
         return entry.clear
 
     def watch(self, descriptor: int, call: _Call) -> Stop:
-        """See `Loop`."""
         self._watched[descriptor] = call
         self._poll.register(descriptor, select.POLLIN)
         return partial(self._unwatch, descriptor)
 
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
-        """See `Loop`."""
         if self._bell is None:
             self._bell = os.pipe()
             self.watch(self._bell[0], self._take_from_threads)
@@ -70,21 +66,18 @@ class PollLoop(CoroutineTasks, Loop):
         return call
 
     def report(self, error: Exception) -> None:
-        """See `Loop`."""
         import traceback
 
         traceback.print_exception(error)
 
     def call_next(self, call: _Call) -> None:
-        """See `CoroutineTasks`."""
         self.call_soon(call)
 
     def call_after(self, seconds: float, call: _Call) -> Stop:
-        """See `CoroutineTasks`."""
         return self.call_later(seconds, call)
 
     def block_on(self, wait: Wait) -> bool:
-        """Run the loop until a wait is over, and return True. If the loop already runs, return False at once."""
+        """Run the loop until the wait is over and return True; return False if called from inside the loop."""
         if self._runs_call:
             return False
         while not wait.is_over:
@@ -92,7 +85,7 @@ class PollLoop(CoroutineTasks, Loop):
         return True
 
     def _turn(self) -> None:
-        """Wait for the next event or timer, and make the calls that are due."""
+        """Wait for the next event or timer, and run the callbacks that are due."""
         for descriptor, _ in self._poll.poll(self._left_ms()):
             if descriptor in self._watched:
                 self._call([self._watched[descriptor]])

@@ -18,11 +18,7 @@ class BareRef(ActorRef[Actor]):
     """A reference to an actor whose inbox takes envelopes and bare messages."""
 
     def tell(self, message: Any) -> None:
-        """Send a message without waiting for a reply.
-
-        Raises:
-            pykka.ActorDeadError: the actor has stopped.
-        """
+        """Send a message without waiting for a reply; raise `pykka.ActorDeadError` if the actor has stopped."""
         if self.actor_stopped.is_set():
             raise ActorDeadError(f"{self} not found")
         self.actor_inbox.put(Envelope(message) if isinstance(message, _PYKKA) else message)

@@ -1,8 +1,8 @@
-"""Makes Ctrl-C interrupt the program and not a node, while a cluster is open.
+"""Makes Ctrl-C interrupt the program rather than a node, while a cluster is open.
 
-Python raises `KeyboardInterrupt` in the code that runs at the moment. If many greenlets share a thread, that is usually
-a node or the event loop: the node would die, and its error would be printed. Between `hold` and `release` the current
-turn ends first, and then the main greenlet gets the exception.
+Python raises `KeyboardInterrupt` in whatever code is running. When many greenlets share a thread, that is usually a
+node or the event loop, so the node would die with a traceback. Between `hold` and `release`, the current batch finishes
+first, and then the main greenlet gets the exception.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ _on_its_way: Any = None  # a pending call that will interrupt the main greenlet
 
 
 def hold() -> bool:
-    """Make Ctrl-C interrupt only the main greenlet, until `release` has been called as often as this.
+    """Make Ctrl-C interrupt only the main greenlet, until the matching `release`.
 
     Returns:
-        True if it does; call `release` only then. False outside the main thread, and if the program already handles
-        Ctrl-C in its own way.
+        True if it does; call `release` only then. False outside the main thread, and if the program has its own
+        SIGINT handler.
     """
     global _holders
     if not get_hub().main_hub:
@@ -50,7 +50,7 @@ def _handle(signal_number: int, frame: FrameType | None) -> None:
     global _on_its_way
     hub, current, main = get_hub(), getcurrent(), main_greenlet()
     waiting = _on_its_way is not None and _on_its_way.pending
-    # A second Ctrl-C in the same turn means that the turn does not end, for example because a state machine loops.
+    # A second Ctrl-C in the same batch means that the batch is stuck, for example in a looping state machine.
     if current is main or (waiting and current is not hub):
         _close_unstarted_coroutine(frame)
         signal.default_int_handler(signal_number, frame)

@@ -11,7 +11,7 @@ from .loop import Stop, Tasks, TimedOut
 
 
 class Wait:
-    """One wait of a coroutine. The first call of `end` determines its result."""
+    """A single suspension of a coroutine. The first call to `end` determines its result."""
 
     def __init__(self, tasks: CoroutineTasks, timeout_s: float | None) -> None:
         self.go_on: Callable[[], None] = lambda: None  # resumes the waiting task
@@ -21,7 +21,7 @@ class Wait:
         self._stop_timer: Stop | None = None if timeout_s is None else tasks.call_after(timeout_s, self._time_is_up)
 
     def end(self, result: bool = False) -> bool:
-        """Resume the coroutine; return False if it was resumed before."""
+        """Resume the coroutine; return False if it was already resumed."""
         if self.is_over:
             return False
         self.is_over = True
@@ -83,7 +83,7 @@ class _Outcome:
 
 
 class CoroutineTasks(Tasks):
-    """Runs each coroutine until it waits. Subclasses decide when the next call is made."""
+    """Runs each coroutine until it waits. Subclasses decide how calls are scheduled."""
 
     @abstractmethod
     def call_next(self, call: Callable[[], None]) -> None:
@@ -98,15 +98,12 @@ class CoroutineTasks(Tasks):
         return False
 
     async def sleep(self, seconds: float) -> None:
-        """See `Tasks`."""
         await Wait(self, seconds)
 
     def event(self) -> _Event:
-        """See `Tasks`."""
         return _Event()
 
     async def wait(self, event: _Event, timeout: float | None) -> bool:
-        """See `Tasks`."""
         if event.is_set():
             return True
         wait = Wait(self, timeout)
@@ -114,11 +111,9 @@ class CoroutineTasks(Tasks):
         return await wait
 
     def lock(self) -> _Lock:
-        """See `Tasks`."""
         return _Lock()
 
     async def acquire(self, lock: _Lock, timeout: float) -> bool:
-        """See `Tasks`."""
         if not lock.is_held:
             lock.is_held = True
             return True
@@ -127,11 +122,9 @@ class CoroutineTasks(Tasks):
         return await wait
 
     def future(self) -> _Outcome:
-        """See `Tasks`."""
         return _Outcome()
 
     async def outcome(self, future: _Outcome, timeout: float | None) -> Any:
-        """See `Tasks`."""
         if future.answered is None:
             future.wait = Wait(self, timeout)
             if not await future.wait:
@@ -144,7 +137,7 @@ class CoroutineTasks(Tasks):
         return value
 
     def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
-        """See `Tasks`. An error in the coroutine is raised where the loop makes its calls."""
+        """Start a task. Its exceptions propagate into the loop's callback."""
         task = Task(function)
         self.call_next(task.go_on)
         return task.stop
@@ -154,8 +147,7 @@ class Task:
     """A coroutine that runs concurrently with others.
 
     Args:
-        function: creates the coroutine when the task begins. Created earlier, it would cause a warning if the task
-            never began.
+        function: creates the coroutine when the task starts, so that a task that never starts causes no warning.
     """
 
     def __init__(self, function: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -164,7 +156,7 @@ class Task:
         self._is_over = False
 
     def go_on(self) -> None:
-        """Run the coroutine until it waits again or ends."""
+        """Run the coroutine until it suspends or returns."""
         if self._is_over:
             return
         if self._coroutine is None:
@@ -177,7 +169,7 @@ class Task:
             wait.go_on = self.go_on
 
     def stop(self) -> None:
-        """End the coroutine at the point where it waits."""
+        """Close the coroutine where it is suspended."""
         self._is_over = True
         if self._coroutine is not None:
             self._coroutine.close()

@@ -1,6 +1,6 @@
-"""The file `addresses` in a data directory: the addresses of the members with which this one was last started.
+"""The `addresses` file in a data directory: the member addresses with which this member was last started.
 
-The file exists only if they differ from those with which the cluster was founded. Older programs ignore it.
+It exists only if they differ from those with which the cluster was bootstrapped. Older releases ignore it.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def decode(data: bytes) -> dict[str, Entry] | None:
 
 
 def creation(entries: Mapping[str, Entry]) -> Operations:
-    """Return the operations that write the file, or replace it; after the last one it is durable."""
+    """Return the operations that durably create or replace the file."""
     return replacement(FILE, encode(entries))
 
 
@@ -77,11 +77,7 @@ def read(directory: Path) -> dict[str, Entry]:
 
 
 def write(directory: Path, entries: Mapping[str, Entry]) -> None:
-    """Write the entries to a data directory, and make them durable.
-
-    Raises:
-        OSError: the disk fails or is full.
-    """
+    """Durably write the entries to a data directory."""
     disk = WritableDirectory(directory)
     try:
         perform(disk, creation(entries))

@@ -1,4 +1,4 @@
-"""The clock of a member's storage: gevent's event loop, or the virtual time of the simulator."""
+"""Timers for a member's storage, backed by gevent's event loop or the simulator's virtual time."""
 
 from __future__ import annotations
 
@@ -10,40 +10,37 @@ from gevent import get_hub
 
 
 class Alarm(Protocol):
-    """A call that will be made later."""
+    """A scheduled call."""
 
     def stop(self) -> object:
         """Cancel the call."""
 
 
 class Alarms(Protocol):
-    """A clock that can call functions later."""
+    """A clock that can schedule calls."""
 
     def now_us(self) -> int:
-        """Return the microseconds since a fixed moment in the past."""
+        """Return microseconds since an arbitrary fixed point."""
 
     def after(self, delay_us: int, action: Callable[[], None]) -> Alarm:
-        """Call a function in the event loop after some microseconds."""
+        """Call a function in the event loop after a delay."""
 
     def soon(self, action: Callable[[], None]) -> Alarm:
         """Call a function in the next iteration of the event loop."""
 
 
 class LoopAlarms:
-    """The alarms of gevent's event loop. A pending alarm does not keep the loop running."""
+    """Timers on gevent's event loop. A pending timer does not keep the loop alive."""
 
     def now_us(self) -> int:
-        """Return the time of the monotonic clock in microseconds."""
         return time.monotonic_ns() // 1000
 
     def after(self, delay_us: int, action: Callable[[], None]) -> Alarm:
-        """Call a function after some microseconds."""
         timer: Any = get_hub().loop.timer(delay_us / 1_000_000, ref=False)
         timer.start(action)
         alarm: Alarm = timer
         return alarm
 
     def soon(self, action: Callable[[], None]) -> Alarm:
-        """Call a function in the next iteration of the event loop."""
         callback: Alarm = get_hub().loop.run_callback(action)
         return callback

@@ -1,4 +1,4 @@
-"""Syncs the log in the background, or records in it how far it is durable, when no write does so."""
+"""Syncs the log, or marks how far it is durable, when no write comes along to do so."""
 
 from __future__ import annotations
 
@@ -13,18 +13,15 @@ from .policy import SyncPolicy
 if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
-IDLE_US = 1_000_000  # without a write for so long, the log records how far it is durable
+IDLE_US = 1_000_000  # after this long without a write, the log marks how far it is durable
 
 
 class BackgroundSync:
-    """Makes written entries durable under the policy `interval`; under `always` records that they are.
+    """Syncs written entries under the `interval` policy; under `always`, marks them as durable.
 
     Args:
-        store: decides which operations are needed.
-        policy: when entries are synced.
         do: do(operations, done) queues operations, then calls done in the event loop.
-        is_busy: returns whether there are unfinished writes.
-        alarms: the clock.
+        is_busy: returns whether writes are in flight.
     """
 
     def __init__(
@@ -44,7 +41,7 @@ class BackgroundSync:
         self._written_us = 0  # when the last write was done
 
     def written(self) -> None:
-        """Note that something was written."""
+        """Schedule a sync or a mark after a write."""
         interval_ms = self._policy.interval_ms
         if interval_ms is None:
             return
@@ -52,13 +49,12 @@ class BackgroundSync:
             if self._alarm is None:
                 self._alarm = self._alarms.after(interval_ms * 1000, self._sync)
             return
-        # One alarm that may find that it rings too early is cheaper than a new alarm for each write.
+        # Re-arming one timer when it fires early is cheaper than a new timer for each write.
         self._written_us = self._alarms.now_us()
         if self._alarm is None:
             self._alarm = self._alarms.after(IDLE_US, self._mark)
 
     def close(self) -> None:
-        """Stop."""
         if self._alarm is not None:
             self._alarm.stop()
             self._alarm = None

@@ -21,17 +21,17 @@ from raft.storage.snapshots import PART, SnapshotFile, SnapshotWriter
 from .real_disk import ReadableDirectory, WritableDirectory
 
 LARGEST_NUMBER = 1 << 62
-"""No cluster reaches such an index, term or log time, and enough numbers are left above it."""
+"""No real index, term or log time is this large, and it leaves ample headroom below overflow."""
 
 CarryOut = Callable[[Any, list[Any]], object]
-"""Carries out operations on a disk, as `raft.storage.disk.perform` does."""
+"""Performs operations on a disk, like `raft.storage.disk.perform`."""
 
 
 class FileIsThere(StorageError):
     """The backup would overwrite an existing file; nothing was written.
 
     Attributes:
-        file: the file.
+        file: its path.
     """
 
     def __init__(self, file: Path) -> None:
@@ -55,7 +55,7 @@ class DamagedBackup(StorageError):
     """A file is damaged, or is not a backup.
 
     Attributes:
-        file: the file.
+        file: its path.
         offset: where the damage begins, in bytes.
         reason: what is wrong there.
     """
@@ -83,7 +83,7 @@ class BackupFile(NamedTuple):
     size_bytes: int
 
     def as_object(self) -> dict[str, Any]:
-        """Return the same as a dict, as the commands print it with --json."""
+        """Return the backup's details as the commands print them with --json."""
         return {
             "file": str(self.file),
             "index": self.snapshot.index,
@@ -107,15 +107,13 @@ def check_is_free(file: Path, force: bool) -> None:
 
 
 class BackupWriter:
-    """Writes a backup piece by piece, in a `with` block. If that ends early, the file is as it was before.
+    """Writes a backup incrementally, in a `with` block. If the block exits early, the target file is unchanged.
 
-    The methods may run in another thread, one after the other. The end of the block waits for the one that runs.
+    The methods may run in another thread, one at a time. Leaving the block waits for the one in progress.
 
     Args:
-        file: the path of the backup.
         snapshot: index, term, log time and configuration of its last entry.
         force: whether to replace an existing file.
-        carry_out: carries out operations on a disk.
 
     Raises:
         FileIsThere: the file exists, and `force` is not set; raised by `begin` and by `finish`.
@@ -137,7 +135,7 @@ class BackupWriter:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        with self._lock:  # after an interrupt, a thread may still write
+        with self._lock:  # after an interrupt, a thread may still be writing
             self._is_closed = True
         if kind is not None:
             with suppress(OSError):
@@ -150,21 +148,20 @@ class BackupWriter:
         return self._writer.fingerprint
 
     def begin(self) -> None:
-        """Create the file under another name."""
+        """Create the file under a temporary name."""
         check_is_free(self._file, self._force)
         self._perform(self._writer.begin())
 
     def add(self, data: bytes) -> None:
-        """Write more of the content."""
         operations = self._writer.add(data)
         if operations:
             self._perform(operations)
 
     def finish(self) -> BackupFile:
-        """Make the file durable, and give it its name."""
+        """Sync the file and rename it into place."""
         *writing, renaming, syncing = self._writer.finish()
         self._perform(writing)
-        check_is_free(self._file, self._force)  # another program may have created it meanwhile
+        check_is_free(self._file, self._force)  # another process may have created it since `begin`
         self._perform([renaming, syncing])
         return BackupFile(self._file, self._writer.snapshot, self._writer.size)
 
@@ -174,7 +171,7 @@ class BackupWriter:
                 raise InterruptedError(errno.EINTR, "the backup was aborted", str(self._file))
             try:
                 self._carry_out(self._disk, operations)
-            except OSError as error:  # users do not know the name under which the file is written
+            except OSError as error:  # the temporary name would mean nothing to users
                 error.filename = str(self._file.parent if error.filename else self._file)
                 raise
 
@@ -182,19 +179,7 @@ class BackupWriter:
 def write_backup(
     file: Path, snapshot: Snapshot, chunks: Iterable[bytes], *, force: bool = False, carry_out: CarryOut = perform
 ) -> BackupFile:
-    """Write a backup. If that fails, no new file remains and an existing one is unchanged.
-
-    Args:
-        file: the path of the backup.
-        snapshot: index, term, log time and configuration of its last entry.
-        chunks: the content.
-        force: whether to replace an existing file.
-        carry_out: carries out operations on a disk.
-
-    Raises:
-        FileIsThere, NoOrdinaryFile, OSError: as for `BackupWriter`.
-        Exception: any error that reading the chunks raises.
-    """
+    """Write a backup. On failure, no new file remains and an existing one is unchanged. See `BackupWriter`."""
     with BackupWriter(file, snapshot, force=force, carry_out=carry_out) as writer:
         writer.begin()
         for data in chunks:
@@ -208,7 +193,7 @@ def opened_backup(file: Path) -> Iterator[SnapshotFile]:
 
     Raises:
         DamagedBackup: the file is damaged, or is not a backup.
-        NewerFormat: a newer program has written the file.
+        NewerFormat: the file was written by a newer release.
         OSError: the file cannot be read.
     """
     disk = ReadableDirectory(file.parent)

@@ -1,6 +1,6 @@
 """Group commit: writes that arrive while the disk is busy form one batch, with a single sync.
 
-Data directories and the simulated disks share this code; they differ in how they carry out its operations.
+Data directories and the simulated disks share this code; they differ in how they perform its operations.
 """
 
 from __future__ import annotations
@@ -19,24 +19,20 @@ from .policy import ALWAYS, SyncPolicy
 if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
-MOST_BATCHES = 2  # one that is being synced, and one that is ready; later writes join the next
+MOST_BATCHES = 2  # one being synced and one queued; later writes join the next batch
 
 
 class Do(Protocol):
-    """Queues operations; one that finds no space waits for it."""
+    """Queues disk operations; on a full disk they wait for space."""
 
     def __call__(self, operations: Operations, done: Callable[[], object], writes: Sequence[Write] = ()) -> None:
-        """Carry out operations, then call `done` in the event loop; `writes` are the writes that they store."""
+        """Perform operations, then call `done` in the event loop; `writes` are the writes that they store."""
 
 
 class Batches:
-    """Passes the writes of a node to its disk and reports their completion. Each start of the node makes a new one.
+    """Passes the writes of a node to its disk and reports their completion. One instance per run of the node.
 
     Args:
-        store: decides which operations are needed.
-        policy: when entries are synced.
-        do: carries out the operations.
-        alarms: the clock.
         tell: puts a message into the node's mailbox.
         used: called when a write has used up reserved space, but only after the node has sent its acknowledgements.
     """
@@ -64,16 +60,16 @@ class Batches:
 
     @property
     def is_busy(self) -> bool:
-        """Whether there are unfinished writes."""
+        """Whether any writes are queued or in flight."""
         return bool(self._waiting or self._under_way)
 
     @property
     def waiting(self) -> int:
-        """How many writes wait for the next batch."""
+        """The number of writes queued for the next batch."""
         return len(self._waiting)
 
     def close(self) -> None:
-        """Begin no more writes."""
+        """Drop queued writes, and start no more."""
         self._is_closed = True
         self._waiting = []
         self._background_sync.close()
@@ -82,19 +78,18 @@ class Batches:
             self._flushing = None
 
     def write(self, write: Write) -> None:
-        """Begin a write; `Persisted` follows when it is as durable as the policy says."""
+        """Start a write; `Persisted` follows when it is as durable as the policy requires."""
         self._waiting.append(write)
         if self._under_way:
             self._flush_soon()
         else:
-            self.flush()  # at once, so that the disk works while the loop finishes the turn
+            self.flush()  # immediately, so that the disk works while the actor finishes its batch
 
     def write_at_once(self, write: Write, carry_out: Callable[[Operations], Operations]) -> bool:
-        """Write while the event loop waits. There must be no other unfinished write.
+        """Write synchronously, blocking the event loop. No other write may be in flight.
 
         Args:
-            write: the write.
-            carry_out: carries out operations and returns those that must be done later.
+            carry_out: performs operations, and returns those that must be deferred.
 
         Returns:
             Whether the write is as durable as the policy requires; if not, `Persisted` follows.
@@ -114,7 +109,7 @@ class Batches:
             self._flushing = self._alarms.soon(self.flush)
 
     def flush(self) -> None:
-        """Begin the next batch now, if any write waits."""
+        """Start the next batch now, if any writes are queued."""
         if self._flushing is not None:
             self._flushing.stop()
             self._flushing = None
@@ -132,7 +127,7 @@ class Batches:
         self._alarms.soon(self._tidy)
 
     def _settle(self, position: tuple[int, int]) -> None:
-        """Note that a batch is complete: as durable as the policy requires."""
+        """Record that a batch is complete: as durable as the policy requires."""
         self._under_way -= 1
         if self._policy is ALWAYS:
             self._store.synced(position)
@@ -140,7 +135,7 @@ class Batches:
             self._flush_soon()
 
     def _tidy(self) -> None:
-        """Replace the space that a write has used, and sync later if the policy says so."""
+        """Replenish the reserved space, and schedule a sync if the policy needs one."""
         if not self._is_closed:
             self._used()
             self._background_sync.written()

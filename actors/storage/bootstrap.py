@@ -1,14 +1,14 @@
 """Creates data directories from a snapshot: for one new member, or for all members of a new cluster.
 
-A directory is made under a temporary name and renamed at the end, so that a crash leaves a complete directory, or none
-from which a node would start.
+A directory is built under a temporary name and then renamed, so a crash leaves either a complete directory or none that
+a node would start from.
 
-A new cluster must not give out a number again that the old one gave out after the backup: a revision, a fencing token
-or the id of a lease. Only the state machine knows these numbers. So it is restored from the backup here, skips some
-numbers, and is saved again. All members of the new cluster begin with that snapshot and need not know about the gap.
+A restored cluster must not reuse a number that the old one issued after the backup: a revision, a fencing token or a
+lease id. Only the state machine knows these numbers, so it is restored here, told to skip ahead, and saved again. All
+members of the new cluster start from that snapshot and need not know about the gap.
 
-Nor may it repeat the numbers of a cluster that was restored earlier, perhaps from a newer backup. Two restores share
-nothing but the wall clock, so the numbers also skip ahead to that.
+Nor may it reuse the numbers of a cluster that was restored earlier, perhaps from a newer backup. Two restores share
+nothing but the wall clock, so the numbers also skip ahead to the current time.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
 from .real_disk import WritableDirectory, make_directory, sync_directory
 
 Told = Callable[[int, int], object]
-"""Called now and then with the bytes done and the bytes in total."""
+"""A progress callback, called with (bytes done, total bytes)."""
 
 Saved = Callable[[], Iterable[bytes]]
 """Returns the content of a snapshot; may be called again."""
@@ -63,11 +63,11 @@ MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON read
 
 
 class NotImportable(StorageError):
-    """This member cannot begin with the snapshot; nothing was changed."""
+    """This member cannot start from the snapshot; nothing was changed."""
 
 
 class MachineFailed(StorageError):
-    """The state machine raised an error while it was restored or applied commands.
+    """The state machine raised an error while restoring or applying commands.
 
     Either it is not the one that the cluster runs, or it also fails on the cluster's nodes.
     """
@@ -80,7 +80,7 @@ class MachineFailed(StorageError):
 
 
 def import_snapshot(file: Path, directory: Path, node: str, told: Told = lambda done, of: None) -> Snapshot:
-    """Create the data directory of a new member that begins with a snapshot instead of an empty log.
+    """Create the data directory of a new member that starts from a snapshot instead of an empty log.
 
     Afterwards add the member to the cluster from which the snapshot was taken. The leader then sends it only what came
     after the snapshot, so a large state need not travel over the network.
@@ -89,13 +89,13 @@ def import_snapshot(file: Path, directory: Path, node: str, told: Told = lambda 
         file: an exported snapshot, or a backup of the cluster.
         directory: the new data directory; it must be empty or not exist.
         node: the id of the new member; no member of the snapshot may have it.
-        told: called with the progress, in bytes.
+        told: progress callback, called with (bytes done, total bytes).
 
     Returns:
         The snapshot's index, term and configuration.
 
     Raises:
-        NotImportable: a member of the snapshot has the id already, or the snapshot does not name its cluster.
+        NotImportable: a member of the snapshot already has the id, or the snapshot does not name its cluster.
         DirectoryInTheWay: the directory is not empty.
         DamagedBackup, NewerFormat, ProgramTooOld: the file cannot be used.
         InvalidConfig: the id is invalid.
@@ -137,23 +137,23 @@ def restore(
         cluster = LocalCluster(directory="new")
 
     Each member gets a directory, named after its id. State, client sessions and log time are those of the backup.
-    Index, term and the numbers that the state machine gives out continue after a gap, the machine's numbers also
-    after this host's clock in microseconds, so that none is given out twice (contract M14). The cluster has a new id,
-    and refuses members of the old one (contract M9).
+    The index, the term and the numbers that the state machine issues resume after a gap, so that none is issued twice.
+    The machine's numbers also skip past this host's clock in microseconds (contract M14). The cluster has a new id,
+    and rejects members of the old one (contract M9).
 
     Args:
         file: a backup, or an exported snapshot.
         directory: the parent of the data directories; it must be empty or not exist.
         members: the address of each member by its id; "" for a member without one.
-        told: called with the progress, in bytes.
-        machine: makes a fresh state machine of the kind that the cluster runs. Needed only if it has a method
+        told: progress callback, called with (bytes done, total bytes).
+        machine: creates a fresh state machine of the kind that the cluster runs. Needed only if it has a method
             `skip_numbers` (see `raft.machines.protocols.NumberingMachine`). A key-value store is recognized without
             this, unless it is empty.
         gap: how many numbers of each kind to skip, `SKIPPED` or more; more than the old cluster has used since the
             backup.
 
     Returns:
-        The snapshot with which every member begins.
+        The snapshot that every member starts from.
 
     Raises:
         DirectoryInTheWay: the directory is not empty.
@@ -219,7 +219,7 @@ def _check_id(node: object) -> None:
 
 
 def _check_is_plain(members: Mapping[str, str], stored: Configuration) -> None:
-    """Check that ids and addresses can be printed (contract A4), except those that the old cluster had already."""
+    """Check that ids and addresses are safe to print (contract A4), unless the old cluster already had them."""
     for node, address in members.items():
         for text, is_old in ((node, node in stored.members), (address, address == stored.addresses.get(node, ""))):
             if not is_old and not is_plain(text):
@@ -231,9 +231,9 @@ def _drawn() -> int:
 
 
 def floor_at(unix_time_s: float) -> int:
-    """Return the number after which a cluster that is restored at this time continues, at the least.
+    """Return the minimum number from which a cluster restored at this time continues.
 
-    The unit is the microsecond because no cluster sustains a million changes a second: the clock stays ahead of it.
+    The unit is microseconds because no cluster sustains a million changes a second, so the clock stays ahead.
 
     Raises:
         InvalidConfig: the clock is so far ahead that the numbers could never be brought back below 2**53.
@@ -250,11 +250,9 @@ def with_numbers_skipped(
     """Return the content of a backup after its state machine has skipped some numbers.
 
     Args:
-        saved: the content of the backup.
-        count: how many numbers to skip.
-        machine: makes a fresh state machine of the cluster's kind. When None, a key-value store is recognized by the
+        machine: creates a fresh state machine of the cluster's kind. When None, a key-value store is recognized by the
             form of its content, unless it is empty; any other content stays as it is.
-        floor: the least number after which to continue, see `floor_at`.
+        floor: the minimum number to continue from; see `floor_at`.
 
     Raises:
         MachineFailed: the state machine raised an error.
@@ -284,7 +282,7 @@ def with_numbers_skipped(
 
 
 def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, count: int, floor: int) -> Saved:
-    """Skip as many numbers as the clock shows, or just the gap if the machine cannot hold numbers that large."""
+    """Skip at least `floor` numbers, or just the gap if the machine cannot hold numbers that large."""
     try:
         skipped = skipped_by(make_machine(machine), saved, max(count, floor))
         for _ in skipped():  # a narrow counter overflows only when it is saved
@@ -302,7 +300,7 @@ def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, co
 
 
 def skipped_by(machine: StateMachine, saved: Saved, count: int, floor: int | None = None) -> Saved:
-    """Return a content after a fresh machine has skipped some numbers; unchanged if it gives out none."""
+    """Return the content after a fresh machine has skipped some numbers; unchanged if the machine issues none."""
     if not _gives_numbers(machine):
         return saved
     core = _restore(machine, saved)

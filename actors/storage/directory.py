@@ -1,11 +1,11 @@
-"""Storage in a data directory: the store decides which operations are needed, and a thread carries them out.
+"""Storage in a data directory: the store plans the disk operations, and a thread performs them.
 
-The thread works through a queue, in order, while the event loop keeps running. So no sync blocks the loop, and all
-writes that arrive during one sync share the next. If a member has the loop to itself and its disk is quicker than
-handing work to the thread, small writes are done directly in the loop.
+The thread works through a queue in order while the event loop keeps running. So syncs do not block the loop, and all
+writes that arrive during one sync share the next. If a member has the loop to itself, and its disk is faster than a
+hand-off to the thread, small writes are done inline.
 
-An operation that finds no disk space waits in the thread, and so does everything behind it. Only snapshots use space
-that was not reserved: saving this node's snapshot waits without delaying others, and downloading one is abandoned.
+On a full disk an operation waits in the thread, along with everything queued behind it. Only snapshots use unreserved
+space: saving a local snapshot waits without delaying other work, and a download is aborted.
 """
 
 from __future__ import annotations
@@ -58,17 +58,14 @@ class DirectoryStorage:
     Args:
         directory: the data directory; created if it is missing.
         node: the id of the member.
-        is_witness: whether the member is a witness.
-        policy: when entries are synced.
-        first: the configuration of a new cluster that the member founds with others; None if it joins one. Ignored if
+        first: the configuration of a new cluster that the member bootstraps; None if it joins one. Ignored if
             the directory holds data, even if the policy then deletes that: the member joins in that case.
         segment_bytes: the size of a log segment. An entry that is larger than about half a segment never fits.
-        may_wait: whether the event loop may wait for a quick disk. Set it only if the loop serves no other member.
-        limits: the limits of client sessions that apply at the beginning of the log. The directory stores them for
-            later starts, unless it has some already (see `first_limits`). None if the limits can never change.
+        may_wait: whether the event loop may block on a fast disk. Set it only if the loop serves no other member.
+        limits: the session limits that apply at the start of the log. The directory stores them for
+            later starts, unless it already has some (see `first_limits`). None if the limits can never change.
 
     Attributes:
-        directory, policy: see above.
         store: the stored data; None until `load`.
         fsyncs: may be set to a histogram of how long it takes to write and sync a batch, in seconds.
     """
@@ -103,9 +100,9 @@ class DirectoryStorage:
         self._has_failed = False
         self._is_closed = NativeEvent()  # tells the thread not to wait for space
         self._reserve: Reserve | None = None
-        self._ballast_is_gone = False  # set by the thread: the ballast was deleted and not yet replaced
+        self._ballast_is_gone = False  # set by the thread: the ballast was deleted and not yet recreated
         self._is_full = False  # whether there was too little space to fill the reserve in `load`
-        self._opening = 0  # counts them; results of an earlier opening are not reported
+        self._opening = 0  # generation counter; results from an earlier `open` are not reported
         self._batches: Batches | None = None
         self._saving: Any = None  # the greenlet that saves a snapshot of the state machine
 
@@ -115,34 +112,34 @@ class DirectoryStorage:
         return int(self._store.recovered.identity.incarnation)
 
     def load(self) -> Restored:
-        """Return the durable state. A directory without a member's data becomes this member's.
+        """Return the durable state. A directory without a member's data is initialized for this one.
 
-        The policy `never` deletes the data of earlier runs, and begins with an empty directory.
+        The `never` policy deletes the data of earlier runs, and starts with an empty directory.
 
         Raises:
             DirectoryInUse: another node uses the directory.
-            StorageError: the directory belongs to another member, is damaged, or was written by a newer program.
+            StorageError: the directory belongs to another member, is damaged, or was written by a newer release.
             OSError: the disk fails.
         """
         self._worker.join()
         self._is_closed.clear()
-        self._has_failed = True  # until all has gone well: never write to a directory that cannot be read
+        self._has_failed = True  # until loading succeeds: never write to a directory that cannot be read
         if self._disk is None:
             self._disk = RealDisk(self.directory)
         disk = self._disk
         if store.exists(disk):
-            # Before anything is repaired or deleted: it may belong to another member.
+            # Check before repairing or deleting anything: the directory may belong to another member.
             read_identity(disk).check(self._node, self._is_witness)
             if self.policy is NEVER:
                 self._first = b""
         if self.policy is NEVER or not store.exists(disk):
-            delete_stored(disk)  # also what an interrupted deletion has left
+            delete_stored(disk)  # including leftovers of an interrupted deletion
             incarnation = 1 + secrets.randbelow(LARGEST_INCARNATION)
             store.create(disk, Identity(self._node, incarnation, self._is_witness, self._first), self._segment_bytes)
         self.store = Store(disk, self._segment_bytes)
         self.skipped = skipped.read(self.directory)
         if self._limits is not None and first_limits.FILE not in disk.names():
-            # Before any entry is written that depends on them. If there is no space for them, there is none for a log.
+            # Must precede any entry that depends on them. If they do not fit on the disk, neither does a log.
             carry_out(disk, first_limits.creation(self._limits))
         self._ballast_is_gone = False
         wanted = self.store.reserve()
@@ -155,7 +152,6 @@ class DirectoryStorage:
         return self.store.restored
 
     def open(self, mailbox: ActorRef[Any]) -> None:
-        """Send reports to `mailbox`."""
         self._mailbox = mailbox
         self._opening += 1
         alarms = LoopAlarms()
@@ -164,7 +160,7 @@ class DirectoryStorage:
         self._reserve.begin(self._is_full)
 
     def close(self) -> None:
-        """Send no more reports. Unfinished writes may become durable or not. May be called when not open."""
+        """Stop reporting. Writes in flight may or may not become durable. Safe to call when not open."""
         self._mailbox = None
         self._is_closed.set()
         self._opening += 1
@@ -179,29 +175,25 @@ class DirectoryStorage:
 
     @property
     def hangs_s(self) -> float:
-        """How long the disk has owed a write without completing any; 0 if it owes none."""
+        """How long writes have been pending without any completing; 0 if none are pending."""
         return self._worker.hangs_s
 
     def settle(self) -> None:
-        """Sync everything that was written, whatever the policy, and record the clean shutdown. Call it after `close`.
-
-        Raises:
-            OSError: the disk fails.
-        """
+        """Sync all writes, whatever the policy, and record the clean shutdown. Call it after `close`."""
         if self._is_sound():
             carry_out(self._real_disk, self._store.close())
 
     def begin_settling(self, is_wanted: Callable[[], bool]) -> None:
-        """Do what `settle` does in the thread, and ask `is_wanted` before each step; `release` waits for it."""
+        """Like `settle`, but in the thread, checking `is_wanted` before each step. `release` waits for it."""
 
         def work() -> None:
             all(is_wanted() and carry_out(self._real_disk, [step]) for step in self._store.close())
 
         if self._is_sound():
-            self._worker.do(work, lambda *_: None)  # after an error the next start repeats the last writes
+            self._worker.do(work, lambda *_: None)  # after an error the next start redoes the last writes
 
     def _is_sound(self) -> bool:
-        """Wait until the thread has finished; return whether nothing has failed."""
+        """Wait for the thread to finish; return whether all operations succeeded."""
         self._worker.join()
         return self.store is not None and self._disk is not None and not self._has_failed
 
@@ -216,7 +208,7 @@ class DirectoryStorage:
     # Writes
 
     def write(self, write: Write) -> bool:
-        """Begin a write. Return True if it is as durable as the policy requires; else `Persisted` follows."""
+        """Start a write. Return True if it is as durable as the policy requires; else `Persisted` follows."""
         batches = self._batches
         assert batches is not None, "the storage is not open"
         latency = self._latency if len(write.entries) > 1 else self._latency_alone
@@ -230,16 +222,16 @@ class DirectoryStorage:
             return False
 
     def _carry_out_if_small(self, operations: Operations) -> Operations:
-        """Carry out a small write while the event loop waits; return the operations that the thread must do."""
+        """Perform a small write inline; return the operations left for the thread."""
         if not is_small(operations):
             return operations
         if self.policy is not ALWAYS and _syncs(operations):
-            return operations  # the quick writes before it say nothing about a sync
+            return operations  # fast unsynced writes say nothing about sync latency
         left: Operations = self._unless_failed(lambda: self._carry_out_timed(operations))
         return left
 
     def _carry_out_timed(self, operations: Operations) -> Operations:
-        """Carry out operations until one finds no space, record how long they took, and return the rest."""
+        """Perform operations until the disk is full, record their latency, and return the rest."""
         began_s = time.perf_counter()
         left = operations[carry_out(self._real_disk, operations) :]
         took_s = time.perf_counter() - began_s
@@ -257,7 +249,7 @@ class DirectoryStorage:
     # Snapshots
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
-        """Begin to save a snapshot; its content is read piece by piece, while other work continues."""
+        """Start saving a snapshot; its content is read chunk by chunk while other work continues."""
         self._saving = gevent.spawn(self._save, transfers.saving(self._store, snapshot, chunks, self._tell))
 
     def _save(self, steps: Iterable[Operations]) -> None:
@@ -268,7 +260,7 @@ class DirectoryStorage:
             self._break(f"a snapshot could not be saved: {problem_of(error)}")
 
     def _wait_for(self, operations: Operations) -> None:
-        """Carry out operations and wait for them, so that only one piece of a snapshot is in memory.
+        """Perform operations and wait for them, so that only one chunk of a snapshot is in memory at a time.
 
         On a full disk this retries until there is space, while all other work continues.
         """
@@ -285,7 +277,7 @@ class DirectoryStorage:
         return carried_out
 
     def _carry_out_of_snapshot(self, operations: Operations, done: Callable[[int], object]) -> None:
-        """Carry out operations in the thread, with the space of the ballast if needed; then call done(number)."""
+        """Perform operations in the thread, freeing the ballast if needed; then call done(number)."""
 
         def over(number: int) -> None:
             done(number)
@@ -294,16 +286,14 @@ class DirectoryStorage:
         self._run(lambda: carry_out(self._real_disk, operations, self._drop_ballast), over)
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
-        """Store a piece of a leader's snapshot, which a later write installs."""
         transfers.receive(self._store, chunk, self._carry_out_of_snapshot, self._delete_later, self._tell)
 
     def read_chunk(self, request: ChunkRequest) -> None:
-        """Begin to read a piece of a snapshot; `ChunkRead` follows."""
         store = self._store
         self._run(lambda: transfers.read(store, request), self._tell)
 
     def read_snapshot(self, snapshot: Snapshot) -> StoredContent:
-        """Return the content of a stored snapshot, to be read piece by piece while the thread works.
+        """Return the content of a stored snapshot, to be read chunk by chunk while the thread keeps writing.
 
         Raises:
             DamagedStorage: the snapshot is damaged.
@@ -324,7 +314,7 @@ class DirectoryStorage:
         self._run(work, lambda _: done())
 
     def _fill_reserve(self, operations: Operations, done: Callable[[int], None]) -> None:
-        """Carry out operations in the thread until one finds no space; then call done(number) in the event loop."""
+        """Perform operations in the thread until the disk is full; then call done(number) in the event loop."""
 
         def work() -> int:
             number = carry_out(self._real_disk, operations)
@@ -376,7 +366,7 @@ class DirectoryStorage:
         self._worker.do(lambda: self._unless_failed(work), over)
 
     def _unless_failed(self, work: Callable[[], Any]) -> Any:
-        """Do some work, unless an earlier one has failed: after an error nothing is tried again (contract D2)."""
+        """Run `work` unless an earlier operation failed: a retried sync could hide lost data (contract D2)."""
         if self._has_failed:
             raise OSError("an earlier disk operation failed")
         try:

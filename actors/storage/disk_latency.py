@@ -1,44 +1,42 @@
-"""Whether a disk is so quick that waiting for it takes less time than handing the write to a thread."""
+"""Predicts whether a disk is fast enough that writing inline beats handing the write to a thread."""
 
 from __future__ import annotations
 
 QUICK_S = 0.001
-"""Writes that take longer on average are not quick. The way to a thread and back takes a quarter of that."""
+"""The maximum average latency of a fast disk. A round trip to a thread takes a quarter of this."""
 ALONE_S = 0.0025
-"""The same for an entry that comes alone: while its sync lasts, there is little else for the loop to do."""
+"""The same for single-entry writes, during which the loop has little else to do."""
 STALL_S = 0.02
-"""After a write that takes so long, more quick writes in a row are required than before."""
+"""A write this slow is a stall, and raises the number of consecutive fast writes required."""
 AVERAGED_WRITES = 16
-"""About so many of the latest writes make the average: on a busy machine single ones take longer by chance."""
+"""The window of the moving average; on a busy host, individual writes are slow by chance."""
 QUICK_WRITES = 32
-"""The fewest quick writes in a row after which the next one is expected to be quick, too."""
+"""The minimum number of consecutive fast writes before the next is expected to be fast."""
 MOST_QUICK_WRITES = 1 << 16
-"""The most quick writes in a row that are ever required."""
+"""The cap on the number of consecutive fast writes required."""
 
 
 class DiskLatency:
-    """Predicts from the latest writes whether the next one will be quick.
+    """Predicts from recent writes whether the next one will be fast.
 
-    Each stall doubles the number of quick writes in a row that are required. Sixteen times as many quick writes halve
-    it again. So the event loop soon ceases to wait for a disk that stalls now and then.
+    Each stall doubles the number of consecutive fast writes required; sixteen times that many halve it again. So the
+    event loop soon stops blocking on a disk that stalls occasionally.
 
     Args:
-        alone: whether the writes in question are of entries that come alone.
+        alone: whether to predict for single-entry writes.
     """
 
     def __init__(self, alone: bool = False) -> None:
         self._alone = alone
         self._quick_writes = 0  # in a row
         self._required = QUICK_WRITES
-        self._average_s = 0.0  # without stalls
+        self._average_s = 0.0  # excluding stalls
 
     @property
     def is_quick(self) -> bool:
-        """Whether the next write is expected to be quick."""
         return self._quick_writes >= self._required
 
     def record(self, seconds: float) -> None:
-        """Record how long a write took."""
         if seconds >= STALL_S:
             self._quick_writes = 0
             self._required = min(2 * self._required, MOST_QUICK_WRITES)

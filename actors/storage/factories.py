@@ -1,4 +1,4 @@
-"""Make the storages of a local cluster's nodes: in memory, or in a directory for each node."""
+"""Factories for the storage of a local cluster's nodes: in memory, or one directory per node."""
 
 from __future__ import annotations
 
@@ -22,13 +22,11 @@ from .real_disk import DirectoryInUse, held
 
 
 class StoredNode(NamedTuple):
-    """A node of an earlier run.
+    """A node found on disk from an earlier run.
 
     Attributes:
-        id: its id.
-        is_witness: whether it is a witness.
-        first: the configuration with which it founded the cluster; None if it joined later.
-        limits: the limits of client sessions that apply at the beginning of its log; None if unknown.
+        first: the configuration with which it bootstrapped the cluster; None if it joined later.
+        limits: the session limits that apply at the start of its log; None if unknown.
     """
 
     id: str
@@ -38,20 +36,15 @@ class StoredNode(NamedTuple):
 
 
 class StorageFactory(Protocol):
-    """Makes the storages of nodes.
-
-    Attributes:
-        forgets: whether a node loses its data when it restarts.
-        may_lose_acknowledged: whether a node may lose acknowledged entries in a power failure; see `Config`.
-    """
+    """Creates and disposes of the storage of nodes."""
 
     @property
     def forgets(self) -> bool:
-        """See above."""
+        """Whether a node loses its data when it restarts."""
 
     @property
     def may_lose_acknowledged(self) -> bool:
-        """See above."""
+        """Whether a node may lose acknowledged entries in a power failure; see `Config`."""
 
     def existing(self) -> list[StoredNode]:
         """Return the nodes that have stored data."""
@@ -67,10 +60,8 @@ class StorageFactory(Protocol):
         """Return the storage of a node, with the data of its earlier runs.
 
         Args:
-            id: the node's id.
-            is_witness: whether it is a witness.
-            first: the configuration with which it founds a cluster if it has no data; None if it joins one.
-            limits: the limits of client sessions that apply at the beginning of its log.
+            first: the configuration with which it bootstraps a cluster if it has no data; None if it joins one.
+            limits: the session limits that apply at the start of its log.
             clusters: the possible ids of the cluster that it joins; empty if unknown.
         """
 
@@ -81,20 +72,19 @@ class StorageFactory(Protocol):
         """Delete the data of a node that is down and did not become a member, unless `make` found data there."""
 
     def begin_settling(self, storage: Storage, is_wanted: Callable[[], bool]) -> None:
-        """Begin to sync the data of a node that is down; ask `is_wanted` before each step."""
+        """Start syncing the data of a stopped node, checking `is_wanted` before each step."""
 
     def release(self, storage: Storage) -> None:
         """Let other processes use the data of a node that is down."""
 
 
 class MemoryFactory:
-    """Makes storages in memory: their data survives a restart of the node, but not the end of the process."""
+    """Creates in-memory storage, which survives a node restart but not process exit."""
 
     forgets = False
     may_lose_acknowledged = False
 
     def existing(self) -> list[StoredNode]:
-        """Return no nodes."""
         return []
 
     def make(
@@ -105,29 +95,27 @@ class MemoryFactory:
         limits: SessionLimits,
         clusters: Collection[int] = (),
     ) -> Storage:
-        """Return an empty storage."""
         return MemoryStorage(is_witness)
 
     def discard(self, id: str, storage: Storage) -> None:
-        """Do nothing."""
+        """Nothing to delete."""
 
     def undo_make(self, id: str, storage: Storage) -> None:
-        """Do nothing."""
+        """Nothing to delete."""
 
     def begin_settling(self, storage: Storage, is_wanted: Callable[[], bool]) -> None:
-        """Do nothing."""
+        """Nothing to sync."""
 
     def release(self, storage: Storage) -> None:
-        """Do nothing."""
+        """Nothing to release."""
 
 
 class DirectoryFactory:
-    """Makes a data directory for each node, named after its id.
+    """Creates a data directory for each node, named after its id.
 
     Args:
         directory: the parent of the data directories; created if it is missing.
-        policy: when entries are synced.
-        entry_bytes: the largest size of a command.
+        entry_bytes: the maximum size of a command.
     """
 
     def __init__(self, directory: Path, policy: SyncPolicy = ALWAYS, entry_bytes: int = 0) -> None:
@@ -135,20 +123,18 @@ class DirectoryFactory:
         self._policy = policy
         self._segment_bytes = max(SEGMENT_BYTES, segment_bytes_for(entry_bytes))
         self._shared: set[str] = set()  # nodes whose own data was deleted; their directories may still hold other files
-        self._found: set[str] = set()  # nodes that already had data when `make` was called first
+        self._found: set[str] = set()  # nodes that already had data before `make`
 
     @property
     def forgets(self) -> bool:
-        """Whether a node loses its data when it restarts (contract D6)."""
         return self._policy is NEVER
 
     @property
     def may_lose_acknowledged(self) -> bool:
-        """See `SyncPolicy`."""
         return self._policy.may_lose_acknowledged
 
     def existing(self) -> list[StoredNode]:
-        """Return the nodes that have a data directory. The policy `never` deletes their data, and returns none.
+        """Return the nodes that have a data directory. The `never` policy deletes their data, and returns none.
 
         Raises:
             StorageError: a data directory cannot be read, or belongs to a node with another id.
@@ -218,12 +204,11 @@ class DirectoryFactory:
             self.discard(id, storage)
 
     def begin_settling(self, storage: Storage, is_wanted: Callable[[], bool]) -> None:
-        """Begin to sync a node's data, unless the next start deletes it anyway."""
+        """Start syncing a node's data, unless the next start deletes it anyway."""
         assert isinstance(storage, DirectoryStorage)
         if not self.forgets:
             storage.begin_settling(is_wanted)
 
     def release(self, storage: Storage) -> None:
-        """Close a node's directory."""
         assert isinstance(storage, DirectoryStorage)
         storage.release()

@@ -1,9 +1,8 @@
-"""The file `limits` in a data directory: the limits of client sessions that apply at the beginning of its log.
+"""The `limits` file in a data directory: the client session limits that apply at the start of its log.
 
-Until the log itself sets limits, they come from the settings with which the member was first started. Each start
-applies these entries again and must reach the same state, even if the settings have changed meanwhile. Under tighter
-limits a session could be refused that was accepted before, and every write that was acknowledged to its client would be
-lost. Older programs ignore the file.
+Until the log itself sets limits, they come from the settings of the member's first start. Every restart replays those
+entries and must reach the same state, even if the settings have changed. Under tighter limits a session that was once
+accepted could be rejected, losing every write acknowledged to its client. Older releases ignore the file.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ def decode(data: bytes) -> SessionLimits:
     """Return the limits in a file.
 
     Raises:
-        NewerFormat: a newer program has written the file.
+        NewerFormat: the file was written by a newer release.
         DamagedStorage: the file is damaged.
     """
     header, body = data[:_HEADER_BYTES], data[_HEADER_BYTES:]
@@ -61,7 +60,7 @@ def creation(limits: SessionLimits) -> Operations:
 
 
 def read(directory: Path) -> SessionLimits | None:
-    """Return the limits in a data directory; None if an older program has made it without this file.
+    """Return the limits in a data directory; None if an older release created it without this file.
 
     Raises:
         NewerFormat, DamagedStorage: see `decode`.

@@ -1,4 +1,4 @@
-"""What macOS has in the place of `fdatasync` and `posix_fallocate`."""
+"""macOS replacements for `fdatasync` and `posix_fallocate`."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ import errno
 import fcntl
 import os
 
-_FULL_SYNC = 51  # F_FULLFSYNC, which Python knows on macOS only
-_UNKNOWN = (errno.EINVAL, errno.ENOTSUP, errno.ENOTTY)  # some file systems know no full sync
+_FULL_SYNC = 51  # F_FULLFSYNC, which Python defines only on macOS
+_UNKNOWN = (errno.EINVAL, errno.ENOTSUP, errno.ENOTTY)  # some file systems do not support a full sync
 _ZEROS = bytes(1 << 20)
 
 
 def sync(file: int) -> None:
-    """Make the written data of an open file durable: `fsync` alone may leave it in the cache of the disk."""
+    """Make the written data of an open file durable: `fsync` alone may leave it in the disk's cache."""
     try:
         fcntl.fcntl(file, _FULL_SYNC)
     except OSError as error:
@@ -22,7 +22,7 @@ def sync(file: int) -> None:
 
 
 def reserve(file: int, size: int) -> None:
-    """Write zeros into a new file, so that a full disk shows."""
+    """Fill a new file with zeros, so that a full disk is detected now."""
     for offset in range(0, size, len(_ZEROS)):
         data = _ZEROS[: size - offset]
         while data:

@@ -1,8 +1,7 @@
-"""Makes a backup from the data directory of one member, running or down; the directory is only read.
+"""Creates a backup from the data directory of one member, running or stopped; the directory is only read.
 
-The backup holds what this member knows. It lacks writes that the others acknowledged without this one, and includes its
-whole log, even entries that the cluster has not committed. Such a file can begin a new cluster, but no member of the
-old one.
+The backup holds only what this member knows. It lacks writes that the others acknowledged without it, and includes its
+whole log, even uncommitted entries. Such a file can bootstrap a new cluster, but cannot seed a member of the old one.
 """
 
 from __future__ import annotations
@@ -64,18 +63,18 @@ def backup_directory(
 
         backup_directory(Path("data/n1"), Path("monday.backup"), KeyValue)
 
-    The member may run meanwhile. For a running cluster prefer `LocalCluster.backup`: it includes every acknowledged
+    The member may be running. For a running cluster prefer `LocalCluster.backup`: it includes every acknowledged
     write.
 
     Args:
         directory: the data directory of the member.
         file: the path of the backup.
-        machine: makes a fresh state machine of the kind that the cluster runs. Needed if the log has commands after the
-            newest snapshot.
-        limits: the session limits with which the cluster began. When None, those in the directory, or else the defaults
-            of `SessionLimits`.
+        machine: creates a fresh state machine of the kind that the cluster runs. Needed if the log has commands after
+            the newest snapshot.
+        limits: the session limits with which the cluster started. When None, those in the directory, or else the
+            defaults of `SessionLimits`.
         force: whether to replace an existing file.
-        told: called with the progress, in bytes.
+        told: progress callback, called with (bytes done, total bytes).
 
     Raises:
         FileIsThere: the file exists, and `force` is not set.
@@ -103,7 +102,7 @@ def backup_directory(
         configurations = _log(found).configurations
         core.follow_levels(lambda index: configurations.at(index).feature_level)
         core.skipped = skipped.read(directory)
-        core.state.is_outdated = lambda index, stamp_ms: True  # there is nobody to compare with
+        core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
         return write_backup(file, snapshot, _content(core, stored, entries, told), force=force)
     finally:
         disk.close()
@@ -136,7 +135,7 @@ def _witness(found: Recovered) -> NothingToBackUp:
 
 
 def _described(found: Recovered) -> Snapshot:
-    """Describe the state after the last entry. It names no cluster, which may not have committed that entry."""
+    """Describe the state after the last entry. It has no cluster id, because that entry may be uncommitted."""
     log = _log(found)
     configuration = log.configurations.newest
     if not log.last_index or not configuration.members:

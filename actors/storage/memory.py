@@ -25,18 +25,18 @@ from .transfers import StoredContent, content_in_memory
 class MemoryStorage:
     """The storage of one member, in memory.
 
-    It survives a crash of its node: after a restart it returns everything that it reported as persisted. It does not
-    survive the end of the process.
+    It survives a crash of its node, returning everything that it reported as persisted. It does not survive process
+    exit.
 
-    Like a disk, it is asynchronous: it carries out requests in order, in the next iteration of the event loop. A crash
-    loses the requests before that, but not the received pieces of a leader's snapshot.
+    Like a disk, it is asynchronous: requests complete in order, in the next iteration of the event loop. A crash loses
+    pending requests, but not the chunks received of a leader's snapshot.
 
     Args:
         is_witness: whether it belongs to a witness; that never changes (contract M8).
 
     Attributes:
-        incarnation: a random number, drawn when the storage is made. By it the cluster recognizes a new storage under
-            an old member's id, which does not know the member's votes and acknowledgements (contract M6).
+        incarnation: a random id chosen at creation. It lets the cluster detect new storage under an existing
+            member's id, which has lost that member's votes and acknowledgements (contract M6).
     """
 
     def __init__(self, is_witness: bool = False) -> None:
@@ -47,7 +47,7 @@ class MemoryStorage:
         self._cluster = 0
         self._base = (0, 0)  # index and term of the entry before the first one stored
         self._entries: list[Entry] = []  # _entries[i] has index base + 1 + i
-        # The last two, the newest last, with their contents and fingerprints.
+        # The last two snapshots, oldest first, with their contents and fingerprints.
         self._snapshots: list[tuple[Snapshot, bytes, int]] = []
         self._download: Download | None = None
         self._received = bytearray()  # the content of the download
@@ -56,7 +56,6 @@ class MemoryStorage:
         self._sync: Any = None  # a pending call of `_complete`
 
     def load(self) -> Restored:
-        """Return what is durable."""
         snapshot = self._snapshots[-1][0] if self._snapshots else None
         return Restored(
             self._term,
@@ -71,16 +70,15 @@ class MemoryStorage:
         )
 
     def open(self, mailbox: ActorRef[Any]) -> None:
-        """Send reports to `mailbox`."""
         self._mailbox = mailbox
 
     def write(self, write: Write) -> bool:
-        """Begin a write; `Persisted` follows for each write, in order."""
+        """Start a write; `Persisted` follows for each write, in order."""
         self._do_later(partial(self._store, write))
         return False
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
-        """Begin to store a snapshot; `SnapshotSaved` follows, or `SnapshotAborted` if its content cannot be read."""
+        """Start storing a snapshot; `SnapshotSaved` follows, or `SnapshotAborted` if its content cannot be read."""
         try:
             content = b"".join(chunks)
         except Exception as error:
@@ -89,7 +87,6 @@ class MemoryStorage:
             self._do_later(partial(self._save, snapshot, content))
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
-        """Keep a piece of a leader's snapshot until a write installs it."""
         if chunk.offset == 0:
             self._download = Download(chunk.snapshot, chunk.fingerprint, 0)
             self._received = bytearray()
@@ -100,11 +97,9 @@ class MemoryStorage:
             self._do_later(partial(self._check, chunk))
 
     def read_chunk(self, request: ChunkRequest) -> None:
-        """Begin to read a piece of a snapshot; `ChunkRead` follows."""
         self._do_later(partial(self._read, request))
 
     def read_snapshot(self, snapshot: Snapshot) -> StoredContent:
-        """Return the content of a stored snapshot."""
         return content_in_memory(b"".join(content for stored, content, _ in self._snapshots if stored == snapshot))
 
     def close(self) -> None:
@@ -154,7 +149,7 @@ class MemoryStorage:
         self._base = (index, term)
 
     def _save(self, snapshot: Snapshot, content: bytes) -> SnapshotSaved:
-        # A newer snapshot of the leader may have been installed meanwhile; the newest must stay the last.
+        # A newer snapshot from the leader may have been installed since; the newest must stay last.
         if not self._snapshots or snapshot.index > self._snapshots[-1][0].index:
             self._keep(snapshot, content)
         return SnapshotSaved(snapshot)

@@ -1,7 +1,7 @@
-"""Checks that a directory belongs to a member or is free, so that foreign files are never overwritten or deleted (A1).
+"""Checks who owns a directory, so that unrelated files are never overwritten or deleted (contract A1).
 
-A new member may begin in an empty directory, or in one where a crash interrupted its creation. Clearing a directory
-deletes only files that members write, and the directory itself only if nothing else is in it.
+A new member may start in an empty directory, or in one whose creation was interrupted by a crash. Clearing a directory
+deletes only files that members write, and the directory itself only if it is then empty.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ from . import address_file, first_limits, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held
 
 CRASH = "crash.json"
-"""The file in which a daemon leaves what it was doing when it failed."""
+"""The daemon's crash report."""
 
-_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH)  # each by a new file
+_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH)  # each written as NAME.new, then renamed
 _BESIDE_THE_LOG = (LOCK,) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
-_FIRST_BYTES = b"QUORATE"  # every file of a member begins so, unless it is empty or all zeros
+_FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
 _LONGEST_NAME_BYTES = 255
 
 
 class DirectoryInTheWay(StorageError):
-    """A new data directory would take the place of other files; nothing was changed.
+    """A new data directory would replace other files; nothing was changed.
 
     Attributes:
         directory: the directory that is not empty.
@@ -54,7 +54,7 @@ def names_a_folder(node: str) -> bool:
 
 
 def is_unfinished(name: str) -> bool:
-    """Whether this is the name of a data directory whose creation a crash has interrupted."""
+    """Whether this is the name of a data directory whose creation was interrupted by a crash."""
     return name.startswith(".") and name.endswith(PART)
 
 
@@ -66,7 +66,7 @@ def check_is_vacant(directory: Path) -> None:
         OSError: it cannot be read.
     """
     with suppress(FileNotFoundError):
-        directory.stat()  # raises for a link that leads to itself; `exists` returns False
+        directory.stat()  # raises on a symlink loop, where `exists` returns False
     if directory.exists() and not (directory.is_dir() and not any(directory.iterdir())):
         raise DirectoryInTheWay(directory)
 
@@ -94,14 +94,14 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
 
     Args:
         directory: the directory; it need not exist.
-        besides: files that it may contain, too, unless a member would overwrite them.
+        besides: other files that it may contain, unless a member would overwrite them.
 
     Raises:
         DirectoryInTheWay: it contains other files.
         OSError: it cannot be read.
     """
     if not directory.is_dir():
-        return  # whoever creates it gets the error, if any
+        return  # any error is raised when it is created
     known = [os.path.realpath(file) for file in besides]
     for entry in sorted(directory.iterdir()):
         if any(Path(file).is_relative_to(os.path.realpath(entry)) for file in known):
@@ -113,11 +113,9 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
 
 
 def check_joins(directory: Path, owner: Identity, clusters: Collection[int]) -> None:
-    """Check that a stored member does not belong to another cluster than the one it joins; nothing is changed.
+    """Check that a stored member belongs to no cluster but the one it joins; nothing is changed.
 
     Args:
-        directory: its data directory.
-        owner: its identity.
         clusters: the possible ids of the cluster that it joins.
 
     Raises:

@@ -1,7 +1,7 @@
 """Sync policies: when written data becomes durable, and what a crash may lose in return (contract D6).
 
 * `always`: before it is acknowledged. A member that loses power keeps everything that it has acknowledged.
-* `interval(ms)`: at most so many milliseconds after the write, plus the duration of a sync. Entries reach the operating
+* `interval(ms)`: at most `ms` milliseconds after the write, plus the duration of a sync. Entries reach the operating
   system before they are acknowledged, so a killed process loses nothing. A machine that loses power, or whose disk
   fails to sync, may lose the entries of the last interval. Terms, votes, truncations, snapshots and membership
   changes are always synced first.
@@ -12,7 +12,8 @@
   failure; that takes at most an interval after the majority has received it. Otherwise a leader that still has the
   entries sends them to the member that lost them. If a lost write was committed, members that know this stop with an
   error and must be started again; if their snapshot covers the write, remove them and add them with an empty directory.
-* `never`: when the operating system likes. A member that restarts has lost its disk: it begins with an empty directory
+* `never`: whenever the operating system flushes. A member that restarts has lost its disk: it starts with an empty
+directory
   and a new incarnation, and the others refuse it until it is removed and added again. Nothing is lost while a majority
   keeps running. Once a majority has stopped, the cluster cannot elect a leader again.
 """
@@ -27,7 +28,7 @@ LONGEST_INTERVAL_MS = 60_000
 
 
 class InvalidPolicy(UsageError, ValueError):
-    """A text is not a valid sync policy.
+    """A string is not a valid sync policy.
 
     Attributes:
         text: what was given.
@@ -47,7 +48,7 @@ class SyncPolicy:
 
     Attributes:
         text: the policy as users write it.
-        interval_ms: the longest time before a written entry is synced; 0 for at once, None for never.
+        interval_ms: the maximum delay before a written entry is synced; 0 for immediately, None for never.
     """
 
     text: str
@@ -63,11 +64,7 @@ class SyncPolicy:
 
     @classmethod
     def parse(cls, text: object) -> SyncPolicy:
-        """Return the policy that a text stands for.
-
-        Raises:
-            InvalidPolicy: the text is not a policy.
-        """
+        """Parse a policy, or raise `InvalidPolicy`."""
         if not isinstance(text, str):
             raise InvalidPolicy(text)
         if text == "always":

@@ -1,4 +1,4 @@
-"""A directory of the file system as a disk: the port that `raft/storage/disk.py` describes."""
+"""The disk port of `raft/storage/disk.py`, backed by a file system directory."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from raft.storage.identity import FILE as IDENTITY
 from . import macos
 
 LOCK = "lock"
-ATTEMPTS = 5  # to read the directory of a member that may run
-PAUSE_S = 0.1  # between them
+ATTEMPTS = 5  # to read the directory of a running member
+PAUSE_S = 0.1  # between attempts
 _NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
 Found = TypeVar("Found")
@@ -38,11 +38,7 @@ class DirectoryInUse(NoEffect):
 
 
 class ReadableDirectory:
-    """The files of a directory, for reading only. Their member may write to them meanwhile.
-
-    Args:
-        directory: where the files are.
-    """
+    """Read-only access to a directory whose member may be writing to it concurrently."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -50,7 +46,7 @@ class ReadableDirectory:
         self._flags = os.O_RDONLY | os.O_CLOEXEC
 
     def close(self) -> None:
-        """Close every file; may be called again."""
+        """Close all files. Idempotent."""
         for name in list(self._files):
             self._close(name)
 
@@ -59,11 +55,10 @@ class ReadableDirectory:
         return sorted(entry.name for entry in os.scandir(self.directory) if entry.is_file() and entry.name != LOCK)
 
     def size(self, name: str) -> int:
-        """Return the size of a file in bytes."""
         return os.fstat(self._open(name)).st_size
 
     def read(self, name: str, offset: int, limit: int) -> bytes:
-        """Return `limit` bytes from an offset on; fewer only at the end of the file."""
+        """Return `limit` bytes from an offset; fewer only at the end of the file."""
         file = self._open(name)
         data = os.pread(file, limit, offset)
         while 0 < len(data) < limit:
@@ -86,11 +81,7 @@ class ReadableDirectory:
 
 
 class WritableDirectory(ReadableDirectory):
-    """The files of a directory, for reading and writing. Nobody else may write to them meanwhile.
-
-    Args:
-        directory: where the files are.
-    """
+    """Read-write access to a directory that has no other writer."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
@@ -99,7 +90,7 @@ class WritableDirectory(ReadableDirectory):
     def create(self, name: str, size: int) -> None:
         """Create a file of zeros and reserve its space. On a full disk this fails and leaves no file.
 
-        An existing file is replaced. So is a link, whose target is not touched.
+        An existing file is replaced. So is a symlink, whose target is not touched.
         """
         self._close(name)
         path = self.directory / name
@@ -116,7 +107,7 @@ class WritableDirectory(ReadableDirectory):
                 else:
                     macos.reserve(file, size)
             except OSError:
-                self.delete(name)  # it may hold a part of the space
+                self.delete(name)  # it may hold part of the space
                 raise
 
     def write(self, name: str, offset: int, data: bytes) -> None:
@@ -137,19 +128,18 @@ class WritableDirectory(ReadableDirectory):
             macos.sync(self._open(name))
 
     def rename(self, name: str, new_name: str) -> None:
-        """Rename a file; this replaces a file that has the new name."""
+        """Rename a file, replacing any file with the new name."""
         self._close(new_name)
         (self.directory / name).rename(self.directory / new_name)
         if name in self._files:
             self._files[new_name] = self._files.pop(name)
 
     def delete(self, name: str) -> None:
-        """Delete a file."""
         self._close(name)
         (self.directory / name).unlink()
 
     def sync_directory(self) -> None:
-        """Make durable which files exist, and their names."""
+        """Make file creations, deletions and renames durable."""
         sync_directory(self.directory)
 
 
@@ -157,9 +147,6 @@ class RealDisk(WritableDirectory):
     """A member's data directory. It is created if it is missing, and locked until `close`.
 
     The methods may be called from any thread, but not from two at once.
-
-    Args:
-        directory: where the files are.
 
     Raises:
         DirectoryInUse: another node has locked the directory.
@@ -179,12 +166,12 @@ class RealDisk(WritableDirectory):
         _locked.add(self)
 
     def close(self) -> None:
-        """Close every file and unlock the directory; may be called again."""
+        """Close all files and unlock the directory. Idempotent."""
         super().close()
         self.unlock()
 
     def unlock(self) -> None:
-        """Close the lock. It is free when all copies are closed that forked processes have of it."""
+        """Close the lock file. The lock is released once forked processes have closed their copies too."""
         _locked.discard(self)
         if self._lock >= 0:
             os.close(self._lock)
@@ -196,7 +183,7 @@ _locked: set[RealDisk] = set()
 
 def _begin_in_child() -> None:
     for disk in list(_locked):
-        disk.unlock()  # else nobody could use the directory while this process lives
+        disk.unlock()  # or the directory would stay locked for as long as this child lives
 
 
 os.register_at_fork(after_in_child=_begin_in_child)
@@ -227,19 +214,13 @@ def held(directory: Path) -> Iterator[None]:
 def read_with_retries(directory: Path, read: Callable[[ReadableDirectory], Found]) -> tuple[ReadableDirectory, Found]:
     """Read the data directory of a member that may be running.
 
-    Reading can fail only because the member has just deleted a file, or is in the middle of a write. So it is repeated
-    some times.
-
-    Args:
-        directory: the data directory.
-        read: reads it.
+    A read can fail just because the member has deleted a file or is in the middle of a write, so it is retried.
 
     Returns:
-        The directory, with every file open that was read; the caller closes it. And the result of `read`.
+        The directory, which keeps the files that were read open until the caller closes it, and the result of `read`.
 
     Raises:
         DamagedStorage, FileNotFoundError: every attempt failed.
-        Exception: any other error of `read`.
     """
     for attempt in range(ATTEMPTS):
         disk = ReadableDirectory(directory)
@@ -264,7 +245,6 @@ def make_directory(directory: Path, mode_above: int = 0o777) -> None:
     the name of its parent is durable.
 
     Args:
-        directory: the directory.
         mode_above: permissions of created parents, subject to the umask.
 
     Raises:
@@ -287,7 +267,7 @@ def _make_directory(directory: Path, mode: int, mode_above: int) -> None:
 
 
 def sync_directory(directory: Path) -> None:
-    """Make durable which files exist in a directory, and their names."""
+    """Make file creations, deletions and renames in a directory durable."""
     file = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         if hasattr(os, "fdatasync"):
@@ -299,7 +279,7 @@ def sync_directory(directory: Path) -> None:
 
 
 def problem_of(error: BaseException) -> str:
-    """Describe an error of a disk in words."""
+    """Describe a disk error for the log."""
     if isinstance(error, DamagedStorage):
         return str(error)
     return f"the disk failed: {error.strerror}" if isinstance(error, OSError) and error.strerror else repr(error)

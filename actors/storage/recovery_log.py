@@ -13,8 +13,8 @@ from raft.storage.recovery import Recovered
 def warn_if_exposed(node: str, directory: Path) -> None:
     """Log a warning if other users may write to a data directory, since a member trusts what it reads there.
 
-    The member starts all the same: volumes of containers are often open to everybody in them. A group may write to a
-    directory of root if this process belongs to it, because that is how Kubernetes shares volumes (fsGroup).
+    The member starts anyway, because container volumes are often world-writable. A group may write to a root-owned
+    directory if this process belongs to it, because that is how Kubernetes shares volumes (fsGroup).
     """
     status = directory.stat()
     is_shared_by_root = status.st_uid == 0 and status.st_gid in (os.getegid(), *os.getgroups())
@@ -26,7 +26,7 @@ def warn_if_exposed(node: str, directory: Path) -> None:
 
 
 def log_recovery(node: str, directory: Path, recovered: Recovered) -> None:
-    """Log which unfinished write was dropped after a crash, and which damaged snapshots were replaced."""
+    """Log the torn write that was dropped after a crash, and any damaged snapshots that were skipped."""
     if recovered.torn_tail is not None:
         name, offset, size = recovered.torn_tail
         logger.warning(

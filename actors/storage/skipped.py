@@ -1,7 +1,7 @@
 """The file `skipped` in a data directory: commands that an operator has told this member not to apply.
 
 A command may be skipped only if no member has applied it. A member that stops at a command logs a *receipt*, which
-names the member and the entry. `skip` demands one from every member that has a state machine.
+names the member and the entry. `skip` requires one from every member that has a state machine.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Disk space: reserved in advance, so that a full disk loses nothing and the member recovers by itself (contract D2).
+"""Reserves disk space in advance, so that a full disk loses nothing and the member recovers by itself (contract D2).
 
-The log never runs out of space, because the node accepts only entries for which space is reserved. A snapshot that
-finds no space uses that of a ballast file. If that is not enough, saving this node's snapshot waits for space, and a
-download of the leader's snapshot is abandoned and begins again.
+The log never runs out of space, because the node accepts only entries for which space is reserved. A snapshot that does
+not fit frees a ballast file. If that is not enough, saving a local snapshot waits for space, and a download of the
+leader's snapshot is aborted and restarted.
 """
 
 from __future__ import annotations
@@ -21,27 +21,25 @@ if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
 RETRY_S = 1.0
-"""How long to wait before looking for space again."""
+"""How long to wait before retrying on a full disk."""
 
 SMALL_BYTES = 128 * 1024
-"""The largest size of a small write."""
+"""The maximum size of a small write."""
 
 _NO_SPACE = (errno.ENOSPC, errno.EDQUOT)
 
 
 def carry_out(disk: Any, operations: Operations, make_space: Callable[[], bool] = lambda: False) -> int:
-    """Carry out operations in order, until one finds no space.
+    """Perform operations in order, until one fails for lack of space.
 
-    That operation may be repeated: it overwrites what it has written. A sync must not be repeated, because data that it
-    failed to write may be gone from memory; so its error is final.
+    That operation can be retried, since it overwrites what it wrote. A failed sync must not be retried, because the
+    unwritten data may already be gone from the page cache; its error is final.
 
     Args:
-        disk: see `raft/storage/disk.py`.
-        operations: see `raft/storage/disk.py`.
         make_space: called when the disk is full; returns whether it has freed some space.
 
     Returns:
-        How many operations were carried out. If not all, the next one has found no space.
+        The number of operations completed; fewer than all means that the disk is full.
 
     Raises:
         OSError: the disk fails.
@@ -75,11 +73,9 @@ class Reserve:
     """Keeps disk space reserved for one store, and reports to its node how much it may use.
 
     Args:
-        store: decides how much to reserve.
-        run: run(operations, done) carries out operations in the thread until one finds no space, then calls
+        run: run(operations, done) performs operations in the thread until the disk is full, then calls
             done(number) in the event loop.
         tell: puts a message into the node's mailbox.
-        alarms: the clock.
 
     Attributes:
         is_full: whether the last attempt to reserve space found a full disk.
@@ -102,14 +98,14 @@ class Reserve:
         self._alarm: Alarm | None = None
 
     def begin(self, is_full: bool) -> None:
-        """Report the reserve to a node that starts, after an attempt to fill it; `is_full` if that found no space."""
+        """Report the reserve to a starting node; `is_full` says whether the initial fill hit a full disk."""
         self.is_full = is_full
         self._tell_limit()
         if is_full:
             self._try_later()
 
     def keep(self) -> None:
-        """Replace reserved space that was used, and report it before the node runs out."""
+        """Replenish the reserve, and report it before the node runs out."""
         if self._store.is_short:
             if self._alarm is None:
                 self._fill()
@@ -117,7 +113,6 @@ class Reserve:
             self._tell_limit()
 
     def close(self) -> None:
-        """Stop."""
         if self._alarm is not None:
             self._alarm.stop()
             self._alarm = None

@@ -1,4 +1,4 @@
-"""Makes a new cluster from the data of one member after a majority is lost for good: backup and restore in one step."""
+"""Creates a new cluster from one member's data after permanent loss of the quorum: backup and restore in one step."""
 
 from __future__ import annotations
 
@@ -34,7 +34,6 @@ class AssumedStore(KeyValue):
         self._malformed = 0
 
     def apply(self, command: bytes) -> Result:
-        """Apply a command, as the store does."""
         result = super().apply(command)
         if result.outcome == INVALID:
             self._malformed += 1
@@ -43,11 +42,7 @@ class AssumedStore(KeyValue):
         return result
 
     def snapshot(self) -> Iterable[bytes]:
-        """Return the contents, as the store does.
-
-        Raises:
-            MalformedCommand: the store understood no command.
-        """
+        """Return the snapshot, or raise `MalformedCommand` if every command was malformed."""
         if self._malformed and not self._understood:
             raise MalformedCommand(f"the key-value store understands none of {self._malformed:,} commands")
         return super().snapshot()
@@ -79,24 +74,24 @@ def recover(
 
         recover(Path("data/n1"), Path("recovered"), {"n1": ""})
 
-    This is the last resort after a majority of the members is lost for good. Writes that the lost members acknowledged
-    without this one are lost. The whole log of this member counts, even entries that the cluster had not committed. Its
+    This is the last resort after a majority of the members is permanently lost. Writes that the lost members
+    acknowledged without this one are lost. This member's whole log is applied, including uncommitted entries. Its
     directory is only read.
 
     Args:
         survivor: the data directory of the member.
         directory: the parent of the new data directories, outside the survivor's; it must be empty or not exist.
         members: as for `restore`.
-        told: called with the progress, in bytes.
-        machine: makes a fresh state machine of the kind that the cluster runs; a key-value store when None.
+        told: progress callback, called with (bytes done, total bytes).
+        machine: creates a fresh state machine of the kind that the cluster runs; a key-value store when None.
         limits: as for `backup_directory`.
         gap: as for `restore`.
 
     Returns:
-        The snapshot with which every member begins.
+        The snapshot that every member starts from.
 
     Raises:
-        DirectoryInUse: the member runs.
+        DirectoryInUse: the member is running.
         NothingToBackUp: the member is a witness, or has stored nothing.
         DirectoryInTheWay, InvalidConfig, OSError: as for `restore`.
         MachineNeeded, MachineFailed, NoDataDirectory, NewerFormat, DamagedStorage: as for `backup_directory`.

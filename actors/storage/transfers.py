@@ -1,7 +1,7 @@
-"""Snapshots, piece by piece: saved, received from a leader, sent to followers, and read by a state machine.
+"""Streams snapshots in chunks: to disk, from a leader, to followers, and into a state machine.
 
-So a large snapshot never has to fit into memory. Data directories and the simulated disks share this code; they differ
-in how they carry out its operations.
+A large snapshot therefore never has to fit in memory. Data directories and the simulated disks share this code; they
+differ in how they perform its operations.
 """
 
 from __future__ import annotations
@@ -24,19 +24,15 @@ if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
 SYNC_BYTES = 4 * 1024 * 1024
-"""A snapshot is synced whenever so much was written: the syncs of the log would wait long for one of all its bytes."""
+"""A snapshot is synced every this many bytes, because one large sync at the end would stall the log's syncs."""
 
 
 def saving(
     store: Store, snapshot: Snapshot, chunks: Iterable[bytes], tell: Callable[[object], None]
 ) -> Iterator[Operations]:
-    """Yield the operations that store a snapshot of the state machine; take the next ones when the last are done.
+    """Yield the operations that store a snapshot; the caller completes each batch before taking the next.
 
-    Args:
-        store: decides which operations are needed.
-        snapshot: describes it.
-        chunks: its content; reading it may raise anything.
-        tell: puts a message into the node's mailbox; called with the outcome.
+    `tell` receives `SnapshotSaved`, or `SnapshotAborted` if reading `chunks` raises.
     """
     yield store.begin_snapshot(snapshot)
     remaining = iter(chunks)
@@ -67,21 +63,18 @@ def receive(
     delete: Callable[[str], None],
     tell: Callable[[object], None],
 ) -> None:
-    """Store a piece of a leader's snapshot, which a later write installs.
+    """Store a chunk of a leader's snapshot, for a later write to install.
 
-    If the disk is full, the pieces that were received before are deleted: waiting for space would delay terms and
-        votes.
+    If the disk is full, the chunks received so far are deleted: waiting for space would delay term and vote writes.
 
     Args:
-        store: decides which operations are needed.
-        chunk: the piece.
-        attempt: attempt(operations, done) queues operations, carries out as many as there is space for, then calls
+        attempt: attempt(operations, done) queues operations, performs as many as there is space for, then calls
             done(number) in the event loop.
         delete: queues the deletion of a file, which need not exist.
         tell: puts a message into the node's mailbox.
     """
     if chunk.offset and store.received is None:
-        return  # the download was abandoned; the node is about to learn that
+        return  # the download was aborted; the node is about to learn that
     operations = store.receive_chunk(chunk)
     received = store.received
     assert received is not None
@@ -101,7 +94,7 @@ def receive(
 
 
 def read(store: Store, request: ChunkRequest) -> ChunkRead:
-    """Read a piece of a stored snapshot.
+    """Read a chunk of a stored snapshot.
 
     Raises:
         DamagedStorage: the stored snapshot is damaged.
@@ -115,15 +108,7 @@ def read(store: Store, request: ChunkRequest) -> ChunkRead:
 
 
 class StoredContent:
-    """The content of a stored snapshot, of known size, for `restore` of a state machine. It can be read once.
-
-    Args:
-        pieces: the content.
-        size_bytes: its size.
-
-    Attributes:
-        size_bytes: see above.
-    """
+    """A stored snapshot's content and size, for a state machine's `restore`. It can be iterated only once."""
 
     def __init__(self, pieces: Iterator[bytes], size_bytes: int) -> None:
         self.size_bytes = size_bytes
@@ -140,7 +125,7 @@ def content_in_memory(content: bytes) -> StoredContent:
 
 
 def content_in_directory(directory: Path, snapshot: Snapshot) -> StoredContent:
-    """Return the content of a snapshot in a data directory, which its member may keep using meanwhile.
+    """Return the content of a snapshot in a data directory, which its member may still be using.
 
     This opens the file again, because the member closes its own file when it deletes the snapshot.
 

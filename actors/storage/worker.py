@@ -1,4 +1,4 @@
-"""A thread that works while the event loop keeps running. It works in order, and reports results in the loop."""
+"""A worker thread that runs jobs in order, and reports their results on the event loop."""
 
 from __future__ import annotations
 
@@ -17,23 +17,22 @@ Done = Callable[[Any, BaseException | None], object]
 
 
 class Worker:
-    """A thread with a queue. It starts with the first piece of work and ends with `stop`.
+    """A thread with a job queue. It starts with the first job and exits on `stop`.
 
-    It is a thread of the system, even if gevent has patched `threading`: a slow disk must not block the event loop.
+    It is an operating system thread even if gevent has patched `threading`: a slow disk must not block the event loop.
+    gevent's thread pool is unsuitable, because it blocks the caller when all its threads are busy.
 
-    gevent's thread pool would not do, because it blocks the caller when all its threads are busy.
-
-    Call the methods only from the thread of the event loop.
+    Call the methods only from the event loop's thread.
     """
 
     def __init__(self) -> None:
         self._queue = new_queue()
         self._finished: deque[tuple[Done, Any, BaseException | None]] = deque()
         self._under_way = 0
-        self._since_s = 0.0  # when the work under way began, or the last of it was reported
+        self._since_s = 0.0  # when the queue became busy, or a job last completed
         self._is_idle = Event()
         self._is_idle.set()
-        self._bell: Any = None  # rung by the thread when something is finished
+        self._bell: Any = None  # signaled by the thread when a job finishes
 
     @property
     def is_idle(self) -> bool:
@@ -42,7 +41,7 @@ class Worker:
 
     @property
     def hangs_s(self) -> float:
-        """How long work has been under way of which nothing was finished; 0 if there is none."""
+        """How long jobs have been pending without any completing; 0 if idle."""
         return time.monotonic() - self._since_s if self._under_way else 0.0
 
     def do(self, work: Work, done: Done) -> None:
@@ -51,7 +50,7 @@ class Worker:
             self._bell = get_hub().loop.async_()
             self._bell.start(self._report)
             start_thread(self._run, self._queue, self._bell)
-        self._bell.ref = True  # keeps the event loop running
+        self._bell.ref = True  # keeps the event loop alive
         if not self._under_way:
             self._since_s = time.monotonic()
         self._under_way += 1
@@ -59,7 +58,7 @@ class Worker:
         self._queue.put((work, done))
 
     def wait_for(self, work: Work) -> Any:
-        """Let the thread do some work, wait while the loop keeps running, and return the result or raise the error."""
+        """Run a job in the thread, yielding to the event loop until it is done; return its result or raise."""
         outcome: list[tuple[Any, BaseException | None]] = []
         is_done = Event()
 
@@ -71,7 +70,7 @@ class Worker:
         try:
             is_done.wait()
         except BaseException:
-            self.join()  # after an interrupt the work must be complete or not begun
+            self.join()  # after an interrupt, the job must not be left half done
             raise
         ((result, error),) = outcome
         if error is not None:
@@ -83,7 +82,7 @@ class Worker:
         self._is_idle.wait()
 
     def stop(self) -> None:
-        """Finish all work and end the thread; the worker can be used again."""
+        """Finish all jobs and stop the thread; the worker can be reused."""
         self.join()
         if self._bell is not None:
             self._queue.put(None)

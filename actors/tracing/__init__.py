@@ -1,1 +1,1 @@
-"""Traces by OpenTelemetry: the way of a command through the client, the leader and its followers."""
+"""OpenTelemetry tracing of a command's path through the client, the leader and its followers."""

@@ -17,20 +17,20 @@ T = TypeVar("T")
 
 
 class ClientTracing:
-    """Traces the commands of a client by OpenTelemetry.
+    """Traces a client's commands with OpenTelemetry.
 
         tracer = opentelemetry.trace.get_tracer("shop")
         client = Client("db1:7201", tracing=ClientTracing(tracer, sampling=0.01))
 
-    A command that is sent while a recorded span is the current one is always traced, as its child. Clients may share
+    A command that is sent while a recorded span is active is always traced, as its child. Clients may share
     this object.
 
     Args:
-        tracer: makes the spans. Its provider belongs to the program, and decides where they go.
-        sampling: the part of all other commands that is traced, from 0 to 1.
+        tracer: creates the spans. The application's tracer provider decides where they go.
+        sampling: the fraction of all other commands to trace, from 0 to 1.
 
     Raises:
-        InvalidConfig: `sampling` is out of its bounds.
+        InvalidConfig: `sampling` is out of range.
     """
 
     def __init__(self, tracer: Tracer, sampling: float = 0.01) -> None:
@@ -45,10 +45,10 @@ class ClientTracing:
         self._failed = trace.StatusCode.ERROR
 
     async def follow(self, call: Awaitable[T]) -> T:
-        """Wait for a command, and trace it if it is drawn or part of a trace."""
+        """Await a command, tracing it if it is sampled or already part of a trace."""
         if not self._get_current_span().is_recording() and random() >= self._sampling:
             return await call
-        # The text of an error may have data in it, so the span gets only its name.
+        # An error message may contain user data, so the span gets only the error's type.
         with self._tracer.start_as_current_span(
             "command", kind=self._kind, record_exception=False, set_status_on_exception=False
         ) as span:

@@ -1,7 +1,7 @@
-"""The context of a trace, as W3C Trace Context has it: what one process tells another, so that their spans join up.
+"""W3C Trace Context: what one process sends another so that their spans join up.
 
-On the wire it is the `traceparent` of version 00 without hexadecimal digits: the id of the trace (16 bytes), the id of
-the span that is the parent (8 bytes), and flags (1 byte). This module needs no library.
+The wire format is a version 00 `traceparent` in binary: trace id (16 bytes), parent span id (8 bytes) and flags (1
+byte). This module has no dependencies.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ _LOW = (1 << 64) - 1
 
 
 class TraceContext(NamedTuple):
-    """A span, as other processes know it.
+    """A reference to a span that can be sent to other processes.
 
     Attributes:
-        trace_id: of the trace, 128 bits, not 0.
-        span_id: of the span, 64 bits, not 0.
+        trace_id: 128 bits, not 0.
+        span_id: 64 bits, not 0.
         flags: `SAMPLED` if the trace is recorded.
     """
 
@@ -31,12 +31,11 @@ class TraceContext(NamedTuple):
     flags: int = SAMPLED
 
     def encode(self) -> bytes:
-        """Return the context as bytes."""
         return _FORM.pack(self.trace_id >> 64, self.trace_id & _LOW, self.span_id, self.flags)
 
     @classmethod
     def decode(cls, data: bytes) -> TraceContext | None:
-        """Return the context in bytes of any origin; None if they have none, or its trace is not recorded."""
+        """Parse untrusted bytes; return None if they are invalid or the trace is not sampled."""
         if len(data) != CONTEXT_BYTES:
             return None
         high, low, span_id, flags = _FORM.unpack(data)

@@ -1,14 +1,14 @@
-"""The spans of one member: what becomes of traced commands there, and its elections and snapshots.
+"""The spans of one member: its traced commands, elections and snapshots.
 
-At the leader a traced command is a span "propose", which ends with the reply. Each follower that traces has a span
-"replicate" below it, from the arrival of the entry until the follower has applied it. Below both are "sync", from the
-beginning of the write until it is durable, and "apply".
+At the leader, a traced command is a "propose" span, which ends with the reply. Each tracing follower adds a "replicate"
+child span, from the entry's arrival until it is applied. Both have the children "sync", from the start of the write
+until it is durable, and "apply".
 
-One write holds the entries of many commands, so many traces share a sync. Each has a span of its own for it, which
-links to the commands of the others.
+One write holds the entries of many commands, so many traces share a sync. Each gets its own span for it, with links to
+the other commands.
 
-The core knows nothing of this. The ports around it tell which entries it handles (`ports.py`). A table has the few
-entries that are traced; all others cost a look into it.
+The core knows nothing of tracing: wrappers around its ports report the entries that it handles (`ports.py`). Traced
+entries are kept in a dict, and all others cost one lookup.
 """
 
 from __future__ import annotations
@@ -36,16 +36,16 @@ from raft.messages import Append, Message
 from .context import TraceContext
 from .spans import CONSUMER, SERVER, Attributes, Span, Spans
 
-MOST_OPEN = 1024  # traced entries at a time; beyond it, a follower gives up the oldest, and a leader begins no more
-MOST_LINKS = 16  # of one span
+MOST_OPEN = 1024  # traced entries in flight; beyond this, a follower drops the oldest and a leader starts no more
+MOST_LINKS = 16  # per span
 
 
 class _Command:
     """A traced command at this member.
 
     Attributes:
-        span: the span for all that happens with it here.
-        data: the command, whose identity tells its entry; None at a follower.
+        span: its top-level span at this member.
+        data: the command, matched to its entry by object identity; None at a follower.
         index, term: of its entry; 0 while it has none.
     """
 
@@ -59,14 +59,12 @@ class _Command:
 
 
 class MemberTracing:
-    """Makes the spans of one node, from its start until it stops; an `Observer`, too.
+    """Creates the spans for one run of a node. Also an `Observer`.
 
     Args:
-        spans: makes and sends them.
-        sampling: the part of the commands that is traced if the client does not decide, from 0 to 1.
+        sampling: the fraction of commands to trace among those that clients do not trace, from 0 to 1.
 
     Attributes:
-        level: of the events that it wants.
         entries: the traced commands that have an entry, by its index.
     """
 
@@ -78,7 +76,7 @@ class MemberTracing:
         self._draw = spans.random.random
         self._sampling = sampling
         self._proposed: dict[int, _Command] = {}  # those without an entry yet, by the `id` of their data
-        self._writes: deque[tuple[int, list[Span]]] = deque()  # by number, the spans of unfinished writes
+        self._writes: deque[tuple[int, list[Span]]] = deque()  # (write number, spans) of writes in flight
         self._applied_index = 0  # of the last traced entry
         self._election: Span | None = None
         self._snapshot: Span | None = None
@@ -87,12 +85,12 @@ class MemberTracing:
     # At the leader
 
     def draw(self, numbers: Iterable[int]) -> set[int]:
-        """Return those of these commands that are to be traced if their clients do not."""
+        """Sample the commands to trace even if their clients do not."""
         draw, sampling = self._draw, self._sampling
         return {number for number in numbers if draw() < sampling}
 
     def propose(self, message: Propose, parent: TraceContext | None) -> None:
-        """Do what `trace` does if the client traces the proposal, or else if it is drawn."""
+        """Trace a proposal if its client does, or if it is sampled."""
         if parent is not None or self._draw() < self._sampling:
             self.trace(message, parent)
 
@@ -100,7 +98,7 @@ class MemberTracing:
         """Trace a proposal that is about to reach the node.
 
         Args:
-            message: the proposal; its `reply` is replaced by one that ends the span, too.
+            message: the proposal; its `reply` is wrapped to end the span.
             parent: the client's span; None if the client does not trace this command.
         """
         if len(self.entries) + len(self._proposed) >= MOST_OPEN:
@@ -135,7 +133,7 @@ class MemberTracing:
         """Trace an entry that is about to arrive from the leader, whose span is the parent."""
         known = self.entries.get(index)
         if index <= self._applied_index or (known is not None and known.term >= term):
-            return  # the leader has sent it again
+            return  # a retransmission
         if known is not None:
             self._give_up(known)
         elif len(self.entries) >= MOST_OPEN:
@@ -146,14 +144,14 @@ class MemberTracing:
     def _give_up(self, command: _Command) -> None:
         """Forget an entry that is not applied here: another has replaced it, or a snapshot contains it."""
         del self.entries[command.index]
-        if command.data is None:  # else the reply ends the span
+        if command.data is None:  # otherwise the reply ends the span
             command.span.attributes["quorate.applied"] = False
             command.span.end()
 
     # Everywhere
 
     def write_begins(self, number: int, entries: Sequence[Entry]) -> None:
-        """Begin the spans of a write to stable storage."""
+        """Start the spans of a write to stable storage."""
         commands = self._traced(entries) if self._proposed or self.entries else []
         if commands:
             contexts = [command.span.context for command in commands]
@@ -189,17 +187,15 @@ class MemberTracing:
                 command.span.end()
 
     def snapshot_begins(self, index: int) -> None:
-        """Begin the span of a snapshot of the state machine."""
         self._snapshot = self._spans.begin("snapshot", None, {"quorate.index": index})
 
     def snapshot_ends(self) -> None:
-        """End it: the snapshot is durable."""
         if self._snapshot is not None:
             self._snapshot.end()
             self._snapshot = None
 
     def trace_id(self, event: object) -> str:
-        """Return the id of the trace under way to which an event belongs, for the log; empty if there is none."""
+        """Return the id of the open trace to which an event belongs, for the log; empty if there is none."""
         span = None
         if isinstance(event, (CampaignBegun, CampaignWon, CampaignLost, RoleChanged)):
             span = self._election

@@ -1,4 +1,4 @@
-"""The storage and the state machine of a node that is traced: they do the same, and tell `MemberTracing` when."""
+"""Wrappers for a traced node's storage and state machine, which report to `MemberTracing`."""
 
 from __future__ import annotations
 
@@ -19,12 +19,7 @@ if TYPE_CHECKING:
 
 
 class TracedStorage:
-    """A `Storage` of `actors.ports` that is traced.
-
-    Args:
-        storage: does the work.
-        tracing: of the node.
-    """
+    """Wraps an `actors.ports.Storage`, to trace its writes and snapshots."""
 
     def __init__(self, storage: Any, tracing: MemberTracing) -> None:
         self._storage = storage
@@ -34,11 +29,9 @@ class TracedStorage:
         return getattr(self._storage, name)
 
     def open(self, mailbox: ActorRef[Any]) -> None:
-        """Send reports to `mailbox`."""
         self._storage.open(cast("ActorRef[Any]", _TracedReports(mailbox, self._tracing)))
 
     def write(self, write: Write) -> bool:
-        """Begin a write; return whether it is durable already."""
         if write.entries:
             self._tracing.write_begins(write.number, write.entries)
         is_durable: bool = self._storage.write(write)
@@ -47,13 +40,12 @@ class TracedStorage:
         return is_durable
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
-        """Begin to store a snapshot."""
         self._tracing.snapshot_begins(snapshot.index)
         self._storage.save_snapshot(snapshot, chunks)
 
 
 class _TracedReports:
-    """The mailbox of a node, as its storage sees it."""
+    """Wraps a node's mailbox, to end spans when the storage reports completion."""
 
     def __init__(self, mailbox: ActorRef[Any], tracing: MemberTracing) -> None:
         self._mailbox = mailbox
@@ -76,6 +68,5 @@ class TracedMachine(MachineWrapper):
         self._tracing = tracing
 
     def apply(self, entry: Entry) -> object:
-        """Apply an entry, within a span if it is traced."""
         tracing = self._tracing
         return tracing.apply(entry, self._apply) if entry.index in tracing.entries else self._apply(entry)

@@ -1,7 +1,7 @@
-"""Sends spans to a collector, by OTLP over HTTP.
+"""Exports spans to a collector with OTLP over HTTP.
 
-OpenTelemetry's library logs a line for each attempt that fails. Here the log gets one line when the collector begins to
-fail, and one when it works again.
+The OpenTelemetry SDK logs every failed attempt. This module logs one line when the collector starts failing, and one
+when it recovers.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExporter, Spa
 from actors.log import logger
 
 TRACES_PATH = "/v1/traces"
-_QUEUE = "opentelemetry.sdk._shared_internal"  # the logger that tells of a full queue, for each span
+_QUEUE = "opentelemetry.sdk._shared_internal"  # the logger that reports a full queue, once per span
 
 
 class Sender(BatchSpanProcessor):
-    """Sends spans in batches, by a thread of its own.
+    """Sends spans in batches, from a separate thread.
 
-    Spans that the collector does not take in time are dropped. The variables `OTEL_BSP_*`, `OTEL_EXPORTER_OTLP_*` and
+    Spans that the collector does not accept in time are dropped. The variables `OTEL_BSP_*`, `OTEL_EXPORTER_OTLP_*` and
     `OTEL_RESOURCE_ATTRIBUTES` of OpenTelemetry apply.
 
     Args:
-        url: of the collector; without a path it is that of traces.
+        url: the collector's URL; the path defaults to `TRACES_PATH`.
     """
 
     def __init__(self, url: str) -> None:
@@ -35,20 +35,17 @@ class Sender(BatchSpanProcessor):
         super().__init__(self._reporting)
 
     def shutdown(self) -> None:
-        """Send the last spans, unless the collector fails anyway."""
+        """Flush the remaining spans, without waiting if the collector is failing."""
         end = super().shutdown
         if self._reporting.fails:
-            self._reporting.shutdown()  # ends the wait for another attempt, but not the wait for an answer
+            self._reporting.shutdown()  # cancels the retry backoff, but not a request in flight
             Thread(target=end, daemon=True).start()
         else:
             end()  # type: ignore[no-untyped-call]
 
 
 class Reporting(SpanExporter):
-    """Sends batches of spans, and reports when that begins to fail, and when it works again.
-
-    Args:
-        endpoint: the URL that takes traces.
+    """Exports batches of spans, and logs when that starts failing and when it recovers.
 
     Attributes:
         fails: whether the last batch was lost.
@@ -62,13 +59,12 @@ class Reporting(SpanExporter):
         logging.getLogger(OTLPSpanExporter.__module__).addFilter(_attempts)
 
     def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
-        """Send a batch; return whether that has worked."""
         if self._is_over:
             return SpanExportResult.FAILURE
         _attempts.problem = ""
         try:
             result = self._exporter.export(spans)
-        except Exception as error:  # some versions of the library raise what the network does
+        except Exception as error:  # some SDK versions let network errors escape
             _attempts.problem = _attempts.problem or f"{type(error).__name__}: {error}"
             result = SpanExportResult.FAILURE
         failed = result is not SpanExportResult.SUCCESS
@@ -78,11 +74,11 @@ class Reporting(SpanExporter):
         elif self.fails and not failed:
             logger.info("the collector at {} accepts traces again", self._endpoint)
         self.fails = failed
-        logging.getLogger(_QUEUE).disabled = failed and not self._is_over  # the log says already that spans are lost
+        logging.getLogger(_QUEUE).disabled = failed and not self._is_over  # the loss of spans is already logged
         return result
 
     def shutdown(self) -> None:
-        """Give up what is under way; may be called again."""
+        """Abort any export in flight. Idempotent."""
         if not self._is_over:
             self._is_over = True
             logging.getLogger(_QUEUE).disabled = False
@@ -90,7 +86,7 @@ class Reporting(SpanExporter):
 
 
 class _Attempts(logging.Filter):
-    """Makes what the library logs about single attempts fine detail, and keeps the first problem of a batch."""
+    """Demotes the SDK's per-attempt log records to DEBUG, and keeps the first error of a batch."""
 
     problem = ""
 
@@ -104,7 +100,7 @@ _attempts = _Attempts()
 
 
 def endpoint_of(url: str) -> str:
-    """Return where the collector at a URL takes traces."""
+    """Return the traces endpoint of the collector at a URL."""
     scheme, _, rest = url.partition("://")
     host, _, path = rest.partition("/")
     return f"{scheme}://{host}/{path}" if path else f"{scheme}://{host}{TRACES_PATH}"

@@ -1,7 +1,7 @@
-"""Makes spans of OpenTelemetry.
+"""Creates OpenTelemetry spans.
 
-The tracer of OpenTelemetry's library takes ten times as long for a span, which the event loop of a member cannot spare.
-So the spans of a member are made here, in the form in which the library sends them.
+The SDK's tracer takes ten times as long per span, which a member's event loop cannot spare. So a member builds its
+spans here, directly in the form that the SDK exports.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from actors.text import text_of
 from .context import SAMPLED, TraceContext
 
 SERVICE = "quorate"
-CLOSE_S = 2.0  # the longest time for the last spans to leave
+CLOSE_S = 2.0  # timeout for the final flush
 
 INTERNAL = SpanKind.INTERNAL
 SERVER = SpanKind.SERVER
@@ -35,11 +35,11 @@ Attributes = dict[str, str | int | bool]
 
 
 class Span:
-    """A span that has begun.
+    """An open span.
 
     Attributes:
-        context: what others must know to make spans below it.
-        attributes: more about it; may be changed until it ends.
+        context: identifies it as the parent of other spans.
+        attributes: may be changed until the span ends.
     """
 
     __slots__ = ("_begin_ns", "_events", "_kind", "_links", "_name", "_parent", "_spans", "attributes", "context")
@@ -65,14 +65,14 @@ class Span:
         self.context = TraceContext(bits(128) if parent is None else parent.trace_id, bits(64))
 
     def note(self, name: str, attributes: Attributes) -> None:
-        """Add an event that happens now."""
+        """Add a span event at the current time."""
         self._events.append(Event(name, attributes, time_ns()))
 
     def end(self) -> None:
         """End the span; must be called once."""
         try:
             self._spans.processor.on_end(self._finished())
-        except Exception as error:  # of a library; no member stops for a span
+        except Exception as error:  # an SDK error must not stop the member
             logger.warning("dropped a span: {}", text_of(error, repr))
 
     def _finished(self) -> ReadableSpan:
@@ -92,23 +92,17 @@ class Span:
 
 
 class _Resource(Resource):
-    """Who makes the spans. The library hashes it for every span that it sends, which took a third of the time."""
+    """A resource with a constant hash. The SDK hashes it for every span, which took a third of the export time."""
 
     def __hash__(self) -> int:
         return 0
 
 
 class Spans:
-    """The spans of one member.
-
-    Args:
-        member: its id.
-        processor: takes the spans that have ended.
+    """Creates the spans of one member, and passes finished ones to `processor`.
 
     Attributes:
-        processor: see above.
-        resource, scope: who makes the spans.
-        random: draws their ids; programs in the same process may seed the generator of the module `random`.
+        random: generates span ids; separate from the global generator, which the application may seed.
     """
 
     def __init__(self, member: str, processor: SpanProcessor) -> None:
@@ -130,19 +124,11 @@ class Spans:
         links: Iterable[TraceContext] = (),
         kind: SpanKind = INTERNAL,
     ) -> Span:
-        """Begin a span; the caller ends it.
-
-        Args:
-            name: of the span.
-            parent: the span that it belongs to; None to begin a trace.
-            attributes: more about it.
-            links: spans of other traces that it also works for.
-            kind: as OpenTelemetry defines it.
-        """
+        """Start a span, which the caller must end. Without a `parent` it starts a new trace."""
         return Span(self, name, parent, {} if attributes is None else attributes, links, kind)
 
     def close(self) -> None:
-        """Send the last spans, if the collector takes them soon."""
+        """Flush the remaining spans, waiting at most `CLOSE_S`."""
         thread = Thread(target=self.processor.shutdown, daemon=True)
         thread.start()
         thread.join(CLOSE_S)

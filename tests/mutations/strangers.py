@@ -58,7 +58,7 @@ STRANGERS = (
     ),
     Mutation(
         "a member begins with the remains of an earlier member",
-        (("actors/storage/directory.py", "            delete_stored(disk)  # also", "            # also"),),
+        (("actors/storage/directory.py", "            delete_stored(disk)  # including", "            # also"),),
         OWNERSHIP,
     ),
     Mutation(
