@@ -6,6 +6,7 @@ site_description: Raft for Python, with a deterministic simulator
 site_dir: build/site
 use_directory_urls: false # so that the site also opens from disk
 hooks: [docs/site/hooks.py]
+extra_css: [style.css]
 exclude_docs: /site/
 not_in_nav: /adr/0*.md
 
@@ -51,7 +52,7 @@ plugins:
             preload_modules: [raft, actors, transport_sim, transport_zmq]
             docstring_options: {warnings: false} # the core imports nothing, so some of its arguments have no type
             docstring_section_style: list
-            filters: ["!^_"]
+            filters: ["!^_", "!^(check_thread|in_background|run_here)$"] # plumbing for the recipes
             heading_level: 3
             inherited_members: true
             members_order: alphabetical
