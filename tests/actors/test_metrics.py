@@ -49,16 +49,21 @@ def value(text, name, **labels):
 # The catalogue
 
 
-@pytest.mark.parametrize("metric", METRICS.values(), ids=METRICS)
-def test_names_follow_the_rules_of_prometheus(metric):
-    assert re.fullmatch("[a-z][a-z0-9_]*", metric.name)
-    assert metric.name.endswith("_total") == (metric.kind == COUNTER)
-    assert not metric.name.endswith(("_count", "_sum", "_bucket", "_ms", "_milliseconds", "_mib"))
-    assert bool(metric.buckets) == (metric.kind == HISTOGRAM)
-    assert list(metric.buckets) == sorted(set(metric.buckets))
-    assert metric.kind in (COUNTER, GAUGE, HISTOGRAM)
-    assert metric.meaning.endswith(".")
-    assert not {"node", "le", "instance", "job"} & set(metric.labels)
+def test_names_follow_the_rules_of_prometheus():
+    def broken_rules(metric):
+        rules = {
+            "characters": re.fullmatch("[a-z][a-z0-9_]*", metric.name),
+            "only counters end in _total": metric.name.endswith("_total") == (metric.kind == COUNTER),
+            "suffix": not metric.name.endswith(("_count", "_sum", "_bucket", "_ms", "_milliseconds", "_mib")),
+            "only histograms have buckets": bool(metric.buckets) == (metric.kind == HISTOGRAM),
+            "buckets ascend": list(metric.buckets) == sorted(set(metric.buckets)),
+            "kind": metric.kind in (COUNTER, GAUGE, HISTOGRAM),
+            "help is a sentence": metric.meaning.endswith("."),
+            "reserved labels": not {"node", "le", "instance", "job"} & set(metric.labels),
+        }
+        return [rule for rule, holds in rules.items() if not holds]
+
+    assert {name: broken for name, metric in METRICS.items() if (broken := broken_rules(metric))} == {}
 
 
 # Values

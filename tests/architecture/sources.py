@@ -42,6 +42,11 @@ def shipped():
     return sorted(files + [module for module in modules if module.exists()])
 
 
+def offenders(files, check):
+    """What `check` finds wrong with each file, by name; files without findings are left out."""
+    return {name(file): found for file in files if (found := check(file))}
+
+
 def name(file):
-    """The file as test ids and messages show it."""
+    """The file as messages show it."""
     return file.relative_to(CHECKOUT).as_posix()

@@ -3,22 +3,24 @@
 import subprocess
 import sys
 
-import pytest
-
-from tests.architecture.sources import boards, core, name, storage_and_machines
+from tests.architecture.sources import boards, core, offenders, storage_and_machines
 
 
 def compile_for_micropython(file, folder):
     """Returns what the compiler had to say; nothing when it succeeded."""
-    command = [sys.executable, "-m", "mpy_cross", str(file), "-o", str(folder / "compiled.mpy")]
+    compiled = folder / "compiled.mpy"
+    compiled.unlink(missing_ok=True)
+    command = [sys.executable, "-m", "mpy_cross", str(file), "-o", str(compiled)]
     ran = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    return ran.stdout + ran.stderr if ran.returncode else ""
+    if ran.returncode == 0 and compiled.stat().st_size > 0:
+        return ""
+    return ran.stdout + ran.stderr or f"no output, exit code {ran.returncode}"
 
 
-@pytest.mark.parametrize("file", core() + storage_and_machines() + boards(), ids=name)
-def test_it_compiles_for_micropython(file, tmp_path):
-    assert compile_for_micropython(file, tmp_path) == ""
-    assert (tmp_path / "compiled.mpy").stat().st_size > 0
+def test_every_file_compiles_for_micropython(tmp_path):
+    files = core() + storage_and_machines() + boards()
+
+    assert offenders(files, lambda file: compile_for_micropython(file, tmp_path)) == {}
 
 
 def test_the_compiler_refuses_what_micropython_lacks(tmp_path):

@@ -4,7 +4,7 @@ import ast
 
 import pytest
 
-from tests.architecture.sources import CHECKOUT, boards, core, name, storage_and_machines
+from tests.architecture.sources import CHECKOUT, boards, core, offenders, storage_and_machines
 
 ESCAPES = {"__import__", "exec", "eval", "compile"}
 ABOVE = {"storage", "machines"}  # folders of raft/ that stand on the core
@@ -35,11 +35,12 @@ def within_core(module):
     return package == "raft" and inner.split(".")[0] not in ABOVE
 
 
-@pytest.mark.parametrize("file", core(), ids=name)
-def test_core_imports_nothing(file):
-    depth = len(file.relative_to(CHECKOUT).parents) - 1
+def test_core_imports_nothing():
+    def check(file):
+        depth = len(file.relative_to(CHECKOUT).parents) - 1
+        return list(violations(file.read_text(encoding="utf-8"), depth))
 
-    assert list(violations(file.read_text(encoding="utf-8"), depth)) == []
+    assert offenders(core(), check) == {}
 
 
 @pytest.mark.parametrize(
@@ -105,9 +106,8 @@ def imported(source):
     return {module for module in modules if module.split(".")[0] != "raft"}
 
 
-@pytest.mark.parametrize("file", storage_and_machines(), ids=name)
-def test_storage_and_machines_import_what_computes(file):
-    assert imported(file.read_text(encoding="utf-8")) <= COMPUTE
+def test_storage_and_machines_import_no_module_that_does_io():
+    assert offenders(storage_and_machines(), lambda file: imported(file.read_text(encoding="utf-8")) - COMPUTE) == {}
 
 
 ON_BOARDS = {
@@ -128,11 +128,13 @@ ON_BOARDS = {
 ON_BOARDS |= {"select", "socket", "struct", "sys", "time"}
 
 
-@pytest.mark.parametrize("file", boards(), ids=name)
-def test_a_program_for_boards_imports_what_they_have(file):
-    modules = imported(file.read_text(encoding="utf-8"))
-    assert {module for module in modules if module.split(".")[0] != "micro"} <= ON_BOARDS
+def test_board_code_imports_only_modules_that_boards_have():
+    def check(file):
+        modules = imported(file.read_text(encoding="utf-8"))
+        return {module for module in modules if module.split(".")[0] != "micro"} - ON_BOARDS
+
+    assert offenders(boards(), check) == {}
 
 
-def test_what_does_more_is_seen():
+def test_foreign_imports_are_detected():
     assert imported("import os.path\nfrom time import time\nfrom raft.log import Log") == {"os.path", "time"}

@@ -193,19 +193,22 @@ def test_every_message_says_which_incarnation_of_which_cluster_speaks(message, f
         assert other.problem() == f"{field} must fit in 64 bits"
 
 
-@pytest.mark.parametrize("message", SAMPLES, ids=show)
-@pytest.mark.parametrize("sender", ["", "b" * 65, None, 7, b"b", ["b"], True], ids=show)
-def test_a_sender_that_is_no_id_is_a_problem(message, sender):
-    assert changed(message, "sender", sender).problem() == "sender must be a member id"
+def test_an_invalid_sender_is_rejected():
+    senders = ["", "b" * 65, None, 7, b"b", ["b"], True]
+    invalid = [changed(message, "sender", sender) for message in SAMPLES for sender in senders]
+
+    assert [message for message in invalid if message.problem() != "sender must be a member id"] == []
 
 
-@pytest.mark.parametrize("message", SAMPLES, ids=show)
-@pytest.mark.parametrize("term", [0, *NO_NUMBER], ids=show)
-def test_a_term_that_is_no_positive_number_is_a_problem(message, term):
-    if isinstance(message, PreVoteReply) and term == 0:
-        return  # a voter that never saw a term says so
+def test_a_term_that_is_not_a_positive_integer_is_rejected():
+    invalid = [
+        changed(message, "term", term)
+        for message in SAMPLES
+        for term in [0, *NO_NUMBER]
+        if not (isinstance(message, PreVoteReply) and term == 0)  # a voter that never saw a term says so
+    ]
 
-    assert "term" in changed(message, "term", term).problem()
+    assert [message for message in invalid if "term" not in (message.problem() or "")] == []
 
 
 NUMBERS = [
@@ -213,13 +216,16 @@ NUMBERS = [
 ]
 
 
-@pytest.mark.parametrize(("message", "field"), NUMBERS, ids=show)
-@pytest.mark.parametrize("value", NO_NUMBER, ids=show)
-def test_a_number_that_is_none_is_a_problem(message, field, value):
-    if field in ("bound", "fingerprint") and value == LIMIT + 1:
-        return  # an incarnation and a fingerprint have 64 bits
+def test_a_non_integer_or_out_of_range_field_is_rejected():
+    invalid = [
+        changed(message, field, value)
+        for message, field in NUMBERS
+        for value in NO_NUMBER
+        if not (field in ("bound", "fingerprint") and value == LIMIT + 1)  # these have 64 bits
+    ]
 
-    assert changed(message, field, value).problem() is not None
+    assert invalid
+    assert [message for message in invalid if message.problem() is None] == []
 
 
 @pytest.mark.parametrize("message", [VoteReply("b", 4, True), PreVoteReply("b", 4, 7, True)], ids=show)

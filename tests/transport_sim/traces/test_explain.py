@@ -78,9 +78,8 @@ def test_names_at_the_top_of_the_modules_are_unique():
     assert {name: count for name, count in Counter(names).items() if count > 1} == {}
 
 
-@pytest.mark.parametrize("module", MODULES, ids=lambda part: part.name)
-def test_modules_are_small(module):
-    assert module.read_text(encoding="utf-8").count("\n") <= MOST_LINES
+def test_modules_are_small():
+    assert [module.name for module in MODULES if module.read_text(encoding="utf-8").count("\n") > MOST_LINES] == []
 
 
 def palettes():
