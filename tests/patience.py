@@ -1,8 +1,8 @@
 """How long tests wait before they call something lost: by what the machine can do, and not by the clock alone.
 
 A second counts whole while whoever wants a processor has one. While three times as many want one as there are, only a
-third of it counts: so a busy machine decides no result, and what is broken or slow still fails its test. What computes
-without waiting is compared with a fixed piece of work, since its processor time depends on the machine, too.
+third of it counts: so a busy machine decides no result, and what is broken or slow still fails its test.
+To bound the cost of a computation, count its work (`tests/work.py`) instead of timing it.
 """
 
 import os
@@ -71,11 +71,3 @@ def run(command, seconds, env, cwd=None):
                 if patience.is_over:
                     process.kill()
                     raise
-
-
-def fixed_work_s():
-    """The processor time that this machine needs at the moment for what always takes the same steps."""
-    began_s = time.process_time()
-    for _ in range(20):
-        {number % 1000: (number, str(number)) for number in range(200_000)}
-    return (time.process_time() - began_s) / 20

@@ -7,6 +7,7 @@ import pytest
 
 from actors.runtime import gevent_actor
 from actors.runtime.gevent_actor import MAX_TURN_MESSAGES, GeventActor, GeventFuture, GeventInbox, describe
+from tests.work import Work
 
 pytestmark = pytest.mark.real_time  # some of its actors block the thread
 
@@ -338,11 +339,11 @@ def test_an_error_is_described_with_its_place():
 
 def test_waiting_costs_nothing(actor):
     gevent.sleep(0.05)
-    before = time.process_time()
 
-    gevent.sleep(0.5)
+    with Work() as work:
+        gevent.sleep(0.5)
 
-    assert time.process_time() - before < 0.05
+    assert work.python_calls < 20, "an idle actor neither spins nor polls"
 
 
 def test_a_turn_ends_in_time_however_many_messages_wait(actor):

@@ -3,6 +3,7 @@
 import errno
 import os
 import random
+import threading
 import time
 
 import gevent
@@ -190,13 +191,22 @@ def test_entries_that_need_no_sync_are_written_at_once_and_the_thread_does_every
     member.storage.release()
 
 
-def test_a_slow_disk_never_holds_up_the_loop(member):
+def test_a_slow_disk_never_holds_up_the_loop(member, monkeypatch):
     member.takes_s = 0.51
+    write_returned = threading.Event()
+    sync, waits = os.fdatasync, []
+
+    def sync_once_write_has_returned(file):
+        waits.append(write_returned.wait(10))
+        sync(file)
+
+    monkeypatch.setattr(os, "fdatasync", sync_once_write_has_returned)
     for _ in range(3):
-        began_s = time.monotonic()
+        write_returned.clear()
         member.write()
-        assert time.monotonic() - began_s < 0.1
+        write_returned.set()
         member.settle()
+    assert set(waits) == {True}, "write() waited for a sync"
     assert not any(member.at_once)
 
 

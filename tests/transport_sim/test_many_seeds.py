@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.patience import fixed_work_s
+from tests.work import Work
+from transport_sim import Simulation
 
 ROOT = Path(__file__).resolve().parents[2]
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "200"))  # the simulator finds every deliberate bug within so many
@@ -25,7 +26,6 @@ RARE = {
 def test_many_seeds_under_all_faults():
     command = ["nice", sys.executable, "-m", "quorate", "sim", "run", "--seeds", str(SEEDS), "--nodes", "5"]
     command += ["--faults", "all", "--seconds", "8", "--jobs", "2", "--json"]
-    work_s = fixed_work_s()
 
     ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
@@ -37,5 +37,12 @@ def test_many_seeds_under_all_faults():
     if SEEDS < 1000:
         never -= RARE
     assert never == set(), "a situation that is never reached is never tested: the faults or the workload are too tame"
-    work_s = (work_s + fixed_work_s()) / 2
-    assert summary["events_per_second"] * work_s >= 150, "an event costs several times what it did"
+
+
+def test_an_event_takes_a_bounded_number_of_calls():
+    Simulation(0, 5, seconds=1).run()  # so that imports are not counted
+
+    with Work() as work:
+        events = Simulation(1, 5, seconds=1).run().events
+
+    assert work.calls / events < 600, "an event takes about 270 calls, checks included"

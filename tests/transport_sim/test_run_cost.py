@@ -1,7 +1,5 @@
 """A run of a user's machine says where its time went."""
 
-import time
-
 import pytest
 
 from transport_sim import Simulation
@@ -36,10 +34,19 @@ class SlowSnapshot(Slow):
     snapshot_s = 0.2
 
 
+class Clock:
+    """Replaces the stopwatch's clock: it advances by a microsecond when it is read, and by `_work`."""
+
+    now = 0.0
+
+    @classmethod
+    def perf_counter(cls):
+        cls.now += 1e-6
+        return cls.now
+
+
 def _work(seconds):
-    until = time.process_time() + seconds  # so that it takes its share on a busy machine, too
-    while time.process_time() < until:
-        pass
+    Clock.now += seconds
 
 
 def ask(client):
@@ -56,14 +63,15 @@ def ask_slowly(client):
 
 
 def most_costly(machine, client):
-    begin = time.perf_counter()
+    begin = Clock.now
     cost = Simulation(1, 3, seconds=3, machine=machine, clients=[client]).run().check().cost
-    assert 0 < sum(cost.values()) <= time.perf_counter() - begin
+    assert 0 < sum(cost.values()) <= Clock.now - begin
     return max(cost, key=cost.get)
 
 
 @pytest.mark.long
-def test_the_part_that_takes_longest_is_named():
+def test_the_part_that_takes_longest_is_named(monkeypatch):
+    monkeypatch.setattr("transport_sim.world.stopwatch.time", Clock)
     assert most_costly(SlowApply, ask) == "apply"
     assert most_costly(SlowSnapshot, ask) == "snapshot"
     assert most_costly(Slow, ask_slowly) == "clients"

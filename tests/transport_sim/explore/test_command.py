@@ -2,9 +2,11 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,7 @@ from click.testing import CliRunner
 from quorate.cli.sim.explore import command
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
+from tests.patience import Patience
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 SMALL = ["--nodes", "2", "--max-terms", "1", "--max-timeouts", "1", "--max-commands", "0", "--jobs", "1"]
@@ -115,6 +118,12 @@ def test_a_broken_promise_comes_with_a_trace(tmp_path):
     assert "is broken" in ran.stderr
 
 
+def handles(process, number):
+    """Whether a process has installed a handler for a signal."""
+    caught = re.search(r"SigCgt:\s*(\w+)", Path(f"/proc/{process.pid}/status").read_text(encoding="ascii"))[1]
+    return bool(int(caught, 16) >> (number - 1) & 1)
+
+
 def test_an_interrupted_exploration_is_kept(tmp_path):
     file = tmp_path / "walk"
     process = subprocess.Popen(
@@ -127,6 +136,10 @@ def test_an_interrupted_exploration_is_kept(tmp_path):
         text=True,
         start_new_session=True,
     )
+    patience = Patience(60)
+    while not handles(process, signal.SIGTERM):  # its handler for SIGINT is installed just before
+        assert not patience.is_over
+        time.sleep(0.05)
     try:
         process.communicate(timeout=4)
     except subprocess.TimeoutExpired:

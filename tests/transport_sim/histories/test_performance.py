@@ -1,29 +1,20 @@
-"""A history as long as a long simulation's is decided in seconds, on a machine that is neither slow nor busy.
-
-Configurations are counted too: they are the same on every machine.
-"""
+"""Long histories are decided with bounded work: configurations visited, and function calls."""
 
 import time
 
 import pytest
 
-from tests.patience import fixed_work_s
 from tests.transport_sim.histories.executed import executed, with_stale_result
+from tests.work import Work
 from transport_sim.histories import check
 
-MOST_WORK = 750  # times the fixed piece of work; half as much again as the slowest needs
 OPERATIONS = 5000
 
 REGISTER = ("get", "get", "put", "put", "cas")
 
 
 def decide(operations, model):
-    work_s, begun = fixed_work_s(), time.process_time()
-    verdict = check(operations, model, seconds=600)
-    spent = time.process_time() - begun
-    work = 2 * spent / (work_s + fixed_work_s())
-    print(f"{model}: {verdict.linearizable}, {verdict.configurations:,} configurations, {spent:.2f} s, work {work:.0f}")
-    return verdict, work
+    return check(operations, model, seconds=600)
 
 
 @pytest.mark.parametrize(
@@ -40,11 +31,10 @@ def decide(operations, model):
     ],
 )
 def test_a_good_history_of_one_key(model, ops, values, most):
-    verdict, work = decide(executed(1, model, OPERATIONS, values=values, ops=ops), model)
+    verdict = decide(executed(1, model, OPERATIONS, values=values, ops=ops), model)
 
     assert verdict.linearizable is True
     assert verdict.configurations <= most
-    assert work < MOST_WORK
 
 
 @pytest.mark.parametrize(
@@ -59,20 +49,43 @@ def test_a_good_history_of_one_key(model, ops, values, most):
 def test_a_bad_history_of_one_key(model, ops, values, most):
     operations = with_stale_result(executed(1, model, OPERATIONS, values=values, ops=ops))
 
-    verdict, work = decide(operations, model)
+    verdict = decide(operations, model)
 
     assert verdict.linearizable is False
     assert verdict.configurations <= most
-    assert work < MOST_WORK
     assert verdict.explanation.operation.line > OPERATIONS - 200
 
 
 def test_many_keys():
-    verdict, work = decide(executed(1, "kv", OPERATIONS, keys=20), "kv")
+    verdict = decide(executed(1, "kv", OPERATIONS, keys=20), "kv")
 
     assert verdict.linearizable is True
     assert verdict.configurations <= 5_000
-    assert work < MOST_WORK
+
+
+@pytest.mark.parametrize(
+    ("model", "is_good", "max_calls"),
+    [
+        ("register", True, 180),
+        ("register", False, 4_000),
+        ("kv", True, 330),
+        ("kv", False, 8_500),
+        ("list", True, 1_500),
+        ("list", False, 5_500),
+        ("counter", True, 200),
+    ],
+)
+def test_an_operation_takes_a_bounded_number_of_calls(model, is_good, max_calls):
+    """Each bound is about twice the count. The histories are short, because counting is slow."""
+    operations = executed(1, model, 500)
+    if not is_good:
+        operations = with_stale_result(operations)
+
+    with Work() as work:
+        verdict = decide(operations, model)
+
+    assert verdict.linearizable is is_good
+    assert work.calls // len(operations) <= max_calls
 
 
 def test_what_takes_too_long_is_undecided():

@@ -6,7 +6,6 @@ import gevent
 import pytest
 
 from quorate.client.client import Client
-from tests.patience import Stopwatch
 from tests.transport_zmq.daemon.daemons import leader_of, trio, until
 
 T = 30.0
@@ -24,25 +23,18 @@ def daemons(tmp_path, closing):
 
 
 class Writer:
-    """Writes one value after the other, and remembers what was acknowledged and when."""
+    """Writes one value after the other, and remembers what was acknowledged."""
 
     def __init__(self, client):
         self.acknowledged = []
-        self.longest_gap_s = 0.0
         self._client = client
         self._greenlet = gevent.spawn(self._write)
 
     def _write(self):
         while True:
-            stopwatch = Stopwatch()
             key = f"key {len(self.acknowledged)}"
             self._client.put(key, key, timeout=T)
-            self.longest_gap_s = max(self.longest_gap_s, stopwatch.seconds)
             self.acknowledged.append(key)
-
-    def begin_anew(self):
-        """Forgets the gaps so far."""
-        self.longest_gap_s = 0.0
 
     def has_gone_on(self, writes=20):
         wanted = len(self.acknowledged) + writes
@@ -53,7 +45,7 @@ class Writer:
         self._greenlet.kill()
 
 
-def test_a_cluster_serves_loses_its_leader_and_ends_in_good_order(daemons, closing, record_property, capsys):
+def test_a_cluster_serves_loses_its_leader_and_ends_in_good_order(daemons, closing):
     # All agree on who leads, and say so.
     leader = until(lambda: leader_of(daemons))
     statuses = [daemon.status for daemon in daemons]
@@ -88,15 +80,10 @@ def test_a_cluster_serves_loses_its_leader_and_ends_in_good_order(daemons, closi
     # SIGTERM of the leader: it hands over, which costs no election timeout, and ends with 0.
     term = second.status["term"]
     writer.has_gone_on()
-    writer.begin_anew()
     second.signal(signal.SIGTERM)
     assert second.wait() == 0
     writer.has_gone_on()
-    gap_ms = round(writer.longest_gap_s * 1000)
-    record_property("write_unavailability_ms", gap_ms)
-    with capsys.disabled():
-        print(f" [no write for {gap_ms} ms while the leader ended] ", end="")
-    assert gap_ms < 500, "half of the shortest time in which a lost leader is missed"
+    assert "succeeded True" in second.told.rpartition("transfer ended:")[2].partition("\n")[0], second.told
     rest = [daemon for daemon in daemons if daemon is not second]
     third = until(lambda: leader_of(rest))
     assert third.status["term"] == term + 1
