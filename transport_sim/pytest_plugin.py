@@ -31,7 +31,7 @@ MARKER = "simulation"
 SECTION = "simulation"
 
 SLOW_S = 10
-"""Seconds from which on the summary says where the time of a test went."""
+"""The summary breaks down the time of tests that take at least this many seconds."""
 
 _FAILURE = pytest.StashKey[str]()
 _UNSAFE = re.compile(r"[^A-Za-z0-9_.-]+")
@@ -53,7 +53,7 @@ class Settings:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the options."""
+    """Register the `--sim-*` options."""
     group = parser.getgroup("quorate", "simulation of replicated state machines")
     group.addoption(
         "--sim-seed",
@@ -71,7 +71,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--sim-shrink",
         action="store_true",
-        help="in tests that use the fixture `simulation`: reduce a failing run to few commands and faults, and show it",
+        help="in tests that use the fixture `simulation`: shrink a failing run to a minimal one, and print it",
     )
 
 
@@ -88,7 +88,7 @@ def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
     """Run a state machine and its clients under the seeds and faults that the marker `simulation` sets.
 
     Call it with the arguments `machine`, `clients`, `invariant` and `at_end` of `transport_sim.Simulation`; it returns
-    the results of all runs. The test fails at the first run that breaks a promise or a condition of yours.
+    the results of all runs. The test fails at the first run that violates the contract or one of your conditions.
     """
     item = request.node
     settings = _settings(item)
@@ -111,11 +111,11 @@ def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add to the report of a failure how to reproduce it."""
+    """Add the replay command to the report of a failure."""
     report = yield
-    told = item.stash.get(_FAILURE, "")
-    if told and report.when == "call" and report.failed:
-        report.sections.append((SECTION, told))
+    text = item.stash.get(_FAILURE, "")
+    if text and report.when == "call" and report.failed:
+        report.sections.append((SECTION, text))
     return report
 
 
@@ -189,24 +189,24 @@ def _run(
             warnings.simplefilter("ignore", NotVaried)  # the summary says so
             result.check()
     except SimulationFailed as failure:
-        told = [_told(failure, path)]
+        text = [_describe(failure, path)]
         changed = [] if is_first else variables.changed()
         with variables.as_before():
             if changed and simulation().run().violation is None:
-                told.append(
+                text.append(
                     f"seed {seed} passes alone: earlier runs have changed {', '.join(changed)}, which clients use; "
-                    "keep what they share in client.shared, which is new for each run"
+                    "keep shared state in client.shared, which is reset for each run"
                 )
             elif item.config.getoption("--sim-shrink"):
-                told.append(_small(simulation()))
-        item.stash[_FAILURE] = "\n".join(told)
+                text.append(_shrunk(simulation()))
+        item.stash[_FAILURE] = "\n".join(text)
         raise
     if path is not None:
         path.unlink()
     return result
 
 
-def _small(simulation: Simulation) -> str:
+def _shrunk(simulation: Simulation) -> str:
     """Return the smallest run that fails in the same way, as text."""
     from .replay.shrinking import NothingToShrink
     from .replay.users_runs import shrink
@@ -214,7 +214,7 @@ def _small(simulation: Simulation) -> str:
     try:
         return str(shrink(simulation))
     except NothingToShrink as error:
-        return f"the run cannot be reduced, since it does not fail in the same way again: {error}"
+        return f"the run cannot be shrunk, because the failure does not reproduce: {error}"
 
 
 def _command(item: pytest.Item, seed: int) -> str:
@@ -226,7 +226,7 @@ def _command(item: pytest.Item, seed: int) -> str:
     return f"{environment}pytest {shlex.quote(test)} --sim-seed {seed}"
 
 
-def _told(failure: SimulationFailed, path: Path | None) -> str:
+def _describe(failure: SimulationFailed, path: Path | None) -> str:
     result = failure.result
     violation = result.violation
     assert violation is not None
@@ -235,6 +235,6 @@ def _told(failure: SimulationFailed, path: Path | None) -> str:
         lines.append(f"trace: {path}; quorate sim explain {shlex.quote(str(path))} --output run.html draws it")
     if "is not deterministic:" in violation.message and "PYTHONHASHSEED" not in violation.message:
         lines.append(
-            "code that is not deterministic may not fail again; PYTHONHASHSEED=0 pytest ... fixes the order of sets"
+            "nondeterministic code may not fail again; PYTHONHASHSEED=0 pytest ... pins the iteration order of sets"
         )
     return "\n".join(lines)

@@ -11,13 +11,13 @@ from raft.errors import FatalError
 
 @dataclass(kw_only=True)
 class Counters:
-    """What a run counts; a series of runs adds it up.
+    """The counters of a run, or their sums over a series of runs.
 
     Attributes:
         events: events that the scheduler executed.
         elections: leaders elected.
         commits: the highest committed index.
-        session_retries: commands that a client with a session sent again, because the outcome was unknown.
+        session_retries: commands that a client resent in its session after an unknown outcome.
         snapshots_installed: snapshots installed from a leader.
         membership_changes: completed membership changes.
         transfers: successful leadership transfers.
@@ -48,11 +48,11 @@ COUNTED = tuple(counter.name for counter in fields(Counters))
 
 @dataclass(frozen=True)
 class Violation:
-    """A broken promise.
+    """A violation of the contract, or of a user's condition.
 
     Attributes:
         seed: the seed of the run.
-        invariant: the number of the promise in the contract.
+        invariant: the id of the promise in the contract, such as "C1", or the name of another check.
         message: what was observed, and when.
         node: the node on which it was observed, or None.
         place: for an error in the code, its type and where it was raised.
@@ -68,7 +68,7 @@ class Violation:
 
 
 class SimulationFailed(FatalError, AssertionError):
-    """A run broke a promise. The text names the promise, what was observed, and how to repeat the run.
+    """A run found a violation. The message names it, and says how to replay the run.
 
     Attributes:
         result: the result of the run.
@@ -92,17 +92,16 @@ class Result(Counters):
     """The result of a run, with its counters.
 
     Attributes:
-        seed: the seed.
         model: the model of the history, one of `histories.MODELS`; empty if there is no history.
         faults: number of injected faults, by kind.
         situations: how often the run reached each rare situation, see `checks/situations.py`.
-        cost: seconds of real time by part of the run. With a machine or clients of users: the machine's "apply",
+        cost: seconds of real time by part of the run. With a user's machine or clients: the machine's "apply",
             "time" (`pass_time` and `due_ms`) and "snapshot", the "comparison" of replicas, "clients", "conditions", and
             the "simulator" itself. Otherwise the checks, if a `cost.Meter` measures them.
         digest: digest of all events, 32 hexadecimal digits.
-        violation: the broken promise that ended the run, or None.
+        violation: the violation that ended the run, or None.
         lost: the committed entries that were lost, as the sync policy of the run allows (contract D6). This stops the
-            clients, but breaks no promise. None if nothing was lost.
+            clients, but is not a violation. None if nothing was lost.
         unchecked: why the machine was not replayed with another hash seed, if that was not possible; else empty.
         replay: the command or the Python expression that repeats the run.
     """
@@ -119,10 +118,10 @@ class Result(Counters):
     replay: str = ""
 
     def check(self) -> Result:
-        """Return this result if the run broke no promise. Warn if the machine could not be checked completely.
+        """Return this result if the run found no violation. Warn if the machine could not be checked completely.
 
         Raises:
-            SimulationFailed: the run broke one; the cause is the exception in the user's code, if any.
+            SimulationFailed: the run found one; the cause is the exception in the user's code, if any.
         """
         if self.violation is not None:
             raise SimulationFailed(self) from self.violation.cause

@@ -1,4 +1,4 @@
-"""Draws the settings of a random run: members, limits, timeouts, network, disks and clocks."""
+"""Picks the settings of a random run: members, limits, timeouts, network, disks and clocks."""
 
 from __future__ import annotations
 
@@ -61,10 +61,8 @@ def draw_setting(
     """Draw a setting.
 
     Args:
-        rng: source of the random decisions.
         nodes: number of members, 1 to 9.
         kinds: the kinds of faults that may happen.
-        profile: the fault profile of the run.
         application: the state machine under test.
         of_users: whether a user wrote it.
         sync: when disks sync entries, see `SyncPolicy`; None to draw it. The default for a user's machine is `always`:
@@ -86,11 +84,11 @@ def draw_setting(
         may_be_real = policy is not NEVER and not of_users
         storage = REAL if may_be_real and rng.fork("storage").happens(REAL_SHARE) else MODEL
     # Users' commands must never be too large, and each of their clients must get a session.
-    largest, sessions = (1 << 23, 10_000) if of_users else (300, 8)
+    max_entry_bytes, sessions = (1 << 23, 10_000) if of_users else (300, 8)
     election_timeout_ms = rng.pick((150, 300, 300 if profile.themes else 1000))  # a race takes several timeouts
     # Leases assume a bounded clock drift (L2), so no run with jumping clocks uses them.
-    least_ms, most_ms = election_timeout_ms // 4, election_timeout_ms
-    promises_ms = (0,) if "clock-jump" in profile.struck else (0, least_ms, most_ms, most_ms)
+    min_ms, max_ms = election_timeout_ms // 4, election_timeout_ms
+    promises_ms = (0,) if "clock-jump" in profile.struck else (0, min_ms, max_ms, max_ms)
     config = Config(
         election_timeout_ms=election_timeout_ms,
         commit_delay_ms=rng.fork("news").pick((0, 5, 5, 20)),
@@ -99,7 +97,7 @@ def draw_setting(
         max_append_bytes=rng.pick((64, 512, 262_144)),
         window_messages=rng.pick((1, 3, 64)),
         window_bytes=rng.pick((200, 1 << 22)),
-        max_entry_bytes=rng.pick((largest, 1 << 23)),
+        max_entry_bytes=rng.pick((max_entry_bytes, 1 << 23)),
         max_uncommitted_bytes=rng.pick((2_000, 1 << 26)),
         max_apply_entries=rng.pick((2, 4096)),
         snapshot_entries=rng.pick((10, 100, 10_000)),
@@ -135,7 +133,7 @@ def draw_setting(
     may_move = policy is ALWAYS and not of_users and "crash" in profile.struck and moving.happens(MOVING)
     has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have none
     addresses = {id: first_place(id) for id in first if has_addresses}
-    # A node whose program is too old stops, and with this policy its next start would cost it its disk.
+    # A node whose release is too old stops, and with this policy its next start would lose its data.
     programs = {} if policy is NEVER else _draw_programs(rng.fork("programs"), ids, nodes, profile)
     if has_addresses and moving.happens(MOVING_AT_BASE_LEVEL):
         programs = dict.fromkeys(ids, BASE_LEVEL)
@@ -173,7 +171,7 @@ def draw_setting(
 
 
 def _draw_wanted_limits(rng: RandomSource, ids: Sequence[str], first: SessionLimits) -> dict[str, SessionLimits]:
-    """Draw the session limits that the hosts set when they lead: the initial ones, common ones, or one set per host."""
+    """Draw the session limits that each host sets as leader: the initial ones, common ones, or one set per host."""
     kind = rng.pick(("first", "others", "own"))
 
     def draw() -> SessionLimits:
@@ -191,7 +189,7 @@ def _draw_wanted_limits(rng: RandomSource, ids: Sequence[str], first: SessionLim
 
 
 def _draw_programs(rng: RandomSource, ids: Sequence[str], nodes: int, profile: FaultProfile) -> dict[str, int]:
-    """Draw the first program of each machine, in some of the runs with rolling restarts."""
+    """Draw the initial feature level of each machine, in some of the runs with rolling restarts."""
     if "rolling-restart" not in profile.struck or not rng.happens(0.2):
         return {}
     oldest = rng.pick((1, 2))

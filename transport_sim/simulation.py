@@ -1,7 +1,7 @@
 """One simulated run: a cluster of real nodes under virtual time, with random faults, checked after every event.
 
 A run has two phases. First, faults are injected while clients work. Then all faults are healed, and the cluster must
-recover: elect a leader, commit a new command, bring all logs to the same end, and hold every command that was ever
+recover: elect a leader, commit a new command, make all logs converge, and hold every command that was ever
 acknowledged. A run is a pure function of its settings.
 """
 
@@ -60,7 +60,9 @@ __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 _PROMISE = re.compile("[A-Z][0-9]+")
 
 USURPER_PAUSE_US = 20_000
-ASKER = 0.3  # share of the clients with a session that use the client code of the product
+PRODUCT_CLIENT_SHARE = (
+    0.3  # share of the store's runs in which a `ProductClient` replaces one of the hostile session clients
+)
 
 
 class Simulation:
@@ -78,12 +80,12 @@ class Simulation:
         only: keys of the faults and commands that may happen before the cluster is healed, see `DecisionLog`; None
             for all.
         trace: called with every line of the trace, see docs/trace.md; None for no trace.
-        climate: one of `fault_profile.CLIMATES`; None to draw it from the seed.
+        climate: the fault profile, one of `fault_profile.CLIMATES`; None to draw it from the seed.
         meter: measures the cost of the checks; None to measure nothing.
         storage: the storage on the simulated disks, "model" or "real"; None to draw it from the seed.
         machine: creates the state machine under test, usually a class (see `raft.machines.protocols.StateMachine`);
             called at each start of a node. None for the key-value store, if there are clients. A list holds versions of
-            one machine, oldest first: the members begin with the first, and are upgraded one after the other.
+            one machine, oldest first: the members begin with the first, and are upgraded one at a time.
         clients: processes that use the machine: generator functions with one argument, a `requests.SimClient`.
         invariant: called with a node's machine after each event that changed it; raises or returns False on a
             violation.
@@ -93,10 +95,10 @@ class Simulation:
             `always` with a machine or clients of your own. If committed entries are lost, as the policy allows, the
             clients stop, see `Result.lost`.
         second_process: whether to replay the commands for `machine` in a process with another hash seed, and compare
-            results and snapshots. That finds what depends on the order of a set.
+            results and snapshots. This finds code that depends on set iteration order.
 
     Raises:
-        InvalidConfig: an argument is out of its bounds.
+        InvalidConfig: an argument is out of range.
     """
 
     def __init__(
@@ -169,7 +171,7 @@ class Simulation:
             self.clients = [
                 Client(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record) for name in ("c1", "c2")
             ]
-            product_clients = ("s2",) if root.fork("asker").happens(ASKER) else ()
+            product_clients = ("s2",) if root.fork("asker").happens(PRODUCT_CLIENT_SHARE) else ()
             self.session_clients = [
                 ProductClient(name, cluster, root.fork(name), rng.pick(pauses_us), workload)
                 if name in product_clients
@@ -235,7 +237,7 @@ class Simulation:
 
     @property
     def settings(self) -> dict[str, Any]:
-        """What repeats the run of a user's machine: fields of `replay.users_runs.UsersRecipe`."""
+        """The settings that replay a user's run: the fields of `replay.users_runs.UsersRecipe`."""
         return {
             "seed": self.seed,
             "nodes": len(self.cluster.setting.configuration.voters),
@@ -287,7 +289,7 @@ class Simulation:
         """Advance virtual time.
 
         Raises:
-            InvariantError: a promise was broken.
+            InvariantError: a check failed.
         """
         self.scheduler.run_until(self.scheduler.now_us + int(seconds * 1_000_000))
 
@@ -295,7 +297,7 @@ class Simulation:
         """Heal all faults and check that the cluster recovers and has kept its promises.
 
         Raises:
-            InvariantError: a promise was broken.
+            InvariantError: a check failed.
         """
         recovery = Recovery(self.cluster)
         self._heal(recovery)
@@ -316,7 +318,7 @@ class Simulation:
             self.neighbour.close()
 
     def run(self) -> Result:
-        """Run to the end, or to the first broken promise."""
+        """Run to the end, or to the first violation."""
         violation = None
         stopwatch = self.cluster.setting.application.stopwatch
         try:
@@ -384,7 +386,7 @@ class Simulation:
             self.cluster.setting.application.stopwatch.run(COMPARISON, self._hash_seeds.check)
 
     def _begin_upgrades(self) -> None:
-        """Let members go from one version of a user's machine to the next, one after the other."""
+        """Schedule a rolling upgrade to each later version of a user's machine."""
         timeout_us = self.config.election_timeout_ms * 1000
         for version in range(1, self._versions):
             rolling = RollingRestart(self.scheduler, self.hosts, timeout_us)
@@ -442,9 +444,9 @@ class Simulation:
     # The end of a run
 
     def _upgrade_all(self) -> None:
-        """Upgrade every machine to the latest program, always or in half of the runs.
+        """Upgrade every machine to the latest release, always or in half of the runs.
 
-        Always if a user's machine has versions, and otherwise in half of the runs with mixed programs.
+        Always if a user's machine has versions, and otherwise in half of the runs with mixed releases.
         """
         cluster = self.cluster
         rng = cluster.rng.fork("upgrade")
@@ -491,8 +493,8 @@ class Simulation:
         """Heal all faults; the cluster must recover.
 
         At first, perhaps only a bare majority runs; members with a longer log but a lower term must still elect a
-        leader. Later, messages are lost again while nobody proposes anything, so retransmission alone must bring all
-        logs to the same end.
+        leader. Later, messages are lost again while nobody proposes anything, so retransmission alone must make all
+        logs converge.
         """
         self._end_faults()
         recovery.elect()

@@ -15,17 +15,13 @@ from transport_sim.workloads.processes import ClientProcess
 from transport_sim.world.application import Application
 from transport_sim.world.host import STORAGES
 
-MOST_NODES = 9
-MOST_SECONDS = 600
+MAX_NODES = 9
+MAX_SECONDS = 600
 
 
 @dataclass(frozen=True)
 class UserTest:
-    """A user's state machine, the clients that use it, and the conditions that must hold.
-
-    Attributes:
-        machine, clients, invariant, at_end: see `Simulation`.
-    """
+    """A user's state machine, the clients that use it, and the conditions that must hold; see `Simulation`."""
 
     machine: Callable[[], Any] | Sequence[Callable[[], Any]] | None = None
     clients: tuple[ClientProcess, ...] = ()
@@ -60,8 +56,8 @@ class UserTest:
                 raise InvalidConfig(
                     "machine",
                     self.machine,
-                    f"versions that rise, but {_place(type(after))} has version {later} and comes after version "
-                    f"{earlier}; raise its `version`",
+                    f"versions that rise, but {_qualified_name(type(after))} has version {later} and comes after "
+                    f"version {earlier}; raise its `version`",
                 )
 
     @property
@@ -72,7 +68,7 @@ class UserTest:
         if isinstance(self.machine, Sequence):
             names = [_name(version) for version in self.machine]
             if len(set(names)) < len(names):
-                names = [_place(version) for version in self.machine]
+                names = [_qualified_name(version) for version in self.machine]
             return f"[{', '.join(names)}]"
         return _name(self.machine)
 
@@ -92,7 +88,7 @@ def _name(machine: Callable[[], Any]) -> str:
     return getattr(machine, "__name__", repr(machine))
 
 
-def _place(machine: Callable[[], Any]) -> str:
+def _qualified_name(machine: Callable[[], Any]) -> str:
     return f"{getattr(machine, '__module__', '')}.{_name(machine)}"
 
 
@@ -112,14 +108,14 @@ def checked_run(seed: object, nodes: object, seconds: object, climate: object, s
     """Check the arguments that determine a run.
 
     Raises:
-        InvalidConfig: an argument is out of its bounds.
+        InvalidConfig: an argument is out of range.
     """
     if type(seed) is not int or seed < 0:
         raise InvalidConfig("seed", seed, "an integer, 0 or more")
-    if type(nodes) is not int or not 1 <= nodes <= MOST_NODES:
-        raise InvalidConfig("nodes", nodes, f"an integer from 1 to {MOST_NODES}")
-    if not isinstance(seconds, (int, float)) or isinstance(seconds, bool) or not 0 < seconds <= MOST_SECONDS:
-        raise InvalidConfig("seconds", seconds, f"a number above 0, {MOST_SECONDS} at most")
+    if type(nodes) is not int or not 1 <= nodes <= MAX_NODES:
+        raise InvalidConfig("nodes", nodes, f"an integer from 1 to {MAX_NODES}")
+    if not isinstance(seconds, (int, float)) or isinstance(seconds, bool) or not 0 < seconds <= MAX_SECONDS:
+        raise InvalidConfig("seconds", seconds, f"a number above 0, {MAX_SECONDS} at most")
     if climate is not None and climate not in tuple(CLIMATES):
         raise InvalidConfig("climate", climate, f"one of {', '.join(CLIMATES)}, or None")
     if storage is not None and storage not in STORAGES:

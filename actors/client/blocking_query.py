@@ -1,7 +1,7 @@
 """Blocking queries: wait until a state machine has something to report, at any node that can answer.
 
 A node answers as soon as it has something to report. If it goes down or loses its leader, the client sends the query to
-the next node. Each query says from which point on it wants changes, so none is lost or reported twice.
+the next node. Each query carries the position from which it wants changes, so none is lost or reported twice.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Waiter:
         return self._closed
 
     def ask(self, query: Any, timeout: float | None = None) -> Any:
-        """Return the result of `answer`, for callers that wait by gevent."""
+        """Return the result of `answer`, for callers on gevent."""
         return run(self.answer(query, timeout))
 
     async def answer(self, query: Any, timeout: float | None = None) -> Any:
@@ -69,11 +69,11 @@ class Waiter:
 
         Args:
             query: a query that the machine's `watcher` understands. Repeat the same query until it is answered.
-            timeout: seconds, 0 or more; no limit when None. When the time is up the query stays pending at the node,
+            timeout: seconds, 0 or more; no limit when None. On timeout the query stays pending at the node,
                 and the next call continues it.
 
         Returns:
-            The result, or None if the time is up or this object was closed.
+            The result, or None on timeout or after `close`.
 
         Raises:
             InvalidConfig: the timeout is not a number of seconds.
@@ -106,7 +106,7 @@ class Waiter:
         return None
 
     def close(self) -> None:
-        """Stop waiting. A pending `answer` returns None. It may be called again."""
+        """Stop waiting. A pending `answer` returns None. Calling this twice is safe."""
         self._closed = True
         wait, self._wait = self._wait, None
         self._replied.set()
@@ -125,7 +125,7 @@ class Waiter:
         yield from [member for member in members if member != leader]
 
     async def _ask_one(self, member: str, query: Any, deadline: Deadline | None) -> tuple[Exception | None, Any]:
-        """Return the reply of one member, or (None, None) if the time is up; the query then stays pending."""
+        """Return the reply of one member, or (None, None) on timeout; the query then stays pending."""
         if self._wait is None:
             await self._begin(member, query)
         if not await self._loop.wait(self._replied, None if deadline is None else deadline.left_s):

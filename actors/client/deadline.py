@@ -8,7 +8,7 @@ from collections.abc import Callable
 from actors.arguments import checked_timeout
 from raft.errors import OutcomeUnknown
 
-BACK_OFF_S = 0.01  # first pause after a refusal that only time resolves; it doubles each time
+BACK_OFF_S = 0.01  # first pause after a transient refusal; it doubles each time
 MAX_BACK_OFF_S = 0.5  # longest pause while a node may be overloaded
 SOON_S = 0.05  # longest pause while the leader is about to finish something
 
@@ -18,14 +18,13 @@ class Deadline:
 
     Args:
         timeout: seconds, 0 or more.
-        begun_s: when the timeout began, by `now_s`; the present when None.
+        begun_s: when the timeout began, by `now_s`; now when None.
         now_s: the clock, which must be that of the loop on which the caller waits; `time.monotonic` when None.
 
     Raises:
         InvalidConfig: the timeout is not a number of seconds.
 
     Attributes:
-        timeout_s: the timeout, in seconds.
         in_doubt: the error of an earlier attempt whose outcome is still unknown; None if there is none.
     """
 
@@ -42,12 +41,7 @@ class Deadline:
 
 
 class Pause:
-    """A pause between retries, which doubles each time.
-
-    Args:
-        deadline: no pause lasts beyond it.
-        longest_s: the longest pause, in seconds.
-    """
+    """Exponential backoff between retries, capped at `longest_s` seconds and at the deadline."""
 
     def __init__(self, deadline: Deadline, longest_s: float = MAX_BACK_OFF_S) -> None:
         self._deadline = deadline

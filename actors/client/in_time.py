@@ -1,4 +1,4 @@
-"""Calls to a cluster by way of the background thread, which keep their timeouts even while something blocks that."""
+"""Runs calls on the background thread, and enforces their timeouts even if that thread is blocked."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from raft.errors import OutcomeUnknown
 
 T = TypeVar("T")
 
-LATE_S = 1.0  # the time after its timeout in which a call ends by itself, unless something blocks the thread
+LATE_S = 1.0  # grace period after the timeout; a call that takes longer means that the thread is blocked
 BLOCKED = "something blocks the background thread, for example a state machine"
 
 
@@ -20,13 +20,11 @@ def in_time(call: Callable[[], T], timeout: float, *, is_read: bool = False) -> 
 
     Args:
         call: takes no arguments, and ends after `timeout` seconds if nothing blocks the thread.
-        timeout: in seconds.
-        is_read: whether the call has no effect, whatever happens.
+        is_read: whether the call is free of side effects.
 
     Raises:
         Unavailable: the thread is blocked. The call had no effect.
         OutcomeUnknown: the thread is blocked. The call may have taken effect, or may yet.
-        Exception: any error of the call.
     """
     try:
         return background.call(call, timeout + LATE_S)

@@ -7,7 +7,7 @@ A refused command certainly had no effect, so the client repeats it until the de
 then lost its leadership, the outcome is unknown. The client then repeats the command only if the caller says that it
 cannot take effect twice.
 
-Any member can serve a read. If a read fails, or its answer takes long, the client asks the next member.
+Any member can serve a read. If a read fails, or is slow, the client asks the next member.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from .deadline import SOON_S, Deadline, Pause
 if TYPE_CHECKING:
     from pykka import Future
 
-SHORTEST_READ_S = 0.1  # least time for one member to answer a read, if the deadline allows it
+MIN_READ_S = 0.1  # minimum time for one member to answer a read, if the deadline allows it
 
 # The leader refuses for a moment, until it has finished something else.
 _BUSY = (TransferInProgress, TermNotCommitted, ChangeInProgress)
@@ -50,14 +50,11 @@ def patience_s(deadline: Deadline) -> float:
     It is half of the time left: a member that does not know yet that it is cut off must not use up all of it.
     """
     left_s = deadline.left_s
-    return min(left_s, max(left_s / 2, SHORTEST_READ_S))
+    return min(left_s, max(left_s / 2, MIN_READ_S))
 
 
 class LeaderTracker(ABC):
-    """Tells a client which node leads, as far as is known, and when a refused request is worth repeating.
-
-    Args:
-        loop: the loop on which callers wait.
+    """Tracks the current leader, and signals when a refused request is worth repeating.
 
     Attributes:
         loop: the loop on which callers wait.
@@ -74,15 +71,7 @@ class LeaderTracker(ABC):
         """Return the id of the leader, or None if it is not known."""
 
     async def wait(self, seen: int, timeout: float) -> bool:
-        """Wait for a change.
-
-        Args:
-            seen: the `version` that the caller has seen.
-            timeout: seconds to wait at most.
-
-        Returns:
-            Whether there was a change since `seen`.
-        """
+        """Wait up to `timeout` seconds for `version` to differ from `seen`, and return whether it does."""
         if self.version == seen:
             await self.loop.wait(self._changed, timeout)
         return self.version != seen
@@ -102,10 +91,6 @@ class Requester:
         members: returns the ids of the current members, at least one.
         submit: sends a request to one member; the future receives the result or the error.
         leadership: knows the leader, and when it is worth asking again.
-
-    Attributes:
-        loop: the loop on which it waits.
-        leadership: see above.
     """
 
     def __init__(
@@ -131,7 +116,7 @@ class Requester:
         Raises:
             InvalidConfig: the timeout is not a number of seconds.
             Unavailable: no leader accepted the request in time; it had no effect.
-            OutcomeUnknown: a node accepted the request, and then the time was up or the leader was lost. It may still
+            OutcomeUnknown: a node accepted the request, and then it timed out or the leader was lost. It may still
                 take effect.
             RaftError: the leader refused the request for a reason that a retry would not change: `EntryTooLarge`,
                 `LastVoter` and so on.
@@ -139,11 +124,9 @@ class Requester:
         return run(self.ask(request, Deadline(timeout), read_only=read_only))
 
     async def ask(self, request: Any, deadline: Deadline, *, read_only: bool = False, once: bool = False) -> Any:
-        """Do the same as `call`, with a deadline.
+        """Like `call`, but a coroutine with a deadline.
 
         Args:
-            request: a request that `submit` accepts.
-            deadline: when to give up.
             read_only: whether the request changes nothing. If so, it is repeated after an unknown outcome.
             once: whether the request takes effect only once, however often it is sent. If so, it is repeated too. If it
                 fails in the end and the outcome of any attempt is unknown, that is the error.
@@ -180,10 +163,8 @@ class Requester:
         """Send a read to any member, the leader first, and return the answer.
 
         Args:
-            request: a request that `submit` accepts.
-            deadline: when to give up.
             node: the only member to ask; any member when None.
-            leader_last: whether to spare the leader, because the answer takes long.
+            leader_last: ask the leader last, to keep an expensive read off it.
 
         Raises:
             Unavailable: no member served the read in time.
@@ -247,7 +228,7 @@ class Requester:
         return Unavailable(what, deadline.timeout_s, attempts, *([] if advice is None else [advice]))
 
     def _advice(self, answers: dict[str, Exception]) -> str | None:
-        """Return what the user can do, as far as the answers show it, or None."""
+        """Return the remedy that the members' answers suggest, or None."""
         members = self._members()
         stopped = [answer for member in members if isinstance(answer := answers.get(member), NodeStopped)]
         if len(stopped) == len(members):

@@ -4,7 +4,7 @@ The client opens a session with its first command. It sends every command with t
 number, which stay the same in each retry. Several callers may have commands pending at once, within the window that the
 cluster allows.
 
-The client replaces a session that was idle for long, before the cluster can have forgotten it. No command is pending in
+The client replaces a session that has long been idle, before the cluster can expire it. No command is pending in
 such a session, so nothing is lost. If there are many clients, the cluster may end an idle session sooner. If a command
 was sent only once and finds its session ended, it had no effect, and the client sends it in a new session.
 """
@@ -61,7 +61,7 @@ class Startable(Protocol):
 
 
 class Started(NamedTuple):
-    """A `Startable` that is nothing else."""
+    """A minimal `Startable`."""
 
     command: bytes
     timeout: float
@@ -76,9 +76,8 @@ class _Session:
     """A session and its pending commands.
 
     Attributes:
-        id: the id of the session.
-        used_s: a moment before the cluster last used the session, by the loop's clock.
-        expired: whether the cluster has forgotten the session.
+        used_s: a lower bound on when the cluster last used the session, by the loop's clock.
+        expired: whether the cluster has expired the session.
         lowest: the lowest pending sequence number, or the next one if no command is pending.
     """
 
@@ -91,16 +90,16 @@ class _Session:
         self._next = 1
         self.lowest = 1
         self._pending: set[int] = set()
-        self._changed: Event | None = None  # set when a command ends; None if no caller waits for room
+        self._changed: Event | None = None  # set when a command ends; None if no caller waits for a slot
 
     @property
-    def room(self) -> int:
+    def free_slots(self) -> int:
         """How many more commands may be pending."""
         return self._window + self.lowest - self._next
 
     async def begin(self, deadline: Deadline) -> int | None:
-        """Wait for room in the window, and return a new sequence number; None if the time is up."""
-        while self.room <= 0:
+        """Wait for a free slot in the window, and return a new sequence number; None on timeout."""
+        while self.free_slots <= 0:
             if self._changed is None:
                 self._changed = self._loop.event()
             if not await self._loop.wait(self._changed, deadline.left_s):
@@ -108,7 +107,7 @@ class _Session:
         return self.take(1)[0]
 
     def take(self, count: int) -> range:
-        """Return new sequence numbers. There must be room for them in the window."""
+        """Return new sequence numbers. They must fit in the window."""
         first = self._next
         self._next += count
         sequences = range(first, self._next)
@@ -168,7 +167,7 @@ class SessionClient:
         Raises:
             InvalidConfig: the timeout is not a number of seconds.
             EntryTooLarge: the command is larger than any node accepts.
-            Unavailable: the time is up, and the command had no effect.
+            Unavailable: the command timed out and had no effect.
             OutcomeUnknown: a node accepted the command, but did not confirm it in time. It may still take effect, once.
             SessionExpired: the cluster has forgotten whether it applied the command. This is an `OutcomeUnknown` too.
             ResultNotKept: the command was applied, but its result cannot be returned.
@@ -176,15 +175,15 @@ class SessionClient:
         return run(self.ask(command, Deadline(timeout)))
 
     async def ask(self, command: bytes, deadline: Deadline) -> Any:
-        """Do the same as `call`, with a deadline."""
+        """Like `call`, but a coroutine with a deadline."""
         return self._decode(await self.ask_encoded(command, deadline))
 
     async def ask_encoded(self, command: bytes, deadline: Deadline) -> bytes:
-        """Do the same as `ask`, but return the encoded result."""
+        """Like `ask`, but return the encoded result."""
         while True:
             sent_s = self._now_s()
             session = self._usable(sent_s)
-            if session is not None and session.room > 0:
+            if session is not None and session.free_slots > 0:
                 sequence = session.take(1)[0]
             else:
                 session, sequence = await self._begin(deadline)
@@ -229,7 +228,7 @@ class SessionClient:
         return None if session is None or session.expired else session.id
 
     def start(self, command: bytes, timeout: float, submit: Callable[[Propose], bool], done: Done) -> bool:
-        """Do the same as `ask`, but without a waiting coroutine unless something goes wrong.
+        """Like `ask`, but without a waiting coroutine unless something goes wrong.
 
         Args:
             command: a command that the state machine understands.
@@ -245,13 +244,13 @@ class SessionClient:
         return bool(self._start([Started(command, timeout, done)], lambda messages: submit(messages[0])))
 
     def start_all(self, commands: Sequence[Startable]) -> int:
-        """Do the same as `start` for several commands, and return how many were sent: the first ones."""
+        """Like `start`, for several commands. Send as many as possible, in order, and return their number."""
         return 0 if self._submit is None else self._start(commands, self._submit)
 
     def _start(self, commands: Sequence[Startable], submit: Submit) -> int:
         sent_s = self._now_s()
         session = self._usable(sent_s)
-        count = 0 if session is None else min(session.room, len(commands))
+        count = 0 if session is None else min(session.free_slots, len(commands))
         if session is None or count <= 0:
             return 0
         id, lowest, answered = session.id, session.lowest, self._answered
@@ -277,10 +276,10 @@ class SessionClient:
         else:
             deadline = Deadline(each.timeout, sent_s, self._now_s)
             self._client.loop.spawn(
-                partial(self._go_on, session, sequence, each.command, deadline, error, reply, each.done)
+                partial(self._resume, session, sequence, each.command, deadline, error, reply, each.done)
             )
 
-    async def _go_on(
+    async def _resume(
         self,
         session: _Session,
         sequence: int,
@@ -318,7 +317,7 @@ class SessionClient:
                 )
             if not session.expired:
                 return session, sequence
-            session.end(sequence)  # the session expired while this command waited for room; it was not sent
+            session.end(sequence)  # the session expired while this command waited for a slot; it was not sent
 
     async def _open(self, deadline: Deadline) -> _Session:
         """Return a usable session; open a new one if necessary."""
@@ -404,15 +403,15 @@ class SessionClient:
                 raise ResultNotKept(str(reply.value))
             # It was not applied yet, but an earlier attempt in doubt may still arrive at a node.
             assert reply.outcome in (FULL, AHEAD), reply
-            refusal = self._no_room(reply, deadline)
+            refusal = self._limit_error(reply, deadline)
             reply = None
             pause = pause or Pause(deadline)
             await self._client.loop.sleep(pause.take_s())
             if not deadline.left_s:
                 raise deadline.in_doubt or refusal
 
-    def _no_room(self, reply: Reply, deadline: Deadline) -> Unavailable:
-        """Return the error for a command that was refused until the time was up."""
+    def _limit_error(self, reply: Reply, deadline: Deadline) -> Unavailable:
+        """Return the error for a command that was refused until its deadline."""
         if reply.outcome == AHEAD or reply.value == NARROWED:  # the window became smaller since the session began
             return Unavailable(
                 "no earlier command of the session was answered",

@@ -10,13 +10,12 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class StaleRead(Generic[T]):
-    """A value as one node had it, and how old it may be.
+    """A `value` read from one node's local state, and a bound on its age.
 
     Attributes:
-        value: the value.
         staleness_s: seconds, by the node's clock, since it last knew that it had every committed entry; None if it has
             never known. The value reflects everything that was acknowledged before that moment. At a follower this is
-            not exact: a deposed leader may go on for up to an election timeout before it notices, and its heartbeats
+            not exact: a deposed leader may continue for up to an election timeout before it notices, and its heartbeats
             take time to arrive.
     """
 

@@ -72,7 +72,7 @@ def test_without_faults_commands_of_sessions_are_acknowledged_too():
 
 @pytest.mark.long
 def test_the_client_of_users_has_its_commands_done_through_restarts(monkeypatch):
-    monkeypatch.setattr(simulation, "ASKER", 1.0)
+    monkeypatch.setattr(simulation, "PRODUCT_CLIENT_SHARE", 1.0)
     run = Simulation(1, nodes=3, faults=("crash", "drop"), seconds=5)
 
     assert run.run().violation is None
@@ -86,7 +86,7 @@ def test_the_client_of_users_has_its_commands_done_through_restarts(monkeypatch)
 @pytest.mark.contract("C3", "L1", "L2", "L5")
 @pytest.mark.long
 def test_what_the_client_of_users_reads_is_judged_with_all_else(monkeypatch):
-    monkeypatch.setattr(simulation, "ASKER", 1.0)
+    monkeypatch.setattr(simulation, "PRODUCT_CLIENT_SHARE", 1.0)
     run = Simulation(2, nodes=3, faults=("partition", "drop"), seconds=5)
 
     assert run.run().violation is None

@@ -328,7 +328,7 @@ def test_the_seed_decides_what_a_process_leaves_to_chance():
 
 
 @pytest.mark.system
-def test_a_process_that_dies_of_the_clusters_errors_begins_anew():
+def test_process_is_restarted_after_an_uncaught_cluster_error():
     begun = []
 
     def naive(client):
@@ -386,7 +386,7 @@ def _clings_to_life(client):
     [
         (_asserts, "_asserts1: the bank is wrong"),
         (_stumbles, "_stumbles1: KeyError: 'missing'"),
-        (_forgets_to_yield, "was not yielded, so it was not done; write `yield client.call(...)`"),
+        (_forgets_to_yield, "was not yielded, so it was never sent; write `yield client.call(...)`"),
         (_forgets_at_the_end, "was not yielded"),
         (_yields_nonsense, "a process yielded 0.1; it may only yield what client.call"),
         (_sends_text, "InvalidCommand: a command must be a bytes object, not str"),
@@ -501,7 +501,7 @@ def test_a_failure_after_a_new_start_of_its_process_says_so():
             yield client.call(b"deposit 10", timeout=0.05)
 
     message = found(Account, [once]).message
-    assert "once1: somebody was here before (once1 had begun anew at " in message
+    assert "once1: somebody was here before (once1 was restarted at " in message
     assert " s, because it did not catch " in message
 
 

@@ -11,7 +11,7 @@ from transport_sim.histories.operation import GET
 from transport_sim.world.rng import RandomSource
 
 from .links import Links, read
-from .workload import CONSISTENCIES, MOST_OPERATIONS, READERS, Workload
+from .workload import CONSISTENCIES, MAX_OPERATIONS, READERS, Workload
 
 ONE_MEMBER = 0.1  # share of the reads that go to one particular member, even if it is down
 
@@ -19,14 +19,8 @@ ONE_MEMBER = 0.1  # share of the reads that go to one particular member, even if
 class KeyReader:
     """Reads the keys of a workload, several at a time.
 
-    Args:
-        client: the client.
-        links: its connections to the nodes.
-        rng: source of the random decisions.
-        workload: the workload, whose history records the reads.
-
     Attributes:
-        waiting: number of open reads.
+        waiting: number of reads in flight.
         served: number of answered reads.
     """
 
@@ -43,11 +37,11 @@ class KeyReader:
             client.loop.spawn(partial(self._work, process))
 
     def stop(self) -> None:
-        """Start no more reads."""
+        """Start no new reads."""
         self._stopped = True
 
     async def _work(self, process: int) -> None:
-        for _ in range(MOST_OPERATIONS):
+        for _ in range(MAX_OPERATIONS):
             await self._client.loop.sleep(self._rng.unit() * 2 * self._workload.pause_s)
             if self._stopped:
                 return
@@ -61,12 +55,12 @@ class KeyReader:
         key = rng.pick(self._workload.keys)
         consistency = rng.pick(CONSISTENCIES)
         node = rng.pick(links.members) if rng.happens(ONE_MEMBER) else None
-        noted = self._workload.history.begin(process, GET, key, consistency=consistency)
+        operation = self._workload.history.begin(process, GET, key, consistency=consistency)
         deadline = Deadline(self._timeout_s, None, self._client.loop.now_s)
         try:
             value = await read(self._client, self._workload.query(key), consistency, deadline, node)
         except Unavailable:
-            noted.discard()
+            operation.discard()
             return
         self.served += 1
-        self._workload.end_read(noted, value)
+        self._workload.end_read(operation, value)

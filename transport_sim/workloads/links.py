@@ -1,4 +1,4 @@
-"""The connections of a simulated client to the nodes: requests and answers may be delayed or lost."""
+"""The connections of a simulated client to the nodes: requests and responses may be delayed or lost."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ MAX_DELAY_US = 3_000_000
 LOST_ANSWER = 0.02
 LATE_READ = 0.05  # share of the reads that arrive late, and of the answers that do
 LOST_READ = 0.02
-PAUSED_US = 10_000  # interval at which a paused client is checked
+PAUSED_US = 10_000  # how often a paused client checks whether it may continue
 
 Done = Callable[[Exception | None, Any], None]
 

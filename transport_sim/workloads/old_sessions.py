@@ -1,4 +1,4 @@
-"""Clients with sessions that are older than their cluster, which was made from another one's state (contract C1)."""
+"""Clients whose sessions predate their cluster, which was restored from another one (contract C1)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from raft.entries import Entry
     from transport_sim.cluster import Cluster
 
-MOST = 5  # sessions
+MAX_SESSIONS = 5
 PAUSE_US = 100_000
 
 
@@ -25,10 +25,10 @@ class OldSessions:
     Args:
         cluster: the new cluster.
         entries: the committed entries of the old cluster.
-        went_on: called when a command of an old session was applied.
+        went_on: called when a new command of an old session was applied.
 
     Attributes:
-        acknowledged: the commands that were answered with a result, each with its result.
+        acknowledged: the commands that succeeded, each with its result.
         refused: always empty.
         repeated: the commands that were repeated.
     """
@@ -44,7 +44,7 @@ class OldSessions:
             numbers = numbers_in(entry.data)
             if numbers is not None and numbers[1] > last.get(numbers[0], (0, b""))[0]:
                 last[numbers[0]] = (numbers[1], entry.data)
-        for session in sorted(last)[-MOST:]:
+        for session in sorted(last)[-MAX_SESSIONS:]:
             sequence, data = last[session]
             self.repeated.add(data[HEADER_BYTES:])
             self._ask([data, in_session(session, sequence + 1, sequence + 1, b"old-%d" % session)])

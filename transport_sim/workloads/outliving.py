@@ -1,27 +1,24 @@
-"""Variables of clients that outlive a run, and make the next one depend on it."""
+"""Finds client state that outlives a run, and so leaks into the next one."""
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from types import CellType, FunctionType
 from typing import Any
 
 from transport_sim.global_names import global_names
 
-LARGEST = 10_000
-"""Containers with more items are left alone: clients read them, and hardly ever change them. The search ends after that
-many objects."""
-
-_Restore = Callable[[], None]
+MAX_OBJECTS = 10_000
+"""Larger containers are ignored, as clients rarely modify them. The search also stops after this many objects."""
 
 
 class OutlivingVariables:
-    """What the clients' functions reach outside of themselves: in closures and in the names of their modules.
+    """The closure variables and globals that the clients' functions use.
 
     Args:
-        functions: the clients; others that they use by name are searched, too.
+        functions: the clients; functions that they refer to are searched too.
     """
 
     def __init__(self, functions: Iterable[object]) -> None:
@@ -41,7 +38,7 @@ class OutlivingVariables:
 
     @contextmanager
     def as_before(self) -> Iterator[None]:
-        """Give the variables their first values for a while."""
+        """Temporarily restore the initial values of the variables."""
         present = [(container, _contents(container)) for _, container, _ in self._containers]
         cells = [(cell, cell.cell_contents) for _, cell, _ in self._cells]
         names = [(known, name, known.get(name)) for name, known, _ in self._names]
@@ -65,14 +62,14 @@ class OutlivingVariables:
             names[name] = value
 
     def _search(self, name: str, value: Any, module: str) -> None:
-        if id(value) in self._seen or len(self._seen) > LARGEST:
+        if id(value) in self._seen or len(self._seen) > MAX_OBJECTS:
             return
         self._seen.add(id(value))
         function = getattr(value, "__func__", value)
         if isinstance(function, FunctionType):
             self._search_function(function)
         elif isinstance(value, (dict, list, set, deque)):
-            if len(value) <= LARGEST:
+            if len(value) <= MAX_OBJECTS:
                 self._containers.append((name, value, _contents(value)))
                 for item in list(value.values() if isinstance(value, dict) else value):
                     self._search(name, item, module)
@@ -105,7 +102,7 @@ def _fill(container: Any, contents: list[Any]) -> None:
 
 
 def _same(one: list[Any], other: list[Any]) -> bool:
-    """Whether two lists hold the same objects; users' objects may compare in their own ways."""
+    """Whether two lists hold the same objects; users' objects may override `==`."""
     return len(one) == len(other) and all(
         mine is theirs or (type(mine) is tuple and _same_pair(mine, theirs))
         for mine, theirs in zip(one, other)  # noqa: B905

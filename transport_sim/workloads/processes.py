@@ -23,9 +23,9 @@ from .waiting import Waiting
 ClientProcess = Callable[[SimClient], Generator[Any, Any, Any]]
 """A generator function with one argument, the client."""
 
-WANTED = "generator functions with one argument, which yield what client.call(...) returns"
+EXPECTED = "generator functions with one argument, which yield what client.call(...) returns"
 
-LATEST_START_US = 20_000
+MAX_START_DELAY_US = 20_000
 RESTART_US = 100_000  # typical pause before a process that failed is restarted
 LEFT_OUT_US = 10_000  # duration of a request that shrinking leaves out; 0 would let a client retry in an endless loop
 
@@ -38,16 +38,10 @@ class Process:
     The process ends when the generator returns. If it does not catch the error of a failed command or read, it is
     restarted after a pause, like a supervised program. Any other exception is a violation.
 
-    Args:
-        name: unique among the processes.
-        function: creates the generator.
-        cluster: the simulated cluster.
-        shared: see `SimClient`.
-
     Attributes:
         caller: executes its commands and reads.
         client: the argument of the function.
-        paused: whether it makes no new requests for a while.
+        paused: whether new requests are held back.
     """
 
     def __init__(self, name: str, function: ClientProcess, cluster: Cluster, shared: dict[Any, Any]) -> None:
@@ -65,20 +59,20 @@ class Process:
         self._function = function
         self._generator = function(self.client)
         if not inspect.isgenerator(self._generator):
-            raise InvalidConfig("clients", function, WANTED)
+            raise InvalidConfig("clients", function, EXPECTED)
         self.paused = False
         self._is_over = False
         self._stopped = False
-        self._begun_anew = ""  # when and why, for failures
-        self._scheduler.after(rng.between(0, LATEST_START_US), self._resume)
+        self._last_restart = ""  # when and why, for the failure message
+        self._scheduler.after(rng.between(0, MAX_START_DELAY_US), self._resume)
 
     @property
     def waits(self) -> bool:
-        """Whether a command or a read is open; a blocking query may never be answered."""
+        """Whether a command or a read is in flight; a blocking query may never be answered."""
         return self.caller.waits
 
     def stop(self) -> None:
-        """Stop once the open request is answered; the generator still receives the answer."""
+        """Stop once the pending request is answered; the generator still receives the answer."""
         self._stopped = True
         self._waiting.stop()
         self.caller.stop()
@@ -89,19 +83,19 @@ class Process:
         if self._is_over:
             return
         try:
-            request = self._application.stopwatch.run(CLIENTS, self._go_on, error, value)
+            request = self._application.stopwatch.run(CLIENTS, self._step, error, value)
             self.client.taken(request)
         except StopIteration:
             self._end()
             return
         except Exception as raised:
             if raised is not error or not isinstance(raised, _UNCERTAIN):
-                raise self._finding(raised) from raised
+                raise self._violation(raised) from raised
             self._restart(raised)
             return
         self._do(request)
 
-    def _go_on(self, error: Exception | None, value: Any) -> object:
+    def _step(self, error: Exception | None, value: Any) -> object:
         return self._generator.send(value) if error is None else self._generator.throw(error)
 
     def _do(self, request: Request) -> None:
@@ -116,7 +110,7 @@ class Process:
         if isinstance(request, Sleep):
             self._scheduler.after(int(request.seconds * 1_000_000), self._resume)
             return
-        described = self._in_words(request)
+        described = self._describe(request)
         self._record("call", **described)
         assert isinstance(request, (Call, Query, Wait))
         answered = partial(self._answered, request.convert)
@@ -133,8 +127,8 @@ class Process:
         if self._stopped:
             self._is_over = True
             return
-        self._begun_anew = (
-            f" ({self.name} had begun anew at {self.client.now:.3f} s, because it did not catch "
+        self._last_restart = (
+            f" ({self.name} was restarted at {self.client.now:.3f} s, because it did not catch "
             f"{shortened(f'{type(error).__name__}: {error}')})"
         )
         self._generator = self._function(self.client)
@@ -145,13 +139,13 @@ class Process:
         try:
             self.client.ended()
         except NotYielded as mistake:
-            raise self._finding(mistake) from mistake
+            raise self._violation(mistake) from mistake
 
     def _record(self, event: str, **fields: str) -> None:
         if self._cluster.trace is not None and self._application.of_users:
             self._cluster.trace.record(event, client=self.name, **fields)
 
-    def _in_words(self, request: Request) -> dict[str, str]:
+    def _describe(self, request: Request) -> dict[str, str]:
         if isinstance(request, Call):
             return {"what": "call", "command": self._application.text_of(request.command)}
         assert isinstance(request, (Query, Wait))
@@ -169,7 +163,7 @@ class Process:
             self._record("return", result=shortened(repr(value)))
         else:
             self._record("return", error=shortened(f"{type(error).__name__}: {error}"))
-        # Deferred, because the code that answers is not finished yet.
+        # Deferred, because the code that delivers the answer has not returned yet.
         self._scheduler.next(partial(self._resume, error, value))
 
     def _close(self) -> None:
@@ -177,14 +171,14 @@ class Process:
         try:
             self._generator.close()
         except Exception as raised:
-            raise self._finding(raised) from raised
+            raise self._violation(raised) from raised
 
-    def _finding(self, error: Exception) -> InvariantError:
+    def _violation(self, error: Exception) -> InvariantError:
         self._is_over = True
         kind = "" if isinstance(error, (AssertionError, NotYielded, NotARequest)) else f"{type(error).__name__}: "
         failure = self._application.last_failure()
         cause = f" (the last exception in the machine was {failure})" if failure else ""
-        return InvariantError("client", f"{self.name}: {kind}{error}{cause}{self._begun_anew}")
+        return InvariantError("client", f"{self.name}: {kind}{error}{cause}{self._last_restart}")
 
 
 def start_processes(functions: Sequence[ClientProcess], cluster: Cluster) -> list[Process]:
@@ -197,6 +191,6 @@ def start_processes(functions: Sequence[ClientProcess], cluster: Cluster) -> lis
     shared: dict[Any, Any] = {}
     for number, function in enumerate(functions, 1):
         if not callable(function):
-            raise InvalidConfig("clients", function, WANTED)
+            raise InvalidConfig("clients", function, EXPECTED)
         processes.append(Process(f"{getattr(function, '__name__', 'client')}{number}", function, cluster, shared))
     return processes

@@ -1,4 +1,4 @@
-"""A client that uses the product's own `SessionClient`: several commands at a time, and reads."""
+"""A client that uses the real `SessionClient` for concurrent commands, and the real `Requester` for reads."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
     from .workload import Workload
 
-PATIENT_S = 60.0  # limited, because a client that waits for one command keeps the replies to all later ones
-LEAVES = (0.0, 0.02, 0.2)  # how often it opens a new session, like a restarted program, while it still awaits answers
-AT_ONCE = 0.5  # share of the commands that take the fast path, which needs no coroutine
+LONG_TIMEOUT_S = 60.0  # finite, because the cluster keeps the replies to all commands after a pending one
+LEAVES = (0.0, 0.02, 0.2)  # probability of replacing the session, as a restart does, with commands in flight
+FAST_PATH = 0.5  # share of the commands that take the fast path, which needs no coroutine
 
 
 class ProductClient:
@@ -34,17 +34,15 @@ class ProductClient:
 
     Args:
         name: part of every command, which makes it unique.
-        cluster: the cluster.
-        rng: source of the random decisions.
         mean_pause_us: typical time between two commands.
         workload: the workload whose keys it reads.
 
     Attributes:
         proposed: every command; each may be applied at most once.
-        acknowledged: the commands that were answered with a result, each with its result.
+        acknowledged: the commands that succeeded, each with its result.
         acknowledged_position: the highest of these results.
-        refused: the commands that certainly did not take effect, according to the error.
-        reader: sends reads meanwhile.
+        refused: the commands that had no effect, according to their errors.
+        reader: sends reads concurrently.
     """
 
     def __init__(self, name: str, cluster: Cluster, rng: RandomSource, mean_pause_us: int, workload: Workload) -> None:
@@ -57,8 +55,8 @@ class ProductClient:
         self._rng = rng
         self._mean_pause_us = mean_pause_us
         self._padding = rng.pick((0, 0, 50, 200))
-        self._most_pending = rng.pick((1, 8, 32))
-        self._timeout_s = rng.pick((PATIENT_S, PATIENT_S, 0.5, 5.0))
+        self._max_pending = rng.pick((1, 8, 32))
+        self._timeout_s = rng.pick((LONG_TIMEOUT_S, LONG_TIMEOUT_S, 0.5, 5.0))
         self._departures = rng.fork("leaves")
         self._leaves = self._departures.pick(LEAVES)
         self._loop = cluster.loop
@@ -67,23 +65,23 @@ class ProductClient:
         client = Requester(lambda: links.members, links.submit, cluster.leadership)
         self._session = SessionClient(client, cluster.setting.limits, result_codec.decode, submit=links.send_to_leader)
         self.reader = KeyReader(client, self._links, rng.fork("reads"), workload)
-        self._under_way: dict[bytes, Stop | None] = {}  # open commands, with the function that cancels each
+        self._in_flight: dict[bytes, Stop | None] = {}  # each command with the function that cancels it
         self._stopped = False
         self._again()
 
     @property
     def waits(self) -> bool:
-        """Whether a command or a read is still open."""
-        return bool(self.reader.waiting or self._under_way)
+        """Whether a command or a read is in flight."""
+        return bool(self.reader.waiting or self._in_flight)
 
     @property
     def retries(self) -> int:
-        """How often a command was sent again while an earlier attempt had an unknown outcome."""
+        """How often a command was resent after an attempt with an unknown outcome."""
         return self._links.retries
 
     @property
     def paused(self) -> bool:
-        """Whether it sends nothing for a while, not even retries."""
+        """Whether all requests are held back, retries included."""
         return self._links.paused
 
     @paused.setter
@@ -94,10 +92,10 @@ class ProductClient:
         """Send nothing new, and cancel what was never sent; all other commands will be answered."""
         self._stopped = True
         self.reader.stop()
-        for command, stop in list(self._under_way.items()):
+        for command, stop in list(self._in_flight.items()):
             if stop is not None and command not in self._links.sent:
                 stop()
-                self._ended(command, Unavailable("it was not sent while the run lasted", 0.0, {}), None)
+                self._ended(command, Unavailable("the run ended before the command was sent", 0.0, {}), None)
 
     def _again(self) -> None:
         self._scheduler.after(self._rng.long_tailed(0, self._mean_pause_us), self._act)
@@ -108,38 +106,38 @@ class ProductClient:
         if not self.paused:
             if self._departures.happens(self._leaves):
                 self._leave()
-            at_once: list[Started] = []
+            batch: list[Started] = []
             for _ in range(self._rng.pick((1, 1, 1, 8))):
-                if len(self._under_way) < self._most_pending and self._rng.acts("command"):
+                if len(self._in_flight) < self._max_pending and self._rng.acts("command"):
                     padding = b"." * self._rng.between(0, self._padding)
-                    self._propose(f"{self._name}-{len(self.proposed) + 1}".encode() + padding, at_once)
-            sent = self._session.start_all(at_once)
-            for each in at_once[sent:]:
+                    self._propose(f"{self._name}-{len(self.proposed) + 1}".encode() + padding, batch)
+            sent = self._session.start_all(batch)
+            for each in batch[sent:]:
                 self._spawn(each.command)
         self._again()
 
     def _leave(self) -> None:
-        """Close the session, even with commands in progress."""
+        """Close the session, even with commands in flight."""
         leader = self._cluster.leadership.leader()
         if leader is not None and self._cluster.host(leader).feature_level >= CLOSING_LEVEL:
             session = self._session.leave()
             if session is not None:
                 self._links.send_to_leader([Propose(close(session), lambda error, reply: None)])
 
-    def _propose(self, command: bytes, at_once: list[Started]) -> None:
+    def _propose(self, command: bytes, batch: list[Started]) -> None:
         self.proposed.append(command)
-        self._under_way[command] = None
-        if self._rng.happens(AT_ONCE):
+        self._in_flight[command] = None
+        if self._rng.happens(FAST_PATH):
 
             def done(error: Exception | None, encoded: Any) -> None:
                 self._ended(command, error, None if error is not None else result_codec.decode(encoded))
 
-            at_once.append(Started(command, self._timeout_s, done))
+            batch.append(Started(command, self._timeout_s, done))
         else:
             self._spawn(command)
 
     def _spawn(self, command: bytes) -> None:
-        self._under_way[command] = self._loop.spawn(partial(self._ask, command))
+        self._in_flight[command] = self._loop.spawn(partial(self._ask, command))
 
     async def _ask(self, command: bytes) -> None:
         try:
@@ -150,7 +148,7 @@ class ProductClient:
             self._ended(command, None, position)
 
     def _ended(self, command: bytes, error: Exception | None, position: Any) -> None:
-        del self._under_way[command]
+        del self._in_flight[command]
         if error is None:
             self.acknowledged.append((command, position))
             self.acknowledged_position = max(self.acknowledged_position, position)

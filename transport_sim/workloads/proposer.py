@@ -19,13 +19,12 @@ class Client(Repeated):
 
     Args:
         name: part of every command, which makes it unique.
-        hosts: all hosts.
         mean_pause_us: typical time between two commands.
         record: called with every answer.
 
     Attributes:
         paused: see `Repeated`.
-        acknowledged: the commands that were answered with a result, each with its result.
+        acknowledged: the commands that succeeded, each with its result.
         acknowledged_position: the highest of these results.
         refused: the commands that certainly did not enter the log.
     """
@@ -53,7 +52,7 @@ class Client(Repeated):
         self._again()
 
     def aim_at(self, host: Host) -> None:
-        """Propose only to this host, whether it leads or not."""
+        """Propose only to this host, whether or not it is the leader."""
         self._target = host
         self._is_fixed = True
 
@@ -84,7 +83,7 @@ class Client(Repeated):
             elif isinstance(error, ProposalRefused):
                 self.refused.append(command)
                 self._follow(error)
-            # After an unknown outcome, both is allowed: the command was applied or not.
+            # After an unknown outcome, the command may or may not have been applied.
 
         return reply
 

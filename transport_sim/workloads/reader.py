@@ -21,14 +21,14 @@ class Readings:
         record: called with every answer.
 
     Attributes:
-        answered: number of reads that were answered with a result.
+        answered: number of reads that succeeded.
     """
 
     def __init__(self, acknowledged: Callable[[], int], record: Callable[..., None]) -> None:
         self.answered = 0
         self._acknowledged = acknowledged
         self._record = record
-        self._waiting: dict[int, tuple[Host, int]] = {}  # open reads, by number: the host and the number of its run
+        self._waiting: dict[int, tuple[Host, int]] = {}  # by read number: the host and its start count
         self._asked = 0
 
     @property
@@ -39,7 +39,7 @@ class Readings:
                 return host.id
         return ""
 
-    def read(self, host: Host, consistency: str, told: Callable[[Exception | None, object], None]) -> bool:
+    def read(self, host: Host, consistency: str, done: Callable[[Exception | None, object], None]) -> bool:
         """Read from a host and pass the answer on; return False if the node is down."""
         seen = self._acknowledged()
         self._asked += 1
@@ -62,7 +62,7 @@ class Readings:
                     )
             elif not isinstance(error, (ReadFailed, OutcomeUnknown)):
                 raise InvariantError("L1", f"a read at {host.id} failed with {error!r}")
-            told(error, result)
+            done(error, result)
 
         asked = host.read(consistency, reply)
         if asked:
@@ -71,10 +71,9 @@ class Readings:
 
 
 class Reader(Repeated):
-    """Reads from random members, leading or not, with confirmation by a quorum or by a lease.
+    """Reads from random members, leaders or not, confirmed by a quorum or by a lease.
 
     Args:
-        hosts: all hosts.
         mean_pause_us: typical time between two reads.
         acknowledged, record: see `Readings`.
 

@@ -19,7 +19,7 @@ class NotYielded(UsageError):
     """A process made a request without yielding it, so nothing was done."""
 
     def __init__(self, request: Request) -> None:
-        super().__init__(f"{request} was not yielded, so it was not done; write `yield client.call(...)`")
+        super().__init__(f"{request} was not yielded, so it was never sent; write `yield client.call(...)`")
 
 
 class NotARequest(UsageError):
@@ -72,7 +72,7 @@ class Wait(Request):
 
 @dataclass(frozen=True)
 class Sleep(Request):
-    """Let time pass, see `SimClient.sleep`."""
+    """Sleep, see `SimClient.sleep`."""
 
     seconds: float
 
@@ -81,17 +81,12 @@ RequestT = TypeVar("RequestT", bound=Request)
 
 
 class SimClient:
-    """The interface of a process to the cluster. It must yield whatever a method returns; only then is it executed.
-
-    Args:
-        name: the name of the process.
-        shared: see below.
+    """A process's handle on the cluster. Each method returns a request, which runs when the process yields it.
 
     Attributes:
-        name: as above.
-        shared: what the clients of a run know of each other: an empty dict at its start, the same one for all clients.
-            Variables outside of the clients would keep their values from one run to the next.
-        rng: source of random numbers, determined by the seed. Use no other one. `chance` is an older name for it.
+        name: the name of the process.
+        shared: a dict shared by all clients of a run. Unlike a global variable, it starts empty in each run.
+        rng: the seeded random number generator; do not use any other. `chance` is an alias.
     """
 
     def __init__(
@@ -102,7 +97,7 @@ class SimClient:
         self.rng = self.chance = rng
         self._scheduler = scheduler
         self._application = application
-        self._made: Request | None = None  # and not yielded yet
+        self._made: Request | None = None  # created, but not yielded yet
 
     @property
     def now(self) -> float:
@@ -116,10 +111,10 @@ class SimClient:
 
         Args:
             command: bytes in the format of the state machine.
-            timeout: time limit in seconds of virtual time, or None.
+            timeout: seconds of virtual time, or None for no limit.
             session: whether to use a session. Then the command is retried while its outcome is unknown, and takes
                 effect once. Otherwise it is retried only as long as it is refused.
-            convert: converts the result; None for no conversion.
+            convert: applied to the result before the process receives it.
 
         Raises:
             InvalidCommand: the command is not bytes.
@@ -127,9 +122,9 @@ class SimClient:
             NotYielded: the previous request was not yielded.
 
         Errors raised at the `yield`:
-            Unavailable: the time is up, and the command had no effect. Also if shrinking leaves the command out.
-            OutcomeUnknown: the time is up, but the command may still take effect, once; or its session has expired
-                (`SessionExpired`); or it had no session, and leadership was lost.
+            Unavailable: the command timed out without effect, or shrinking left it out.
+            OutcomeUnknown: the command timed out but may still take effect, once; or its session expired
+                (`SessionExpired`); or it had no session, and the leader or its response was lost.
             EntryTooLarge: no node will ever accept it.
             ResultNotKept: it was applied, but its result is not available.
         """
@@ -151,8 +146,8 @@ class SimClient:
             query: the argument of the `read` method.
             consistency: "linearizable", "lease" (linearizable, too, but confirmed by a lease if there is one), or
                 "stale": any member answers with a `StaleRead`, which contains its maximum age.
-            timeout: time limit in seconds of virtual time, or None.
-            convert: converts the answer; None for no conversion.
+            timeout: seconds of virtual time, or None for no limit.
+            convert: applied to the answer before the process receives it.
 
         Raises:
             NotReadable: the state machine has no `read` method.
@@ -160,7 +155,7 @@ class SimClient:
             NotYielded: the previous request was not yielded.
 
         Errors raised at the `yield`:
-            Unavailable: the time is up. Also if shrinking leaves the read out.
+            Unavailable: the read timed out, or shrinking left it out.
             Exception: any exception of the machine's `read` method.
         """
         if consistency not in (LINEARIZABLE, LEASE, STALE):
@@ -172,13 +167,12 @@ class SimClient:
     def wait(self, query: Any, timeout: float | None = None, *, convert: Convert = None) -> Wait:
         """Wait until the state machine's `watcher(query)` has an answer, and receive it.
 
-        This is what `LocalCluster.waiter().ask` does, and the waiters of other clients: any member may answer, and the
-        answer may be older than what other members have.
+        As with `LocalCluster.waiter().ask`, any member may answer, even one that lags behind the others.
 
         Args:
             query: the argument of the `watcher` method.
-            timeout: time limit in seconds of virtual time, or None. When the time is up, the answer is None.
-            convert: converts the answer; None for no conversion.
+            timeout: seconds of virtual time, or None for no limit. On timeout the answer is None.
+            convert: applied to the answer before the process receives it.
 
         Raises:
             NotWatchable: the state machine has no `watcher` method.
@@ -186,7 +180,7 @@ class SimClient:
             NotYielded: the previous request was not yielded.
 
         Errors raised at the `yield`:
-            Unavailable: shrinking leaves the query out.
+            Unavailable: shrinking left the query out.
             Exception: any exception of the machine's `watcher` method.
         """
         if not self._application.is_watchable:
@@ -194,7 +188,7 @@ class SimClient:
         return self._note(Wait(query, None if timeout is None else checked_timeout(timeout), convert))
 
     def sleep(self, seconds: float) -> Sleep:
-        """Let virtual time pass.
+        """Sleep in virtual time.
 
         Raises:
             InvalidConfig: the argument is not a valid number of seconds.

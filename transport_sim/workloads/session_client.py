@@ -1,4 +1,4 @@
-"""Clients with a session: they retry each command until it is answered, and check that it is applied only once."""
+"""A hostile session client: it duplicates, reorders and abandons commands, and checks that each is applied once."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from transport_sim.world.scheduler import Scheduler
 
 RETRY_US = 50_000  # typical pause before a retry
 LATE_COPY = 0.02  # share of the commands with a duplicate that arrives later
-LATEST_US = 3_000_000  # maximum delay of such a duplicate
-WEARY_AFTER = 5  # number of attempts after which a client may give up
-CLOSES = (0.02, 0.5)  # probability that a client closes its session instead of using it, even with open commands
+MAX_DELAY_US = 3_000_000  # maximum delay of such a duplicate
+GIVE_UP_AFTER = 5  # number of attempts after which a client may give up
+CLOSES = (0.02, 0.5)  # probability that a client closes its session instead of using it, even with commands in flight
 
 
 class _Session:
@@ -36,7 +36,7 @@ class _Pending:
     """A command without an answer.
 
     Attributes:
-        attempt: number of the current attempt; increases when its answer is useless.
+        attempt: number of the current attempt; incremented to ignore its answer.
         in_doubt: whether an attempt may have reached a log.
         retried: whether it was sent again after that.
         reply: the reply that acknowledged it.
@@ -52,7 +52,7 @@ class _Pending:
         self.reply: Reply | None = None
 
     @property
-    def settled(self) -> bool:
+    def resolved(self) -> bool:
         return self.sequence not in self.session.pending
 
 
@@ -61,21 +61,20 @@ class SessionClient(Repeated):
 
     Commands that are refused, in doubt or not answered in time are retried with the same session and sequence number,
     at any host and in any order. After `SessionExpired` nothing is retried; a new session starts with new commands.
-    Sometimes the client gives up a command, or closes its session. After `stop` it still retries the open commands.
+    Sometimes the client abandons a command, or closes its session. After `stop` it still retries its pending commands.
 
     Args:
         name: part of every command, which makes it unique.
-        hosts: all hosts.
         mean_pause_us: typical time between two commands.
         record: called with every answer.
 
     Attributes:
-        paused: whether it sends nothing for a while, not even retries.
+        paused: whether all requests are held back, retries included.
         proposed: every command; each may be applied at most once.
-        acknowledged: the commands that were answered with a result, each with its result.
+        acknowledged: the commands that succeeded, each with its result.
         acknowledged_position: the highest of these results.
         refused: the commands that certainly did not take effect.
-        retries: number of commands that were sent again while an earlier attempt had an unknown outcome.
+        retries: number of commands that were resent after an attempt with an unknown outcome.
     """
 
     def __init__(
@@ -97,18 +96,18 @@ class SessionClient(Repeated):
         self._hosts = hosts
         self._record = record
         self._padding = rng.pick((0, 0, 50, 200))
-        self._most_pending = rng.pick((1, 8, 32))
-        self._patience_us = rng.pick((300_000, 1_000_000, 4_000_000))
+        self._max_pending = rng.pick((1, 8, 32))
+        self._timeout_us = rng.pick((300_000, 1_000_000, 4_000_000))
         self._target = rng.pick(hosts)
         self._ids = rng.fork("ids")
         self._closes = rng.fork("closes").pick(CLOSES)
         self._session: _Session | None = None
-        self._waiting = 0  # open commands, including those of earlier sessions
+        self._waiting = 0  # pending commands, including those of earlier sessions
         self._again()
 
     @property
     def waits(self) -> bool:
-        """Whether a command is still open."""
+        """Whether a command is still pending."""
         return self._waiting > 0
 
     def _act(self) -> None:
@@ -121,7 +120,7 @@ class SessionClient(Repeated):
             self._target.propose(close(session.id), self._closed)
         else:
             for _ in range(self._rng.pick((1, 1, 1, 8))):
-                if len(session.pending) < self._most_pending and self._rng.acts("command"):
+                if len(session.pending) < self._max_pending and self._rng.acts("command"):
                     self._propose(session)
 
     def _opening(self) -> bytes:
@@ -156,13 +155,13 @@ class SessionClient(Repeated):
         self._send(pending)
 
     def _send(self, pending: _Pending) -> None:
-        if pending.settled:
+        if pending.resolved:
             return
         if self.paused:
             self._retry(pending)
             return
-        if pending.attempt >= WEARY_AFTER and self._rng.happens(0.02):
-            self._settle(pending)
+        if pending.attempt >= GIVE_UP_AFTER and self._rng.happens(0.02):
+            self._fail(pending)
             return
         session = pending.session
         data = in_session(session.id, pending.sequence, session.lowest, pending.command)
@@ -177,8 +176,8 @@ class SessionClient(Repeated):
             self.retries += 1
         if self._rng.happens(LATE_COPY):
             pending.in_doubt = True
-            self._scheduler.after(self._rng.between(0, LATEST_US), self._arrive_late, self._target, pending, data)
-        self._scheduler.after(self._patience_us, self._lose_patience, pending, attempt)
+            self._scheduler.after(self._rng.between(0, MAX_DELAY_US), self._arrive_late, self._target, pending, data)
+        self._scheduler.after(self._timeout_us, self._time_out, pending, attempt)
 
     def _arrive_late(self, host: Host, pending: _Pending, data: bytes) -> None:
         host.propose(data, lambda error, reply: self._reply(pending, 0, error, reply))
@@ -186,22 +185,22 @@ class SessionClient(Repeated):
     def _retry(self, pending: _Pending) -> None:
         self._scheduler.after(self._rng.long_tailed(1_000, RETRY_US), self._send, pending)
 
-    def _lose_patience(self, pending: _Pending, attempt: int) -> None:
-        if not pending.settled and attempt == pending.attempt:
+    def _time_out(self, pending: _Pending, attempt: int) -> None:
+        if not pending.resolved and attempt == pending.attempt:
             pending.in_doubt = True
             self._target = self._rng.pick(self._hosts)
             self._send(pending)
 
     def _reply(self, pending: _Pending, attempt: int, error: Exception | None, reply: object) -> None:
         self._record(pending.command, attempt, error, reply)
-        newest = attempt == pending.attempt and not pending.settled
+        newest = attempt == pending.attempt and not pending.resolved
         if error is None:
             assert isinstance(reply, Reply)
             self._answered(pending, reply, newest)
         elif isinstance(error, ProposalRefused):
             self._follow(error)
             if newest and isinstance(error, EntryTooLarge):
-                self._settle(pending)
+                self._fail(pending)
             elif newest:
                 self._retry_after(pending)
         elif newest:
@@ -217,7 +216,7 @@ class SessionClient(Repeated):
         if reply.outcome == APPLIED:
             if pending.reply is not None and reply != pending.reply:
                 raise InvariantError("C1", f"{pending.command!r} got the reply {pending.reply!r}, and later {reply!r}")
-            if not pending.settled:
+            if not pending.resolved:
                 assert isinstance(reply.value, bytes)
                 pending.reply = reply
                 position = result_codec.decode(reply.value)
@@ -226,23 +225,23 @@ class SessionClient(Repeated):
                 self.acknowledged_position = max(self.acknowledged_position, position)
                 self._forget(pending)
         elif reply == Reply(UNSUPPORTED, NOT_KEPT):
-            if not pending.settled:
+            if not pending.resolved:
                 if not pending.in_doubt:
                     raise InvariantError("C5", f"{pending.command!r} was sent only once, but its result was dropped")
-                self._settle(pending)
+                self._fail(pending)
         elif reply.outcome == EXPIRED:
             if pending.session is self._session:
                 self._session = None
-            if not pending.settled:
-                self._settle(pending)
-        elif not pending.settled and reply.outcome not in (AHEAD, FULL):
+            if not pending.resolved:
+                self._fail(pending)
+        elif not pending.resolved and reply.outcome not in (AHEAD, FULL):
             raise InvariantError(
                 "C1", f"{pending.command!r} got the reply {reply!r} while its client waits for the result"
             )
         elif newest:
             self._retry_after(pending)
 
-    def _settle(self, pending: _Pending) -> None:
+    def _fail(self, pending: _Pending) -> None:
         """End without a result; a command that was never in doubt certainly did not take effect."""
         if not pending.in_doubt and pending.reply is None:
             self.refused.append(pending.command)

@@ -79,7 +79,7 @@ class Oracle:
     """The states of the model in one run, shared by all replicas, so that each step is computed once.
 
     States are numbered, and replicas that took the same steps have the same number. They form a tree, because a cluster
-    that is made from another one continues differently.
+    that is restored from another one continues differently.
 
     Attributes:
         module: the `kv` module under test.
@@ -123,7 +123,7 @@ class Oracle:
 
 
 class CheckedStore:
-    """A `KeyValue` that raises `InvariantError` when it departs from the model.
+    """A `KeyValue` that raises `InvariantError` when it diverges from the model.
 
     Its snapshot is the number of the model's state, followed by the store's own snapshot.
     """
@@ -268,7 +268,7 @@ def _check_changes(state: State, query: Command, result: Result | None) -> None:
     elif result.outcome == DONE:
         stop, found = result.value
         if not start < stop <= end:
-            raise InvariantError("C7", f"at revision {state.revision}, {query} is told to continue from {stop}")
+            raise InvariantError("C7", f"at revision {state.revision}, {query} returns the next revision {stop}")
         expected = state.changes_of(key, is_prefix, start, stop)
     else:
         found = [result.outcome, result.value]

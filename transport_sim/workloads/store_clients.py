@@ -1,6 +1,6 @@
 """Client processes that use the rest of the store: transactions, leases, ranges and watches.
 
-`CheckedStore` checks every answer where it is given, so these processes only have to be inventive.
+`CheckedStore` checks every result on the member that computes it, so these processes only generate varied load.
 """
 
 from __future__ import annotations
@@ -33,7 +33,6 @@ class StoreClients:
     """Two writers and a watcher.
 
     Args:
-        rng: source of the random decisions.
         oracle: encodes commands and queries.
         pause_s: typical pause between two operations, in seconds.
 
@@ -120,7 +119,7 @@ class StoreClients:
         return b"" if rng.happens(0.1) else b"%d" % self._values
 
     def _watcher(self, client: SimClient) -> Steps:
-        """Follow a key or a prefix, and now and then another one; sometimes so slowly that changes are compacted."""
+        """Watch one key or prefix after another, sometimes so slowly that changes are compacted."""
         rng = client.rng
         revision = 2  # of the first change
         while True:

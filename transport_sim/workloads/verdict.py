@@ -12,10 +12,10 @@ from transport_sim.histories.operation import CAS, DELETE, GET, Operation
 from transport_sim.histories.search import Search
 from transport_sim.world.checker_state import InvariantError
 
-MOST_CONFIGURATIONS = 20_000
-"""Limit of the search for a valid order per key; beyond it, the key is undecided."""
+MAX_CONFIGURATIONS = 20_000
+"""Search budget per key; a key that exceeds it is undecided."""
 
-LATEST_MESSAGE_S = 0.2
+MAX_MESSAGE_DELAY_S = 0.2
 """Maximum network delay, in addition to the part that is proportional to the election timeout."""
 
 
@@ -23,12 +23,10 @@ def judge(operations: Sequence[Operation], model: str, allowance_s: float) -> in
     """Check a history, key by key.
 
     Args:
-        operations: the history.
-        model: the model of the keys.
         allowance_s: seconds by which stale reads may be older than they report.
 
     Returns:
-        The number of keys that could not be decided within `MOST_CONFIGURATIONS`.
+        The number of keys that could not be decided within `MAX_CONFIGURATIONS`.
 
     Raises:
         InvariantError: no order explains the history of a key.
@@ -38,7 +36,7 @@ def judge(operations: Sequence[Operation], model: str, allowance_s: float) -> in
         by_key.setdefault(operation.key, []).append(operation)
     undecided = 0
     for key in sorted(by_key):
-        search = Search(problem_of(by_key[key], model, allowance_s), Budget(MOST_CONFIGURATIONS))
+        search = Search(problem_of(by_key[key], model, allowance_s), Budget(MAX_CONFIGURATIONS))
         try:
             outcome = search.run()
         except OutOfBudget:
@@ -63,10 +61,10 @@ def shown(operation: Operation) -> str:
     if operation.op == CAS:
         asked.insert(0, repr(operation.expected))
     end = "…" if operation.end is None else f"{operation.end:.6f}"
-    told = "" if operation.end is None else f" = {operation.result!r}"
+    returned = "" if operation.end is None else f" = {operation.result!r}"
     strength = "" if operation.consistency == "linearizable" else f"{operation.consistency} "
     age = "" if operation.age is None else f", at most {operation.age:g} s old"
-    call = f"{strength}{operation.op}({', '.join(asked)}){told}"
+    call = f"{strength}{operation.op}({', '.join(asked)}){returned}"
     return f"{call} of process {operation.process} ({operation.start:.6f} to {end} s{age})"
 
 
@@ -79,4 +77,4 @@ def allowance_s(config: Config) -> float:
     """
     unnoticed_ms = config.election_timeout_ms
     late_ms = config.election_timeout_ms  # lease attacks delay by three quarters of it; clocks jump back by a quarter
-    return (unnoticed_ms + late_ms) / 1000 + 2 * LONGEST_PAUSE_US / 1e6 + LATEST_MESSAGE_S
+    return (unnoticed_ms + late_ms) / 1000 + 2 * LONGEST_PAUSE_US / 1e6 + MAX_MESSAGE_DELAY_S

@@ -1,4 +1,4 @@
-"""Blocking queries of client processes, through the product's own `actors.client.blocking_query.Waiter`."""
+"""Blocking queries of client processes, through the real `actors.client.blocking_query.Waiter`."""
 
 from __future__ import annotations
 
@@ -25,13 +25,7 @@ CONNECTION_US = 300_000  # time until a client notices that its node has crashed
 
 
 class Waiting:
-    """Waits for one answer at a time.
-
-    Args:
-        cluster: the simulated cluster.
-        rng: source of the random decisions.
-        is_paused: returns whether the process sends nothing for a while.
-    """
+    """Waits for one answer at a time, and sends nothing while `is_paused()`."""
 
     def __init__(self, cluster: Cluster, rng: RandomSource, is_paused: Callable[[], bool]) -> None:
         self._scheduler = cluster.scheduler
@@ -40,7 +34,7 @@ class Waiting:
         self._is_paused = is_paused
         self._hosts = {host.id: host for host in rng.shuffle(cluster.hosts)}
         self._waiter: Waiter | None = None
-        self._open: WaitFor | None = None  # the query that a node has, or will get
+        self._pending: WaitFor | None = None  # the query that a node has, or will get
 
     def ask(self, request: Wait, done: Done) -> None:
         """Wait until the machine's `watcher` answers; `done` receives the error or the answer."""
@@ -48,8 +42,8 @@ class Waiting:
         self._loop.spawn(partial(self._wait, self._waiter, request, done))
 
     def stop(self) -> None:
-        """Stop waiting; a query that is open is never answered."""
-        waiter, self._waiter, self._open = self._waiter, None, None
+        """Stop waiting; a pending query is never answered."""
+        waiter, self._waiter, self._pending = self._waiter, None, None
         if waiter is not None:
             waiter.close()
 
@@ -73,9 +67,9 @@ class Waiting:
             return outcome
         message = request(lambda error, result: None)
         if isinstance(message, WaitFor):
-            self._open = message
+            self._pending = message
             message.reply = partial(self._replied, message.reply)
-            self._scheduler.after(CONNECTION_US, self._look_after, host, host.starts, message)
+            self._scheduler.after(CONNECTION_US, self._watch_for_crash, host, host.starts, message)
         self._send(host, message)
         return outcome
 
@@ -85,17 +79,17 @@ class Waiting:
         else:
             host.tell(message)
 
-    def _look_after(self, host: Host, starts: int, message: WaitFor) -> None:
+    def _watch_for_crash(self, host: Host, starts: int, message: WaitFor) -> None:
         """Fail a query whose node has crashed: messages in its mailbox are never answered."""
-        if self._open is not message:
+        if self._pending is not message:
             return
         if host.actor is None or host.starts != starts:
             message.reply(ReadFailed(f"{host.id} is down"), None)
         else:
-            self._scheduler.after(CONNECTION_US, self._look_after, host, starts, message)
+            self._scheduler.after(CONNECTION_US, self._watch_for_crash, host, starts, message)
 
     def _replied(self, reply: Done, error: Exception | None, result: Any) -> None:
         if isinstance(error, InvariantError):
-            raise error  # a broken promise, which the node would report as an error of the query
-        self._open = None
+            raise error  # a violation, which the node would report as an error of the query
+        self._pending = None
         reply(error, result)

@@ -21,11 +21,11 @@ from .store_clients import StoreClients
 from .store_model import Command
 from .verdict import judge
 
-MOST_OPERATIONS = 150
+MAX_OPERATIONS = 150
 """Maximum number of operations per process, which keeps the check of a long run fast."""
 
 PROCESSES = 4
-LAST_LOOK = PROCESSES + 1  # the process number of the final reads
+FINAL_READER = PROCESSES + 1  # the process number of the final reads
 READERS = range(PROCESSES + 2, PROCESSES + 5)  # the process numbers of further readers, see `key_reader.py`
 
 _OPERATIONS = (GET, GET, PUT, CAS, CAS, DELETE)
@@ -37,7 +37,6 @@ class Workload:
     """Four processes that use a few keys as registers, one operation at a time, and the `StoreClients` beside them.
 
     Args:
-        rng: source of the random decisions.
         oracle: encodes commands and queries.
         clock: returns the time in seconds.
         allowance_s: seconds by which stale reads may be older than they report.
@@ -60,7 +59,7 @@ class Workload:
         self.history = Recorder(clock, self.model)
         self.pause_s = rng.pick((0.02, 0.1, 0.3))
         self._timeout_s = rng.pick((None, None, 0.5, 2.0))
-        self._unsure = rng.pick((0.0, 0.2))  # share of the commands without a session
+        self._sessionless = rng.pick((0.0, 0.2))  # share of the commands without a session
         self._oracle = oracle
         self._store_clients = StoreClients(rng, oracle, max(self.pause_s, 0.1))
         self.clients = [*[self._work] * PROCESSES, *self._store_clients.clients]
@@ -78,7 +77,7 @@ class Workload:
             InvariantError: the history is not linearizable.
         """
         for key in self.keys:
-            self.end_read(self.history.begin(LAST_LOOK, GET, key), store.read(self.query(key)))
+            self.end_read(self.history.begin(FINAL_READER, GET, key), store.read(self.query(key)))
         self.undecided = judge(self.history.operations, self.model, self._allowance_s)
 
     def query(self, key: str) -> bytes:
@@ -90,14 +89,14 @@ class Workload:
         if not isinstance(answer, StaleRead):
             operation.end(_text(answer))
             return _text(answer)
-        told_s = answer.staleness_s
+        reported_s = answer.staleness_s
         # A node's clock measured the age, and may be slow; the history uses the true time.
-        operation.end(_text(answer.value), age=None if told_s is None else told_s / self._slowest)
+        operation.end(_text(answer.value), age=None if reported_s is None else reported_s / self._slowest)
         return _text(answer.value)
 
     def _work(self, client: SimClient) -> Generator[Request, Any, None]:
         number = int(client.name.removeprefix("_work"))
-        for count in range(MOST_OPERATIONS):
+        for count in range(MAX_OPERATIONS):
             yield from self._do_one(client, number, f"{number}.{count}")
             yield client.sleep(client.rng.unit() * 2 * self.pause_s)
 
@@ -130,7 +129,7 @@ class Workload:
         arguments = [None if text is None else text.encode() for text in (key, value, expected)]
         data = self._oracle.encode((_transaction if in_transaction else _command)(op, *arguments))
         try:
-            result = yield client.call(data, self._timeout_s, session=not client.rng.happens(self._unsure))
+            result = yield client.call(data, self._timeout_s, session=not client.rng.happens(self._sessionless))
         except Unavailable:
             operation.discard()
         except (OutcomeUnknown, ResultNotKept):
