@@ -2,6 +2,7 @@
 
 import re
 import sys
+from itertools import combinations
 from pathlib import Path
 
 import pytest
@@ -49,17 +50,19 @@ def test_the_counter_counts_once_under_faults():
 def test_nobody_takes_a_lock_before_its_time_is_over():
     # Nobody releases it here: a release whose outcome is unknown may come late, and end the next time.
     def work(client):
-        locks, shared = Locks.on(client), client.shared
+        locks, grants = Locks.on(client), client.shared.setdefault("grants", [])
         while True:
-            asked, last = client.now, shared.get("token", 0)
+            asked, last = client.now, max(grants, default=(0,))[0]
             token = yield locks.acquire("door", client.name, 300)
             if token is None:
                 yield client.sleep(0.02)
                 continue
             assert token > last
-            assert client.now >= shared.get("held_until", 0)
-            shared["token"] = max(token, shared.get("token", 0))
-            shared["held_until"] = asked + 0.29
+            grants.append((token, asked + 0.29, client.now))
+            # A lost response arrives after those of later grants, so compare in the order of the tokens.
+            for (earlier, held_until, _), (later, _, answered) in combinations(sorted(grants), 2):
+                assert earlier < later
+                assert answered >= held_until
 
     for seed in range(5):
         Simulation(seed, 3, TRUE_CLOCKS, 5, machine=Locks, clients=[work, work]).run().check()
