@@ -89,8 +89,8 @@ class KeyFileExposed(KeyFileError):
     def __init__(self, path: object, mode: int) -> None:
         super().__init__(
             path,
-            f"others than its owner can read this secret key (mode {mode:03o}); chmod 600 it, or create a new one "
-            "(a file of root may be 640 or 440, if this process belongs to its group)",
+            f"this secret key is readable by other users (mode {mode:03o}); chmod 600 it, or create a new one "
+            "(a file owned by root may be 640 or 440, if this process belongs to its group)",
         )
 
 
@@ -123,7 +123,7 @@ class NoBoardKey(KeyFileError):
 
     def __init__(self, path: object, board: str) -> None:
         super().__init__(
-            path, f"it has no key for the board {board}; add the line that quorate boards create has made for it"
+            path, f"it has no key for the board {board}; add the line that quorate boards create generated for it"
         )
 
 
@@ -140,7 +140,7 @@ class Unauthorized(ProposalRefused):
     def __init__(self, name: str, problem: str = "") -> None:
         super().__init__(
             problem
-            or f"the key of {name} has not the role admin, which this needs; use a key that has it, or add the role to "
+            or f"{name}'s key lacks the admin role, which this request needs; use an admin key, or add the role to "
             "its line in the allow-list of every node"
         )
         self.name = name
@@ -154,7 +154,7 @@ class NotAdmitted(Unauthorized):
     """
 
     def __init__(self, node: str, key: str, why: str) -> None:
-        super().__init__(key, f"{node} does not let this client in: {why}")
+        super().__init__(key, f"{node} rejected this client: {why}")
 
     @classmethod
     def key(cls, node: str, key: str) -> NotAdmitted:
@@ -169,7 +169,7 @@ class NotAdmitted(Unauthorized):
     @classmethod
     def no_keys(cls, node: str) -> NotAdmitted:
         """The node requires keys, and the client has none."""
-        why = "it accepts only clients with keys; give --key-file and --server-key (in a program keys and server_keys)"
+        why = "it accepts only clients with keys; give --key-file and --server-key (in Python: keys, server_keys)"
         return cls(node, "", why)
 
     @classmethod
@@ -185,7 +185,7 @@ class NotAdmitted(Unauthorized):
     def server_key(cls, node: str) -> NotAdmitted:
         """The node hangs up: it has another key than the client expects, or none and no time to say so."""
         why = (
-            "it ends the handshake, as a node does that has no keys, or another key than the client expects; compare "
+            "it aborted the handshake, so it probably has no keys, or not the key that this client expects; compare "
             "--server-key with the output of quorate keys show for the node's key file"
         )
         return cls(node, "", why)
@@ -208,7 +208,7 @@ class PortOverloaded(Overloaded):
     limit = _alias("limit_bytes")
 
     def __init__(self, what: str, pending: int, limit: int) -> None:
-        super().__init__(pending, limit, f"{pending} {what} are under way at this node")
+        super().__init__(pending, limit, f"{pending} {what} are pending at this node")
 
 
 class AnotherCluster(ProposalRefused):
@@ -216,8 +216,8 @@ class AnotherCluster(ProposalRefused):
 
     def __init__(self) -> None:
         super().__init__(
-            "this node belongs to another cluster than the one that this client has used; check the endpoints, then "
-            "create a new client, also if the cluster was restored from a backup"
+            "this node belongs to a different cluster than the one this client has used; check the endpoints, then "
+            "create a new client (a cluster restored from a backup counts as a different one)"
         )
 
 
@@ -230,7 +230,7 @@ class NotUnderstood(ProposalRefused):
 
     def __init__(self, node: str, kind: int) -> None:
         super().__init__(
-            f"{node} does not understand requests of kind {kind}, because its program is older than this client; "
+            f"{node} does not understand requests of kind {kind}, because it runs an older release than this client; "
             "upgrade the nodes first"
         )
         self.kind = kind
@@ -244,7 +244,7 @@ class BackupCutOff(NoEffect):
     """
 
     def __init__(self, node: str, problem: object) -> None:
-        super().__init__(f"{node} has not sent the whole backup, and no file was written: {problem}")
+        super().__init__(f"{node} did not send the whole backup, and no file was written: {problem}")
         self.node = node
 
 

@@ -71,18 +71,18 @@ REASONS = (
 )
 
 
-_KEY = "if it is yours, give it a key that the allow-list has, with this role: see `quorate keys --help`"
+_KEY = "if it is yours, add its key to the allow-list with the required role: see `quorate keys --help`"
 _OTHER_MEMBER = "if it is yours, compare its peers and its data directory with those of this member"
-_OTHER_PROGRAM = "if it is yours, upgrade the older program"
-_TOO_MUCH = "if it is yours, let it keep one connection, and ask less at a time"
-_STRANGER = "if it is not yours, keep it away with a firewall"
+_OTHER_PROGRAM = "if it is yours, upgrade the side that runs the older release"
+_TOO_MUCH = "if it is yours, make it reuse one connection and send fewer requests at a time"
+_STRANGER = "if it is not yours, block it with a firewall"
 WAYS_OUT = {
     **dict.fromkeys((UNKNOWN_KEY, REVOKED, ROLE, MECHANISM, NOT_ADMIN), _KEY),
     **dict.fromkeys((CLUSTER, RECEIVER, SENDER), _OTHER_MEMBER),
     **dict.fromkeys((VERSION, FRAME_KIND, MESSAGE_KIND), _OTHER_PROGRAM),
     **dict.fromkeys((TOO_MANY_CLIENTS, TOO_MANY_CONNECTIONS, TOO_MANY_REQUESTS, FLOOD, DEAF), _TOO_MUCH),
     **dict.fromkeys((NOT_OURS, MALFORMED, TRUNCATED, TOO_LARGE, PARTS, UNFINISHED), _STRANGER),
-    HANDSHAKE: "it went away too soon, as a probe of the port does, or its keys do not fit",
+    HANDSHAKE: "it disconnected early, as a port probe does, or its keys do not match",
 }
 
 

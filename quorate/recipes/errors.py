@@ -17,7 +17,7 @@ class PlaceLost(FatalError):
     def __init__(self, name: bytes) -> None:
         super().__init__(
             f"{name!r} may have another holder: its lease was not renewed in time, because the cluster did not answer "
-            "or this program stood still; stop, or continue only with work that the fencing token protects"
+            "or this process stalled; stop, or continue only with work that the fencing token protects"
         )
         self.name = name
 

@@ -172,7 +172,7 @@ class Kinds:
         if collection in _COLLECTIONS:
             if not parts and annotation != tuple[()]:
                 example = example_of(collection) or f"{collection.__name__}[…]"
-                raise InvalidMachine(f"{text} does not say what is in it; write {example}, for example")
+                raise InvalidMachine(f"{text} lacks its item types; write {example}, for example")
             return self._collection(text, collection, parts)
         if isinstance(annotation, type):
             return self._class(annotation, text)
@@ -320,7 +320,9 @@ def _model(cls: Any) -> tuple[Named, list[_Member]]:
     if cls.model_config.get("extra") == "allow" or cls.__private_attributes__:
         raise InvalidMachine(f"{cls.__name__} has extra or private attributes, which would be lost; make them fields")
     if cls.model_config.get("use_enum_values"):
-        raise InvalidMachine(f"with use_enum_values, {cls.__name__} holds other types than it declares; turn that off")
+        raise InvalidMachine(
+            f"with use_enum_values, {cls.__name__} holds values instead of enum members; turn that off"
+        )
     if not cls.__pydantic_complete__ and not cls.model_rebuild(raise_errors=False):
         raise InvalidMachine(f"the annotations of {cls.__name__} cannot be resolved; call its model_rebuild() first")
     members: list[_Member] = []
@@ -352,7 +354,7 @@ def in_place(place: str, make: Callable[[], Kind]) -> Kind:
 def check_default(place: str, since: int, has_default: bool) -> None:
     """Check that what came with a later version has a default."""
     if since > 1 and not has_default:
-        raise InvalidMachine(f"{place} came with version {since}, so it needs a default: what was sent before lacks it")
+        raise InvalidMachine(f"{place} was added in version {since}, so it needs a default: older data lacks it")
 
 
 def _impossible(text: str) -> InvalidMachine:

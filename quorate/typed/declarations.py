@@ -107,7 +107,9 @@ def _marked(method: Any, mark: Mark) -> Any:
 
     def decorate(function: Any) -> Any:
         if not inspect.isfunction(function):
-            raise InvalidMachine(f"{function!r} is no method; put @command and @query first, above other decorators")
+            raise InvalidMachine(
+                f"{function!r} is not a function; put @command and @query first, above other decorators"
+            )
         setattr(function, _MARK, mark)
         return function
 

@@ -45,8 +45,8 @@ class NeedsVersion(Refused):
 
     def __init__(self, command: str, needed: int, in_force: int) -> None:
         super().__init__(
-            f"{command} needs version {needed} of the machine, and the cluster uses version {in_force}; it uses the "
-            "new one as soon as every member runs it"
+            f"{command} needs version {needed} of the machine, and the cluster uses version {in_force}; the cluster "
+            "switches as soon as every member runs the new version"
         )
         self.needed = needed
         self.in_force = in_force

@@ -91,13 +91,13 @@ class Declared:
         self._machine = machine
         self._has_warned = False
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
-            raise InvalidMachine(f"{place} is async or a generator; it must return its result at once")
+            raise InvalidMachine(f"{place} is async or a generator; it must return its result directly")
         annotations = annotations_of(function, function.__module__)
         signature = inspect.signature(function)
         given = list(signature.parameters.values())[1:]
         self._signature = signature.replace(parameters=given)
         if "return" not in annotations:
-            raise InvalidMachine(f"{place} does not say what it returns; write -> None if it returns nothing")
+            raise InvalidMachine(f"{place} has no return annotation; write -> None if it returns nothing")
         self.result = in_place(f"the result of {place}", lambda: kinds.of(annotations["return"]))
         self.parameters = parameters = [_parameter(place, each, annotations, kinds) for each in given]
         self._names = tuple(each.name for each in parameters)
@@ -434,7 +434,7 @@ def _parameter(place: str, each: inspect.Parameter, annotations: dict[str, Any],
     if name not in annotations:
         raise InvalidMachine(f"{place}: the argument {name} has no type; write {name}: str, for example")
     if name in OWN_ARGUMENTS:
-        raise InvalidMachine(f"{place}: every call has an argument {name} of its own; give this one another name")
+        raise InvalidMachine(f"{place}: the argument name {name} is reserved for the client; rename it")
     kind = in_place(f"{place}: {name}", lambda: kinds.of(annotations[name]))
     since = since_of(annotations[name])
     is_required = each.default is each.empty

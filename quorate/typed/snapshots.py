@@ -143,7 +143,7 @@ def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> C
         case {"version": int(version), "now_ms": int(now_ms), **more} if more.get("encoding", 2) == 2:
             is_first = "encoding" not in more
         case _:
-            raise ValueError("the snapshot is not that of a typed machine, or a later release has written it")
+            raise ValueError("the snapshot was not written by a typed machine, or comes from a later release")
     since: Any = more.get("since", {})
     removed = RemovedFields(oldest, 0 if is_first else version, since)
     objects = Objects()

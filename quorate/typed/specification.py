@@ -64,7 +64,9 @@ class Specification:
             if mark is not None:
                 _check_name(cls, name, reserved)
                 if name.startswith("_"):
-                    raise InvalidMachine(f"{cls.__name__}.{name}: clients cannot call what begins with _")
+                    raise InvalidMachine(
+                        f"{cls.__name__}.{name}: clients cannot call a method whose name begins with _"
+                    )
                 self.calls[name] = Declared(cls, getattr(cls, name), mark, kinds)
         kinds.finish()
         self.fields = {field.name: _with_default(cls, field, annotations[field.name]) for field in fields}
@@ -84,7 +86,7 @@ class Specification:
         )
         if latest > version:
             raise InvalidMachine(
-                f"{cls.__name__} has something that came with version {latest}, but its version is {version}; write "
+                f"{cls.__name__} uses since={latest} or Since({latest}) but declares version {version}; write "
                 f"version = {latest}"
             )
 
@@ -119,7 +121,7 @@ def _annotations(cls: type) -> dict[str, Any]:
 
 def _check_name(cls: type, name: str, reserved: frozenset[str]) -> None:
     if name in reserved:
-        raise InvalidMachine(f"{cls.__name__}.{name}: every machine has something of this name; choose another one")
+        raise InvalidMachine(f"{cls.__name__}.{name}: this name is reserved by Machine; choose another one")
 
 
 def _with_default(cls: type, field: Field, annotation: Any) -> Field:
@@ -133,7 +135,7 @@ def _with_default(cls: type, field: Field, annotation: Any) -> Field:
         return field._replace(default=partial(field.kind.copy, default))
     if field.kind.empty is None:
         raise InvalidMachine(
-            f"{cls.__name__}.{field.name}: there is no empty {written(annotation)}; give the field a value to begin "
-            "with, or allow None"
+            f"{cls.__name__}.{field.name}: there is no empty {written(annotation)}; give the field a default, "
+            "or allow None"
         )
     return field._replace(default=field.kind.empty)

@@ -114,7 +114,7 @@ def test_a_backup_that_cannot_be_whole_leaves_no_file(tmp_path, closing, monkeyp
         client.backup(folder / "backup")
     begin = backups.Backups.begin
     monkeypatch.setattr(backups.Backups, "begin", lambda self, _, reply: begin(self, b"another connection", reply))
-    with pytest.raises(BackupCutOff, match="n1 has not sent the whole backup, and no file was written: .*; try again"):
+    with pytest.raises(BackupCutOff, match="n1 did not send the whole backup, and no file was written: .*; try again"):
         client.backup(folder / "backup")
     monkeypatch.setattr(backups.Backups, "read", lambda *_: None)  # the next piece never comes
     with pytest.raises(gevent.Timeout), gevent.Timeout(0.2):
@@ -130,7 +130,7 @@ def test_whoever_cannot_give_a_backup_says_why(tmp_path, closing, monkeypatch):
 
     monkeypatch.setattr(client_port, "_APART", ())  # as in older programs
     monkeypatch.delitem(client_codec._ARGUMENTS, client_codec.BACKUP)
-    with pytest.raises(NotUnderstood, match="because its program is older than this client"):
+    with pytest.raises(NotUnderstood, match="because it runs an older release than this client"):
         client.backup(tmp_path / "backup")
 
 

@@ -179,7 +179,7 @@ def test_a_key_that_comes_or_goes_counts_at_once(closing, server, board, tmp_pat
         (
             2,
             Change("b", LEARNER, "udp://h:1", 11, witness=True),
-            "older programs cannot reach, and the feature level is 2",
+            "older releases cannot reach, and the feature level is 2",
         ),
         (3, Change("b", VOTER, "udp://h:1", 11), "add it as a witness"),
         (3, Change("b", VOTER, "udp://h:1", 11, witness=True), None),

@@ -108,7 +108,7 @@ def test_a_request_changes_no_more_members_than_there_may_be():
     changes = [Change(f"m{number}", REMOVED) for number in range(MAX_CHANGES + 1)]
 
     assert len(decode_changes(encode_changes(changes[1:]))) == MAX_CHANGES
-    with pytest.raises(ValueError, match="there may be 128"):
+    with pytest.raises(ValueError, match="the limit is 128"):
         decode_changes(encode_changes(changes))
 
 

@@ -385,7 +385,7 @@ def test_with_keys(tmp_path, closing):
 
     assert alice("put", "k", "1") == "ok\n"
     assert root("get", "k") == "1\n"
-    assert "has not the role admin" in alice("member", "demote", "n1", code=5)
+    assert "lacks the admin role" in alice("member", "demote", "n1", code=5)
     assert "give --node-key" in root("member", "add", "n2", "--client-endpoint", "127.0.0.1:1", code=2)
     assert "no voter with a state machine would be left" in root("member", "demote", "n1", code=5)
     assert "--server-key" in Shell("--endpoints", "a:1", "--key-file", str(tmp_path / "root"))("get", "k", code=2)

@@ -173,13 +173,13 @@ def test_a_client_key_is_good_for_data_and_an_admin_key_for_all(curve_nodes, rin
     alice.put("k", "1")
     assert alice.get("k") == b"1"
     assert {found.node["id"] for found in alice.status()} == set(IDS)
-    with pytest.raises(Unauthorized, match="the key of alice has not the role admin"):
+    with pytest.raises(Unauthorized, match="alice's key lacks the admin role"):
         alice.transfer()
     with pytest.raises(Unauthorized):
         alice.change(Change("n1", VOTER, priority=7))
     for asked in (alice.log_level("trace"), alice.debug_dump()):
         assert {found.value for found in asked} == {None}
-        assert "the key of alice has not the role admin" in asked[0].problem
+        assert "alice's key lacks the admin role" in asked[0].problem
     with pytest.raises(Unauthorized):  # it would show the sessions of others (contract A2)
         alice.backup(tmp_path / "alices")
     assert counted(curve_nodes, NOT_ADMIN) == 3 + 2 * len(IDS)
@@ -471,7 +471,7 @@ def test_more_requests_than_may_be_under_way(tmp_path, closing):
     first.ask(*[proposal] * 30)
     told = [error_in(answer) for answer in first.answers(20)]
     assert {type(error) for error in told} == {PortOverloaded}
-    assert "11 requests of this client are under way at this node, and the limit is 10" in str(told[0])
+    assert "11 requests of this client are pending at this node, and the limit is 10" in str(told[0])
     second.ask(*[proposal] * 10)
     assert [str(error_in(answer)).split(" are")[0] for answer in second.answers(5)] == ["16 requests"] * 5
     third.ask((PROPOSE, plain(bytes(2000))))

@@ -100,7 +100,7 @@ def test_what_a_file_holds_is_shown_but_for_secrets(keys, tmp_path):
     assert keys("show", "n1.key")[1] == f"public key: {public(tmp_path / 'n1.key')}\n"
     assert json.loads(keys("show", "n1.key", "--json")[1]) == {"public_key": public(tmp_path / "n1.key")}
     (tmp_path / "n1.key").chmod(0o644)
-    assert "others than its owner can read this secret key (mode 644)" in keys("show", "n1.key")[2]
+    assert "this secret key is readable by other users (mode 644)" in keys("show", "n1.key")[2]
 
 
 @pytest.mark.parametrize(
@@ -112,8 +112,8 @@ def test_what_a_file_holds_is_shown_but_for_secrets(keys, tmp_path):
         (["allow", "allowed", "n2", "--role", "peer"], "give either --key"),
         (["allow", "allowed", "n2", "--role", "peer", "--key", "abc"], "expected a 40-character public key"),
         (["allow", "allowed", "n2", "--role", "peer", "--key-file", "n3.key"], "n3.key: No such file"),
-        (["allow", "broken", "n2", "--role", "peer", "--key-file", "n1.key"], "line 1: it must have three parts"),
-        (["revoke", "allowed", "tom"], "neither a name nor a key 'tom'; the names are n1"),
+        (["allow", "broken", "n2", "--role", "peer", "--key-file", "n1.key"], "line 1: expected three fields"),
+        (["revoke", "allowed", "tom"], "no name or key matches 'tom'; the names are n1"),
         (["revoke", "missing", "tom"], "missing: No such file"),
         (["show", "missing"], "missing: No such file"),
     ],

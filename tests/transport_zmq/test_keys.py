@@ -151,7 +151,7 @@ def test_a_name_may_have_several_keys_and_a_key_several_roles(tmp_path, pair):
 @pytest.mark.parametrize(
     ("line", "complaint"),
     [
-        ("n1 peer", "three parts"),
+        ("n1 peer", "three fields"),
         (f"n1 king {OTHER}", "must be one or more of peer, client, admin"),
         (f"n1 , {OTHER}", "must be one or more of"),
         (f"n1 peer {OTHER[1:]}", "40 characters"),

@@ -68,7 +68,7 @@ def test_past_the_limit_of_the_nodes_a_newcomer_is_refused_and_who_has_waited_st
     reader = closing(Client(endpoints))
     wait_until(lambda: len(nodes[0].port._watches) == 1)
 
-    with pytest.raises(PortOverloaded, match="2 watches are under way at this node, and the limit is 1"):
+    with pytest.raises(PortOverloaded, match="2 watches are pending at this node, and the limit is 1"):
         third.acquire()
     wait_until(lambda: len(reader.prefix("l/").items) == 2)
 

@@ -24,7 +24,7 @@ def test_one_sender_that_never_stops_costs_few_lines_and_hides_no_other(at, logg
     lines = [line.partition(": ") for line in logged]
     senders = [said.removeprefix("WARNING refused data from ") for said, _, _ in lines]
     assert senders == ["10.0.0.1:100", "10.0.0.1:160", "10.0.0.1:760", "10.0.0.1:4360", "10.0.0.2:7", "10.0.0.1:7960"]
-    assert lines[0][2].startswith("unknown key; if it is yours, give it a key")
+    assert lines[0][2].startswith("unknown key; if it is yours, add its key")
     assert lines[1][2].startswith("unknown key, 30 times since the last line; if")
 
 

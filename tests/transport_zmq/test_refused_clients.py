@@ -60,7 +60,7 @@ def test_a_key_that_is_not_allowed(node, ring, closing):
 
     told = refusal_of(Client(node.port.address, keys=key, server_keys=ring.keys["n1"].public), closing)
 
-    assert told.startswith(f"{node.port.address} does not let this client in: its allow-list does not have the key")
+    assert told.startswith(f"{node.port.address} rejected this client: its allow-list does not have the key")
     assert key.public in told
     assert "quorate keys allow" in told
 
@@ -157,7 +157,7 @@ def test_commands_tell_it_in_one_line(node, ring, tmp_path, label):
     told = child.stderr.read().decode()
     assert child.wait() == 5
     assert child.stdout.read() == b""
-    assert told.startswith(f"quorate: {node.port.address} does not let this client in: ")
+    assert told.startswith(f"quorate: {node.port.address} rejected this client: ")
     assert told.count("\n") == 1
 
 

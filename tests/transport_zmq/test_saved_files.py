@@ -142,7 +142,7 @@ def test_another_encoding_is_named_with_the_way_out(tmp_path, content, problem):
     [
         (f"n2 king {N2}", "line 2: the roles must be one or more of"),
         (f"n2 peer {N2[1:]}", "line 2: the key must have 40 characters"),
-        (f"n2 {N2}", "line 2: it must have three parts"),
+        (f"n2 {N2}", "line 2: expected three fields"),
     ],
     ids=["role", "key", "parts"],  # with a key in them, each process would call them something else
 )

@@ -254,7 +254,7 @@ def test_watches_are_bounded_for_each_client_and_for_all(tmp_path, closing):
     first.ask(*[(WATCH, query())] * 5)
     told = first.answers(2)
     assert [str(error_in(answer)) for answer in told] == [
-        "4 watches of this client are under way at this node, and the limit is 3; back off and try again"
+        "4 watches of this client are pending at this node, and the limit is 3; back off and try again"
     ] * 2
     second.ask(*[(WATCH, query())] * 5)
     told = second.answers(3)
@@ -262,7 +262,7 @@ def test_watches_are_bounded_for_each_client_and_for_all(tmp_path, closing):
     assert waiting_at(node) == (5, 5)
 
     client = closing(Client(endpoints_of([node])))
-    with pytest.raises(PortOverloaded, match="6 watches are under way at this node, and the limit is 5"):
+    with pytest.raises(PortOverloaded, match="6 watches are pending at this node, and the limit is 5"):
         client.watch("k").next(NEXT_S)
     client.put("k", "1")
     assert len(first.answers(3)) == 3

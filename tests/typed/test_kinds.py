@@ -236,15 +236,15 @@ class Late:
     ("annotation", "told"),
     [
         (complex, "values of type complex cannot be replicated; use None, bool, int"),
-        (list, r"^list does not say what is in it; write list\[int\], for example"),
+        (list, r"^list lacks its item types; write list\[int\], for example"),
         (
             list[Dict],  # noqa: UP006
-            r"^Dict does not say what is in it; write dict\[str, int\], for example",
+            r"^Dict lacks its item types; write dict\[str, int\], for example",
         ),
         (list[complex], "values of type complex cannot"),
-        (Counter, "Counter does not say what is in it"),
+        (Counter, "Counter lacks its item types"),
         (defaultdict[str, Point], "there is no empty Point to be the default"),
-        (Late, "Late.tags came with version 2, so it needs a default"),
+        (Late, "Late.tags was added in version 2, so it needs a default"),
     ],
     ids=str,
 )

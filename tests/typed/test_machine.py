@@ -329,7 +329,7 @@ def test_a_snapshot_without_its_end_is_refused():
 
 
 def test_a_snapshot_without_a_heading_is_refused():
-    with pytest.raises(ValueError, match="not that of a typed machine"):
+    with pytest.raises(ValueError, match="not written by a typed machine"):
         First().restore([b"\x90"])
 
 
@@ -542,23 +542,23 @@ async def waiting(self) -> None: ...
     ("body", "told"),
     [
         (fields(x=complex), "Bad.x: values of type complex cannot be replicated"),
-        (fields(x=Job), "Bad.x: there is no empty Job; give the field a value to begin with, or allow None"),
+        (fields(x=Job), "Bad.x: there is no empty Job; give the field a default, or allow None"),
         ({**fields(x=int), "x": "a"}, "Bad: x must be int, not str"),
-        (fields(apply=int), "Bad.apply: every machine has something of this name"),
+        (fields(apply=int), "Bad.apply: this name is reserved by Machine"),
         (fields(x="Missing"), "annotations of Bad cannot be resolved: name 'Missing' is not defined"),
-        ({"close": command(lambda self: None)}, "Bad.close: every machine has something of this name"),
-        (method(untyped), "Bad.untyped does not say what it returns; write -> None"),
+        ({"close": command(lambda self: None)}, "Bad.close: this name is reserved by Machine"),
+        (method(untyped), "Bad.untyped has no return annotation; write -> None"),
         (method(endless), "Bad.endless: id: values of type complex cannot"),
-        (method(silent), "Bad.silent does not say what it returns"),
+        (method(silent), "Bad.silent has no return annotation"),
         (method(many), "Bad.many takes any number of arguments"),
-        (method(timed), "Bad.timed: every call has an argument timeout of its own"),
+        (method(timed), "Bad.timed: the argument name timeout is reserved for the client"),
         (method(misfit), "Bad.misfit: the default of id must be str, not int"),
-        (method(late), "Bad.late: id came with version 2, so it needs a default"),
+        (method(late), "Bad.late: id was added in version 2, so it needs a default"),
         (method(waiting), "Bad.waiting is async"),
         ({"_do": command(silent_too)}, "Bad._do: clients cannot call"),
-        (method(silent_too, command(since=3)), "Bad has something that came with version 3, but its version is 1"),
-        (fields(x=Annotated[int, Since(2)]), "Bad has something that came with version 2, but its version is 1"),
-        (fields(x=dict[str, Labeled]), "Bad has something that came with version 2"),
+        (method(silent_too, command(since=3)), "Bad uses since=3 or Since.3. but declares version 1"),
+        (fields(x=Annotated[int, Since(2)]), "Bad uses since=2 or Since.2. but declares version 1"),
+        (fields(x=dict[str, Labeled]), "Bad uses since=2"),
     ],
     ids=lambda each: each if isinstance(each, str) else "",
 )

@@ -1,5 +1,6 @@
 """A member of the released program meets a board in its configuration, which it cannot reach."""
 
+import re
 import subprocess
 
 from tests.micro.mixed_cluster import Board, Writer, addresses, create, interpreter, servers  # noqa: F401
@@ -21,7 +22,7 @@ def test_the_released_program_leaves_a_board_out_and_says_so(released, interpret
     # Boards come with the new program, so nobody can add one while an older program may lead.
     asked = ("--address", "udp://127.0.0.1:1", "--incarnation", "1", "--endpoints", new.client_address)
     refused = quorate("member", "add", "c", "--witness", *asked, stderr=subprocess.PIPE)
-    assert "older programs cannot reach" in refused.communicate()[1]
+    assert re.search("older (releases|programs) cannot reach", refused.communicate()[1])  # either may be the leader
 
     # One server goes back.
     assert old.stop() == 0

@@ -288,5 +288,5 @@ class Board:
             if reason in _DROPPED:
                 statistics.dropped[_DROPPED[reason]] += 1
             else:
-                detail = "harmless after a restart of either" if reason == links.REPLAYED else ""
+                detail = "harmless if either side has just restarted" if reason == links.REPLAYED else ""
                 statistics.refuse(_REFUSED.get(reason, MALFORMED), detail, f"{self.name} at {source}")

@@ -415,7 +415,7 @@ class PeerTransport:
         if grant is not None and grant.name != header.sender:
             raise Refusal(SENDER, f"{grant.name} claims to be {header.sender}")
         if self._board(header.sender) is not None:
-            raise Refusal(SENDER, f"{header.sender} is a board, which does not speak here")
+            raise Refusal(SENDER, f"{header.sender} is a board, and boards do not use this port")
         return header, body
 
     def _receive_from_board(self, board: Board, messages: list[Any], size_bytes: int) -> None:

@@ -76,7 +76,7 @@ def entry_in(line: str) -> Entry | None:
         return None
     fields = _COMMENT.sub("", line).rsplit(None, 2)
     if len(fields) != 3:
-        raise ValueError("it must have three parts")
+        raise ValueError("expected three fields")
     name, roles, key = fields
     most = 2 * len(ROLES)  # parts of a list with blanks around its commas
     while most and (name.endswith(",") or roles.startswith(",")):

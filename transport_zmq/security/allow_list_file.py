@@ -20,7 +20,7 @@ class NotOnList(KeyFileError):
 
     def __init__(self, path: object, who: str, names: Iterable[str]) -> None:
         known = ", ".join(dict.fromkeys(names)) or "nobody"
-        super().__init__(path, f"it has neither a name nor a key {who!r}; the names are {known}")
+        super().__init__(path, f"no name or key matches {who!r}; the names are {known}")
 
 
 class KeyOfAnother(KeyFileError):
@@ -49,12 +49,12 @@ def allow(path: Path, name: str, roles: Iterable[str], key: str) -> None:
     if not name.strip() or name.lstrip().startswith("#"):
         raise InvalidAllowList(path, len(lines) + 1, "a name must not be empty, or begin with #")
     if not name.isprintable() and name not in [entry.name for entry in entries if entry]:
-        problem = f"a new name must be printable, without line ends, unlike {name!r}"
+        problem = f"a new name must be printable, without line breaks: got {name!r}"
         raise InvalidAllowList(path, len(lines) + 1, problem)
     line = f"{name} {','.join(roles)} {key}"
     added = entry_in(line)
     if added is None or added.name != name.strip():
-        raise InvalidAllowList(path, len(lines) + 1, f"a name must not end like a list of roles, unlike {name!r}")
+        raise InvalidAllowList(path, len(lines) + 1, f"a name must not end like a list of roles: got {name!r}")
     place = next((number for number, entry in enumerate(entries) if entry and entry.key == key), len(lines))
     owner = entries[place] if place < len(lines) else None
     if owner is not None and owner.name != added.name:

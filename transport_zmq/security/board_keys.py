@@ -54,7 +54,7 @@ class BoardKeys:
         """Read the file again; raises the same errors, and then keeps the old keys."""
         content = read_secret(self.path, MAX_FILE_BYTES + 1)
         if len(content) > MAX_FILE_BYTES:
-            raise KeyFileError(self.path, f"a file with the keys of boards must have at most {MAX_FILE_BYTES:,} bytes")
+            raise KeyFileError(self.path, f"a board key file must have at most {MAX_FILE_BYTES:,} bytes")
         try:
             text = decoded(content)
         except NotText as error:
@@ -74,7 +74,9 @@ class BoardKeys:
             if board in keys:
                 raise InvalidBoardKeys(self.path, number, "the board is on an earlier line too")
             if key in keys.values():
-                raise InvalidBoardKeys(self.path, number, "the key is on an earlier line too, and belongs to one board")
+                raise InvalidBoardKeys(
+                    self.path, number, "the key is on an earlier line too, but each board needs its own"
+                )
             keys[board] = key
         self._keys = keys
 

@@ -144,7 +144,7 @@ def _check(members: Mapping[str, Mapping[str, Any]], joins: bool) -> None:
         full = sorted(id for id, member in members.items() if not member.get(SERVER) and id not in witnesses)
         if full:
             raise MeshError(
-                "in a cluster with servers a board can only be a witness, because it has not their state machine; add "
+                "in a cluster with servers a board can only be a witness, because it lacks their state machine; add "
                 + " ".join(f"--witness {id}" for id in full)
             )
     places = [member["address"] for member in members.values()]
@@ -171,7 +171,9 @@ def _read(path: Path) -> dict[str, Any]:
     except ValueError:
         found = None
     if not isinstance(found, dict) or (path.name == BOARD_FILE and not isinstance(found.get("peers"), dict)):
-        raise KeyFileError(path, "it is not what quorate boards create writes; repair it, or use a new directory")
+        raise KeyFileError(
+            path, "not in the format that quorate boards create writes; repair it, or use a new directory"
+        )
     return found
 
 

@@ -81,7 +81,7 @@ def message_of(
         if argument[:1] == _LIMITS:
             raise ProposalRefused("only members set the limits of sessions; see quorate serve --help")
         if argument[:1] in _OF_MEMBERS:
-            raise ProposalRefused("only members propose this about the state machine")
+            raise ProposalRefused("only members may propose this internal state machine command")
         if len(argument) > UNCHECKED_BYTES:
             node.check_command(argument[1 if argument[:1] == _PLAIN else HEADER_BYTES :])
         if argument == _REGISTER and node.feature_level >= CLOSING_LEVEL:
@@ -141,8 +141,8 @@ def _check_board(change: Change, node: NodeActor) -> None:
     if node.feature_level < BOARD_LEVEL:
         raise InvalidChange(
             change.member,
-            f"it is a board, which older programs cannot reach, and the feature level is {node.feature_level}; run the "
-            f"new program on all members, and wait for level {BOARD_LEVEL}",
+            f"it is a board, which older releases cannot reach, and the feature level is {node.feature_level}; run the "
+            f"new release on all members, and wait for level {BOARD_LEVEL}",
         )
     if not change.witness and change.member not in node.configuration.witnesses:
         raise InvalidChange(

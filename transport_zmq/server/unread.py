@@ -55,7 +55,7 @@ class Unread:
             self._make_room(held)
 
     def _make_room(self, held: int) -> None:
-        why = f"{held:,} bytes wait for clients that do not read"
+        why = f"{held:,} bytes are queued for clients that do not read"
         for caller in sorted(self._callers, key=lambda each: each.stuck_since_s):
             if held <= self._most_bytes // 2:
                 break

@@ -215,7 +215,7 @@ class Inbound:
             elif sent - connection.bytes > self._message_bytes:
                 connection.looks += 1
                 if none_waits or connection.looks > PATIENT_LOOKS:
-                    self._cut(descriptor, PARTS, f"{sent - connection.bytes:,} bytes without an end")
+                    self._cut(descriptor, PARTS, f"{sent - connection.bytes:,} bytes of an unfinished message")
         self._look_at_all()
         ended_s = time.process_time()
         self._due_s = ended_s + max(LITTLE_S, SHARE * (ended_s - begun_s))

@@ -181,7 +181,7 @@ def decode_changes(data: bytes, budget: result_codec.Budget | None = None) -> li
     except TypeError as error:
         raise ValueError(str(error)) from None
     if len(changes) > MAX_CHANGES:
-        raise ValueError(f"there are {len(changes)} changes at once; there may be {MAX_CHANGES}")
+        raise ValueError(f"there are {len(changes)} changes in one request; the limit is {MAX_CHANGES}")
     if not all(_is_typed(change) for change in changes):
         raise ValueError("a field of a change has the wrong type")
     return changes

@@ -163,7 +163,7 @@ def split(frame: bytes, kind: int) -> tuple[int, memoryview]:
         raise Refusal(TRUNCATED, "in the header")
     _, version, found, cluster = _HEAD.unpack_from(frame)
     if version != WIRE_VERSION:
-        raise Refusal(VERSION, f"{version}; this program reads {WIRE_VERSION}")
+        raise Refusal(VERSION, f"{version}; this release reads {WIRE_VERSION}")
     if found != kind:
         raise Refusal(FRAME_KIND, f"{found}; this port reads only {kind}")
     return cluster, memoryview(frame)[HEAD_BYTES:]
@@ -198,7 +198,7 @@ class RowReader:
             if type(number) is not int or not 1 <= number <= MAX_NUMBER:
                 raise Refusal(MALFORMED, f"the number of a request must be an integer from 1 to {MAX_NUMBER}")
             if type(patience_ms) is not int or not 1 <= patience_ms <= MAX_PATIENCE_MS:
-                raise Refusal(MALFORMED, f"the patience of a request must be an integer from 1 to {MAX_PATIENCE_MS}")
+                raise Refusal(MALFORMED, f"the timeout of a request must be an integer from 1 to {MAX_PATIENCE_MS}")
             if kind not in _ARGUMENTS:
                 row = (kind, number, patience_ms, None)  # of a later program; the receiver rejects it
             elif type(argument) not in _ARGUMENTS[kind]:

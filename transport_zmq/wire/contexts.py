@@ -54,8 +54,8 @@ def contexts_in(body: memoryview) -> list[Traced]:
         Refusal: it is malformed. No other error is ever raised, whatever the bytes.
     """
     if len(body) > MOST_ROWS * _ROW.size:
-        raise Refusal(TOO_MANY, f"more than {MOST_ROWS} contexts of traces")
+        raise Refusal(TOO_MANY, f"more than {MOST_ROWS} trace contexts")
     if len(body) % _ROW.size:
-        raise Refusal(MALFORMED, "contexts of traces that are cut off")
+        raise Refusal(MALFORMED, "truncated trace contexts")
     rows = [(index, term, TraceContext.decode(data)) for index, term, data in _ROW.iter_unpack(body)]
     return [(index, term, context) for index, term, context in rows if context is not None]

@@ -111,7 +111,7 @@ def _header(head: bytes) -> Header:
     """Return the header in these bytes; frequent headers are decoded once."""
     _, version, kind, cluster, incarnation, *lengths = _HEAD.unpack_from(head)
     if version not in SENT_FROM:
-        raise Refusal(VERSION, f"{version}; this program reads versions up to {max(SENT_FROM)}")
+        raise Refusal(VERSION, f"{version}; this release reads versions up to {max(SENT_FROM)}")
     longest_places = MAX_ADDRESS_LENGTH if version < CLIENT_ADDRESSES else MAX_PLACES_LENGTH
     end = HEAD_BYTES
     texts = []

@@ -67,7 +67,7 @@ def test_a_member_joins_over_curve_and_a_key_is_taken_away_while_all_run(tmp_pat
 
     allowed.write_text("no list", encoding="utf-8")
     first.signal(signal.SIGHUP)
-    until(lambda: "line 1: it must have three parts" in first.told and "keeping the previous list" in first.told)
+    until(lambda: "line 1: expected three fields" in first.told and "keeping the previous list" in first.told)
     assert first.is_ready
 
     # A key that is allowed again is good again; and who was removed is not ready any more.
