@@ -1,4 +1,4 @@
-"""The errors of the transport, the keys and the clients. Each text says how to resolve it."""
+"""Errors of the transport, the key files and the client protocol."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from typing import Any
 from actors.errors import NodeStopped
 from raft.errors import NoEffect, OutcomeUnknown, Overloaded, ProposalRefused, UsageError
 
-# A secret key that was given as a path. Normalizing the path may have removed doubled characters, or some at the end.
+# A secret key passed as a path. Path normalization may have removed doubled or trailing characters.
 _KEY = re.compile(r"[0-9A-Za-z.:+=^!/*?&<>()\[\]{}@%$#-]{30,40}")
 _PLAIN_PATH = re.compile(r"[0-9A-Za-z./-]+")  # only one key in 46,000 matches this
 
 
 class TransportError(NoEffect):
-    """Base class of errors with addresses, ports and key files."""
+    """Base class for errors about addresses, ports and key files."""
 
 
 class InvalidAddress(TransportError, ValueError):
-    """A text is not a valid address.
+    """A string is not a valid address.
 
     Attributes:
-        text: the text.
+        text: the rejected string.
     """
 
     def __init__(self, text: object) -> None:
@@ -38,7 +38,7 @@ class CannotListen(TransportError):
     """The port cannot be opened.
 
     Attributes:
-        address: of the port.
+        address: the listen address.
     """
 
     def __init__(
@@ -49,15 +49,15 @@ class CannotListen(TransportError):
 
     @classmethod
     def on_name(cls, address: str, name: str) -> CannotListen:
-        """The host has a name without an IP address."""
+        """Return the error for a host name that does not resolve."""
         return cls(address, f"the name {name} does not resolve", "correct it, or give an IP address")
 
 
 class InsecureBind(TransportError):
-    """The port would accept everyone on the network, since there are no keys. It may only listen on this machine.
+    """A port without keys would be open to the whole network. Without keys, only loopback is allowed.
 
     Attributes:
-        address: of the port.
+        address: the listen address.
     """
 
     def __init__(self, address: str) -> None:
@@ -72,7 +72,7 @@ class KeyFileError(TransportError):
     """A key file or an allow-list cannot be used.
 
     Attributes:
-        path: of the file; "***" if a key was given instead.
+        path: the file's path; "***" if a key was passed instead.
     """
 
     def __init__(self, path: object, why: str) -> None:
@@ -84,7 +84,7 @@ class KeyFileError(TransportError):
 
 
 class KeyFileExposed(KeyFileError):
-    """Others can read a secret key, so it may no longer be secret."""
+    """Other users can read a secret key, so it may have leaked."""
 
     def __init__(self, path: object, mode: int) -> None:
         super().__init__(
@@ -95,7 +95,7 @@ class KeyFileExposed(KeyFileError):
 
 
 class AllowListExposed(KeyFileError):
-    """Everyone on the host can change an allow-list, so it protects nothing."""
+    """An allow-list is world-writable, so it protects nothing."""
 
     def __init__(self, path: object, mode: int) -> None:
         problem = f"everyone can write to this allow-list (mode {mode:03o}); check its entries, and chmod 644 it"
@@ -112,7 +112,7 @@ class InvalidAllowList(KeyFileError):
 
 
 class InvalidBoardKeys(KeyFileError):
-    """The file with the keys of boards has an invalid line."""
+    """A board key file has an invalid line."""
 
     def __init__(self, path: object, line: int, why: str) -> None:
         super().__init__(path, f"line {line}: {why}; a line has the id of a board and a key of 64 hexadecimal digits")
@@ -127,14 +127,14 @@ class NoBoardKey(KeyFileError):
         )
 
 
-# Errors of clients. They belong to the families of `raft.errors`, so that callers can treat them alike.
+# Client errors. They derive from the classes in `raft.errors`, so that the same handlers catch them.
 
 
 class Unauthorized(ProposalRefused):
-    """The key of the client lacks the role that the request needs; nothing was done.
+    """The client's key lacks the role that the request needs; nothing was done.
 
     Attributes:
-        name: of the owner of the key.
+        name: the name of the key's owner.
     """
 
     def __init__(self, name: str, problem: str = "") -> None:
@@ -147,7 +147,7 @@ class Unauthorized(ProposalRefused):
 
 
 class NotAdmitted(Unauthorized):
-    """A node refuses the connection of a client because of its keys; nothing was done.
+    """A node rejected the client's connection because of its keys; nothing was done.
 
     Attributes:
         name: the public key of the client; empty if it has none.
@@ -183,7 +183,7 @@ class NotAdmitted(Unauthorized):
 
     @classmethod
     def server_key(cls, node: str) -> NotAdmitted:
-        """The node hangs up: it has another key than the client expects, or none and no time to say so."""
+        """The node hung up: its key is not the expected one, or it has none and closed before reporting that."""
         why = (
             "it aborted the handshake, so it probably has no keys, or not the key that this client expects; compare "
             "--server-key with the output of quorate keys show for the node's key file"
@@ -192,7 +192,7 @@ class NotAdmitted(Unauthorized):
 
 
 def _alias(name: str) -> Any:
-    """Return a property that is another name of an attribute."""
+    """Return a property that aliases an attribute."""
     return property(attrgetter(name), lambda error, value: setattr(error, name, value))
 
 
@@ -212,7 +212,7 @@ class PortOverloaded(Overloaded):
 
 
 class AnotherCluster(ProposalRefused):
-    """The node belongs to another cluster than the client; nothing was done."""
+    """The node belongs to a different cluster than the client; nothing was done."""
 
     def __init__(self) -> None:
         super().__init__(
@@ -222,10 +222,10 @@ class AnotherCluster(ProposalRefused):
 
 
 class NotUnderstood(ProposalRefused):
-    """The node runs an older program than the client, and does not know the kind of request; nothing was done.
+    """The node runs an older release than the client and does not know the request type; nothing was done.
 
     Attributes:
-        kind: the number of the kind.
+        kind: the number of the request type.
     """
 
     def __init__(self, node: str, kind: int) -> None:
@@ -237,7 +237,7 @@ class NotUnderstood(ProposalRefused):
 
 
 class BackupCutOff(NoEffect):
-    """A node was lost before it had sent the whole backup; no file was written.
+    """The node failed before it had sent the whole backup; no file was written.
 
     Attributes:
         node: its id.
@@ -249,7 +249,7 @@ class BackupCutOff(NoEffect):
 
 
 class NotAnswerable(NoEffect):
-    """The state machine has failed to answer a query, or its answer cannot be encoded; nothing has changed."""
+    """The state machine failed to answer a query, or its answer cannot be encoded; nothing was changed."""
 
     def __init__(self, problem: str) -> None:
         super().__init__(f"the query cannot be answered: {problem}")
@@ -260,7 +260,7 @@ class NotConnected(NodeStopped):
 
     Attributes:
         node: its id, or its endpoint while the id is unknown.
-        state: that it is not reached, and why.
+        state: "not reached", followed by the reason.
     """
 
     advice = "check that they run, and that endpoints and keys are right"
@@ -272,7 +272,7 @@ class NotConnected(NodeStopped):
 
 
 class WrongMachine(UsageError):
-    """The cluster has another state machine than the client expects; nothing was done.
+    """The cluster runs a different state machine than the client expects; nothing was done.
 
     Attributes:
         machine: name of the class that the cluster uses.
@@ -304,14 +304,14 @@ class ClientClosed(UsageError):
 
 
 def _is_rather_a_key(path: object) -> bool:
-    """Return whether a secret key was given instead of the path of its file. No error may repeat it."""
+    """Return whether a secret key was passed instead of its file's path. Errors must not echo it."""
     text = str(path)
     return bool(_KEY.fullmatch(text)) and not _PLAIN_PATH.fullmatch(text) and not os.path.lexists(text)
 
 
 @contextmanager
 def in_doubt_when_closed() -> Iterator[None]:
-    """Turn `ClientClosed` into `OutcomeUnknown`: a command may have been sent before the client was closed (C2)."""
+    """Turn `ClientClosed` into `OutcomeUnknown`, since the command may already have been sent (contract C2)."""
     try:
         yield
     except ClientClosed:

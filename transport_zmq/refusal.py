@@ -1,4 +1,4 @@
-"""Reasons to refuse what arrives over the network (contract C4)."""
+"""Reasons for refusing network input. They are metric labels, so their text must not change (contract C4)."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ class Refusal(NoEffect):
 
     Attributes:
         reason: one of `REASONS`.
-        detail: more about this frame, for the log; never any of its content.
+        detail: details for the log; never any of the frame's content.
     """
 
     def __init__(self, reason: str, detail: str = "") -> None:

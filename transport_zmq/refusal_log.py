@@ -1,6 +1,6 @@
-"""The log of what a member refuses: who sends it, why it is refused, and the way out.
+"""Logs refused input: the sender, the reason and the remedy.
 
-A flood of bad frames must not become a flood of lines, nor may one sender that never stops hide the others.
+Logging is rate-limited, so that bad frames cannot flood the log and one persistent sender cannot hide the others.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from actors.log import logger
 
 from .refusal import WAYS_OUT
 
-EVERY_S = 10.0  # at most one line for each reason in this time
-AGAIN_S = (60.0, 600.0, 3600.0)  # from one line to the next about the same sender
+EVERY_S = 10.0  # at most one line per reason in this interval
+AGAIN_S = (60.0, 600.0, 3600.0)  # backoff between lines about the same sender
 MOST_SENDERS = 1000
 
 
@@ -26,24 +26,18 @@ class _Told:
 
 
 class RefusalLog:
-    """Logs refusals."""
+    """Rate-limits the log lines about refusals."""
 
     def __init__(self) -> None:
         self._told: dict[tuple[str, str], _Told] = {}  # by reason and sender
         self._due_s: dict[str, float] = {}  # by reason
 
     def refuse(self, reason: str, detail: str, source: str) -> None:
-        """Log a refusal, or count it for a later line.
-
-        Args:
-            reason: one of `refusal.REASONS`.
-            detail: more about it, or empty.
-            source: the sender, as far as known.
-        """
+        """Log a refusal, or count it for a later line."""
         now_s = time.monotonic()
-        key = (reason, source.rpartition(":")[0] or source)  # another connection comes from another port
+        key = (reason, source.rpartition(":")[0] or source)  # ignore the port, which changes with each connection
         told = self._told.get(key)
-        if told is None or now_s - told.last_s >= AGAIN_S[0]:  # it had ended, and is news
+        if told is None or now_s - told.last_s >= AGAIN_S[0]:  # after a pause, start over
             if len(self._told) >= MOST_SENDERS:
                 del self._told[next(iter(self._told))]
             told = self._told[key] = _Told(now_s)

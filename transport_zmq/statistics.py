@@ -1,4 +1,4 @@
-"""Counters of a transport."""
+"""Transport counters."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from collections import Counter
 
 from .refusal_log import RefusalLog
 
-LOG_EVERY_S = 10.0  # `RefusalLog` decides; programs may import this
-MOST_ERRORS = 50  # classes that are counted apart
+LOG_EVERY_S = 10.0  # unused here (see `refusal_log`); kept for code that imports it
+MOST_ERRORS = 50  # error classes that are counted separately
 OTHER = "other"
 
 # Reasons not to send a frame.
@@ -32,10 +32,10 @@ class Statistics:
         messages_sent, messages_received: the messages in these frames.
         connections, handshakes: accepted connections, and those of them that have completed the handshake. The others
             were refused, or never sent anything; ZeroMQ does not report the reason for each.
-        dropped: frames that were dropped, by reason; the core sends again what matters.
+        dropped: frames dropped, by reason. The core resends what matters.
         refused: frames and connections that were refused, by reason (contract C4).
-        client_requests: requests of clients.
-        client_errors: errors that clients were answered, by class.
+        client_requests: requests received from clients.
+        client_errors: errors returned to clients, by class.
     """
 
     def __init__(self) -> None:
@@ -60,19 +60,13 @@ class Statistics:
         self.messages_received += messages
 
     def count_error(self, error: Exception) -> None:
-        """Count an error that a client was answered. A state machine may raise classes without end."""
+        """Count an error returned to a client. Classes are capped, since a state machine may raise any number."""
         name = type(error).__name__
         if name not in self.client_errors and len(self.client_errors) >= MOST_ERRORS:
             name = OTHER
         self.client_errors[name] += 1
 
     def refuse(self, reason: str, detail: str, source: str) -> None:
-        """Count a refusal, and log it unless it repeats.
-
-        Args:
-            reason: one of `refusal.REASONS`.
-            detail: more about it, or empty.
-            source: the sender, as far as known.
-        """
+        """Count a refusal under one of `refusal.REASONS`, and log it subject to the rate limit."""
         self.refused[reason] += 1
         self._log.refuse(reason, detail, source)

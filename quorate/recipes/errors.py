@@ -1,4 +1,4 @@
-"""The errors of the recipes."""
+"""Errors raised by the recipes."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from raft.errors import FatalError, NoEffect, UsageError
 
 
 class PlaceLost(FatalError):
-    """The lease of a holder was not renewed in time, so another client may hold its lock.
+    """The holder's lease was not renewed in time, so another client may hold the lock.
 
-    The same is raised for a permit of a semaphore, a leadership, and a place in a barrier.
+    Also raised for a semaphore permit, a leadership and a position in a barrier.
 
     Attributes:
         name: the name of the lock.
@@ -23,7 +23,7 @@ class PlaceLost(FatalError):
 
 
 class NotHeld(UsageError):
-    """This object does not hold the lock that it should release or use; nothing was done.
+    """This object does not hold the lock that it tried to release or use; nothing was done.
 
     Attributes:
         name: the name of the lock.
@@ -47,11 +47,11 @@ class AlreadyHeld(UsageError):
 
 
 class NotANumber(NoEffect):
-    """The key of a counter holds something that is not a number; nothing was changed.
+    """The counter's key does not hold an integer; nothing was changed.
 
     Attributes:
         key: the counter's key.
-        value: the value of the key.
+        value: the value that it holds.
     """
 
     def __init__(self, key: bytes, value: bytes) -> None:

@@ -1,4 +1,4 @@
-"""State machines whose commands are methods: typed arguments and results, and snapshots without code.
+"""State machines whose commands are typed methods, with automatic snapshots.
 
 Start reading at `machine.py`. docs/typed-commands.md shows how to use them.
 """

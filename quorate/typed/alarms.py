@@ -1,4 +1,4 @@
-"""Alarms: what a machine does after a while, by log time. They are part of its state."""
+"""Timers that call a machine's methods at a given log time. They are part of the replicated state."""
 
 from __future__ import annotations
 
@@ -6,39 +6,34 @@ from heapq import heapify, heappop, heappush
 from typing import Any, NamedTuple
 
 MAX_ALARMS = 1_000_000
-SPARE = 64  # canceled alarms that may stay in the heap, beside as many as there are others
+SPARE = 64  # cancelled alarms allowed in the heap, beyond one per live alarm
 
 
 class Alarm(NamedTuple):
-    """What an alarm calls, which is also what identifies it.
-
-    Attributes:
-        method: the name of the method.
-        args: its arguments.
-    """
+    """The method name and arguments that an alarm calls. They also identify it."""
 
     method: str
     args: tuple[Any, ...]
 
 
 class Alarms:
-    """All alarms that are set.
+    """The pending alarms.
 
     Attributes:
-        due_ms: the log time of the next one; None if there is none.
+        due_ms: the log time of the next alarm, or None.
     """
 
     def __init__(self) -> None:
         self.due_ms: int | None = None
-        self._set: dict[Alarm, tuple[int, int]] = {}  # when it is due, and a number that grows with each call of `set`
-        self._heap: list[tuple[int, int, Alarm]] = []  # also has alarms that were canceled or set again
+        self._set: dict[Alarm, tuple[int, int]] = {}  # due time and sequence number
+        self._heap: list[tuple[int, int, Alarm]] = []  # includes cancelled and rescheduled alarms
         self._number = 0
 
     def __len__(self) -> int:
         return len(self._set)
 
     def set(self, alarm: Alarm, due_ms: int) -> None:
-        """Set an alarm, or set it again for another time."""
+        """Set or reschedule an alarm."""
         self._number += 1
         self._set[alarm] = due_ms, self._number
         heappush(self._heap, (due_ms, self._number, alarm))
@@ -54,13 +49,13 @@ class Alarms:
         return was_set
 
     def take(self) -> Alarm:
-        """Remove the next alarm, and return it; there must be one. Equal times keep the order of `set`."""
+        """Pop the next alarm, which must exist. Ties fire in the order in which they were set."""
         alarm = self._heap[0][2]
         self.cancel(alarm)
         return alarm
 
     def saved(self) -> list[tuple[int, str, tuple[Any, ...]]]:
-        """Return all alarms in their order: when each is due, and what it calls."""
+        """Return (due time, method, arguments) for every alarm, in firing order."""
         ordered = sorted((due_ms, number, alarm) for alarm, (due_ms, number) in self._set.items())
         return [(due_ms, alarm.method, alarm.args) for due_ms, _, alarm in ordered]
 

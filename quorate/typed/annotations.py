@@ -1,4 +1,4 @@
-"""From annotations to kinds: which types can travel, and how."""
+"""Maps type annotations to the `Kind` that serializes their values."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _UNIONS = (Union, types.UnionType)
 _MANY = (list, set, frozenset, deque)
 _DICTS = (dict, OrderedDict, defaultdict, Counter)
 _COLLECTIONS = (*_MANY, *_DICTS, tuple, abc.Sequence, abc.MutableSequence, abc.Mapping, abc.MutableMapping)
-_QUALIFIERS = ("Required", "NotRequired", "ReadOnly")  # of the keys of a TypedDict
+_QUALIFIERS = ("Required", "NotRequired", "ReadOnly")  # on TypedDict keys
 KNOWN = (
     "None, bool, int, float, str, bytes, list, tuple, set, frozenset, dict, deque, defaultdict, Counter, OrderedDict, "
     "Sequence, Mapping, dataclasses, NamedTuple, TypedDict, pydantic models, enums, Literal, datetime, date, "
@@ -46,20 +46,17 @@ KNOWN = (
 
 
 class Since(NamedTuple):
-    """Says with which version of the machine an argument or a field came: `region: Annotated[str, Since(2)] = "eu"`.
+    """Marks the machine version that added an argument or field: `region: Annotated[str, Since(2)] = "eu"`.
 
-    It needs a default, which must never change: while it has that, it is left out, and older members understand the
-    rest.
-
-    Attributes:
-        version: the version.
+    The argument or field needs a default, which must never change: a value equal to the default is omitted, so that
+    older members can read the rest.
     """
 
     version: int
 
 
 def _layers(annotation: Any) -> Iterator[Any]:
-    """Yield an annotation and those inside it that describe the same value, or the same unless it is None."""
+    """Yield an annotation, then each inner one that remains after unwrapping a qualifier, an alias or `| None`."""
     while True:
         yield annotation
         origin, parts = get_origin(annotation), get_args(annotation)
@@ -78,18 +75,18 @@ def _is_alias(annotation: Any) -> bool:
 
 
 def marks_of(annotation: Any) -> list[int]:
-    """Return the versions of the `Since` marks that are outermost in an annotation."""
+    """Return the versions of an annotation's outermost `Since` marks."""
     extras = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
     return [extra.version for extra in extras if isinstance(extra, Since)]
 
 
 def since_of(annotation: Any) -> int:
-    """Return the version with which an annotated argument or field came."""
+    """Return the version that added an annotated argument or field."""
     return next((version for layer in _layers(annotation) for version in marks_of(layer)), 1)
 
 
 def annotations_of(thing: Any, module: str) -> dict[str, Any]:
-    """Return the annotations of a class or a function, also those that were written as text.
+    """Return the annotations of a class or function, with string annotations evaluated.
 
     Raises:
         InvalidMachine: a name in them cannot be resolved.
@@ -97,7 +94,7 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
     names = vars(sys.modules[module]) if module in sys.modules else {}
     try:
         return get_type_hints(
-            # Not the class itself: a command that is called `list` would hide the type.
+            # Not the class itself: a command named `list` would shadow the type.
             type("", (), {"__annotations__": _unresolved(thing), "__module__": module}),
             globalns=names,
             localns={thing.__name__: thing} if isinstance(thing, type) and thing.__name__ not in names else {},
@@ -113,8 +110,8 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
 def _unresolved(thing: Any) -> dict[str, Any]:
     """Return the annotations as they were written.
 
-    From Python 3.14 on they are evaluated when the class is complete (PEP 649), so that a method called `list` hides
-    the type even from the annotations above it. They are evaluated here without such members of the class.
+    Since Python 3.14 they are evaluated lazily (PEP 649), so a method named `list` shadows the type even in the
+    annotations above it. Evaluate them without such class members.
     """
     annotate = getattr(thing, "__annotate__", None)
     if not inspect.isfunction(annotate) or "__classdict__" not in annotate.__code__.co_freevars:
@@ -126,28 +123,28 @@ def _unresolved(thing: Any) -> dict[str, Any]:
         {name: value for name, value in members if name not in outer or isinstance(value, type) or get_origin(value)}
     )
     annotations = dict(types.FunctionType(annotate.__code__, annotate.__globals__, closure=tuple(cells.values()))(1))
-    inspect.unwrap(thing).__annotations__ = annotations  # for `inspect.signature`, and whoever else asks
+    inspect.unwrap(thing).__annotations__ = annotations  # for `inspect.signature` and other readers
     return annotations
 
 
 class Kinds:
-    """Makes kinds, one for each type. They are usable after `finish`.
+    """Builds one kind per type. The kinds are usable after `finish`.
 
     Attributes:
-        latest: the latest version with which a field of a record came.
+        latest: the highest `Since` version of any record field.
     """
 
     def __init__(self) -> None:
         self.latest = 1
         self._named: dict[type, Named] = {}
         self._hashed: list[tuple[str, Kind]] = []  # collections, with the kind of the values that they hash
-        self._aliases: list[Any] = []  # those that are being resolved
+        self._aliases: list[Any] = []  # currently being resolved
 
     def of(self, annotation: Any, is_whole: bool = True) -> Kind:
         """Return the kind of an annotation; `is_whole` if it describes a whole field, argument or result.
 
         Raises:
-            InvalidMachine: values of this type cannot travel.
+            InvalidMachine: values of this type cannot be serialized.
         """
         origin, parts = get_origin(annotation), get_args(annotation)
         text = written(annotation)
@@ -181,7 +178,6 @@ class Kinds:
     def field(
         self, owner: str, name: str, annotation: Any, default: Callable[[], Any] | None, is_optional: bool = True
     ) -> Field:
-        """Return a field of a record or of a machine."""
         kind = in_place(f"{owner}.{name}", partial(self.of, annotation))
         since = since_of(annotation)
         self.latest = max(self.latest, since)
@@ -191,7 +187,8 @@ class Kinds:
         """Find the recursive classes.
 
         Raises:
-            InvalidMachine: instances of a mutable one would be hashed, which a restore does before they are complete.
+            InvalidMachine: a mutable recursive class is used as a key or set item. A restore would hash its instances
+                before they are complete.
         """
         for kind in self._named.values():
             kind.is_recursive = kind in reachable(kind.inner)
@@ -344,7 +341,7 @@ _RECORDS: list[tuple[Callable[[Any], bool], Callable[[Any], tuple[Named, list[_M
 
 
 def in_place(place: str, make: Callable[[], Kind]) -> Kind:
-    """Return what `make` returns; its error names the place."""
+    """Call `make`, and prefix its error with the source location `place`."""
     try:
         return make()
     except InvalidMachine as error:
@@ -352,7 +349,7 @@ def in_place(place: str, make: Callable[[], Kind]) -> Kind:
 
 
 def check_default(place: str, since: int, has_default: bool) -> None:
-    """Check that what came with a later version has a default."""
+    """Check that anything added after version 1 has a default."""
     if since > 1 and not has_default:
         raise InvalidMachine(f"{place} was added in version {since}, so it needs a default: older data lacks it")
 

@@ -1,4 +1,4 @@
-"""Answers other than results. Those to commands are stored, so they must be the same on every member."""
+"""Answers other than results. Answers to commands are stored, so they must be identical on every member."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from .errors import InvalidMachine, Refused
 from .kinds import Kind
 from .packing import pack, pack_refusal
 
-REFUSED = "refused"  # the class of the error, its text and, in encoding 2, its attributes
-TOO_EARLY = "version"  # the version that is needed, and the one in force
-UNKNOWN = "unknown"  # the argument that does not fit; empty if it is the command
-UNFIT = "result"  # what is wrong with the result; a command was applied
-RAISED = "raised"  # a second detail of `UNFIT`; clients of e54d83b would take a new code for "nothing was changed"
+REFUSED = "refused"  # the error's class, its message and, in encoding 2, its attributes
+TOO_EARLY = "version"  # the required version and the active one
+UNKNOWN = "unknown"  # the offending argument; empty if the command itself is unknown
+UNFIT = "result"  # what is wrong with the result; the command was applied
+RAISED = "raised"  # a second detail of `UNFIT`: 0.1.0 clients would read a new code as "nothing was changed"
 
 FAILED = pack_refusal(UNFIT, "it raised an exception and may have had partial effect", RAISED)
-"""The answer to a command that raised. The exception itself may differ between Pythons."""
+"""The answer to a command that raised. The exception itself may differ between Python versions."""
 
 
 def refused(refusal: Refused, encoding: Encoding) -> bytes:
-    """Return the answer for a refusal by the machine's own code. Attributes that cannot travel are left out."""
+    """Encode a `Refused` raised by the machine's code. Attributes that cannot be serialized are omitted."""
     text = str(refusal).encode(errors="backslashreplace").decode()
     if encoding.is_first:
         return pack_refusal(REFUSED, type(refusal).__name__, text)
@@ -40,11 +40,11 @@ def refused(refusal: Refused, encoding: Encoding) -> bytes:
 
 
 def refusal_from(name: str, text: str, attributes: dict[str, Any] | None = None) -> Exception:
-    """Return the error that `refused` has encoded; a plain `Refused` if this program lacks its class."""
+    """Decode the error that `refused` encoded. Falls back to `Refused` if this process lacks its class."""
     cls: Any = next((each for each in _subclasses(Refused) if each.__name__ == name), Refused)
     error: Exception = cls.received(text, {})
     for each, plain in (attributes or {}).items():
-        with suppress(Exception):  # the class may be of another version
+        with suppress(Exception):  # the class may be from another version
             vars(error)[each] = _attribute_kind(cls, each).read(plain, VALUE_2)
     return error
 
@@ -58,7 +58,7 @@ def unfit(place: str, problem: Misfit | UnicodeEncodeError, encoding: Encoding) 
 
 @lru_cache(maxsize=1024)
 def _attribute_kind(cls: Any, name: str) -> Kind:
-    """Return the kind of an attribute, by its annotation in the class or in `__init__`, else that of `Any`."""
+    """Return an attribute's kind, from its annotation in the class or in `__init__`. Defaults to `Any`."""
     for base in cls.__mro__:
         initializer = vars(base).get("__init__")
         for owner in (base, *([initializer] if inspect.isfunction(initializer) else [])):

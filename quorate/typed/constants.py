@@ -1,4 +1,4 @@
-"""What a class of machines has beside its fields and methods: constants. All machines of a process share them."""
+"""Checks the constants of a machine class, which all its instances in a process share."""
 
 from __future__ import annotations
 
@@ -25,25 +25,18 @@ _EXAMPLES: dict[type, str] = {
 
 
 def example_of(cls: type) -> str | None:
-    """Return an annotation for a collection, with the types of what is in it; None if the class is none."""
+    """Return a sample annotation for a collection class, or None if it is not a collection."""
     return next((text for kind, text in _EXAMPLES.items() if issubclass(cls, kind)), None)
 
 
 def check_constants(cls: type, annotated: Collection[str]) -> None:
-    """Check that nothing can change that a class has without an annotation.
+    """Raise `InvalidMachine` if an unannotated class attribute is mutable.
 
-    It looks like a field. But the machines of a process would share it, and snapshots would lack it.
-
-    Args:
-        cls: the class.
-        annotated: names that are annotated.
-
-    Raises:
-        InvalidMachine: something can change.
+    It would look like a field, but all machines in the process would share it, and snapshots would omit it.
     """
     for base in cls.__mro__:
         if "_typed" in vars(base):
-            continue  # a machine, which was checked when it was defined
+            continue  # a machine class, checked when it was defined
         for name, value in vars(base).items():
             if name not in annotated and not name.startswith("__") and can_change(value):
                 kind = type(value)
@@ -54,7 +47,7 @@ def check_constants(cls: type, annotated: Collection[str]) -> None:
 
 
 def can_change(value: Any) -> bool:
-    """Return whether a value can change in place. By Python's convention, most such values have no hash."""
+    """Return whether a value is mutable. By Python convention, most mutable values are unhashable."""
     if isinstance(value, (tuple, frozenset)):
         return any(map(can_change, value))
     if isinstance(value, MappingProxyType):
@@ -73,7 +66,7 @@ def can_change(value: Any) -> bool:
 
 
 def _has_attributes(value: Any, kind: type) -> bool:
-    """Return whether a value is an object with a state, and not a logger, a module, a function or a descriptor."""
+    """Return whether a value is a stateful object, rather than a logger, module, function or descriptor."""
     return (
         getattr(kind, "__hash__", None) is object.__hash__
         and bool(getattr(value, "__dict__", None))

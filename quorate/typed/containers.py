@@ -1,4 +1,4 @@
-"""The kinds of collections, of unions, and of `Any`."""
+"""Kinds for collections, unions and `Any`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _MAX_COMPARISONS_PER_KEY = 16
 
 
 class Natural(Composite):
-    """Values of type Any: what JSON has, and bytes."""
+    """Values of type `Any`: the JSON types, and bytes."""
 
     classes = (list, dict)
 
@@ -31,15 +31,12 @@ class Natural(Composite):
         super().__init__("None, bool, int, float, str, bytes, or lists and dicts of these with str as keys")
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Copy the value, and check it."""
         return self._copy(value, self.take, encoding)
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Return it."""
         return taken
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Check the value."""
         return self._copy(plain, self.read, encoding)
 
     def _copy(self, value: Any, convert: Callable[[Any, Encoding], Any], encoding: Encoding) -> Any:
@@ -55,9 +52,9 @@ class Natural(Composite):
 
 
 class Items(Composite):
-    """Any number of values of one type: a list, tuple, set, frozenset or deque.
+    """A homogeneous list, tuple, set, frozenset or deque.
 
-    The order of a set differs between members, so its items are sorted by their bytes.
+    Set iteration order differs between members, so set items are sorted by their encoding.
     """
 
     def __init__(self, text: str, cls: type, item: Kind) -> None:
@@ -70,7 +67,6 @@ class Items(Composite):
         self._item = item
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take each item."""
         if type(value) is not self._class:
             raise Misfit(self.text, value)
         if self._class is deque and value.maxlen is not None:
@@ -78,11 +74,9 @@ class Items(Composite):
         return self._item.take_all(value, encoding)
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write each item."""
         return self._item.write_all(self.parts(taken, encoding) if self._is_sorted else taken, encoding)
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read each item."""
         if type(plain) is not list:
             raise Misfit(self.text, plain)
         items = self._item.read_all(plain, encoding)
@@ -91,34 +85,29 @@ class Items(Composite):
         return self.end(items, encoding)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        """Return the latest version that an item needs."""
         return max([self._item.needs(item, encoding) for item in plain], default=1)
 
     def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        """Return the items."""
         items: list[Any] = taken
         if not self._is_sorted:
             return items
         if set(map(type, items)) in _COMPARABLE:
-            return sorted(items)  # this takes a third of the time, and members wait for it
+            return sorted(items)  # three times as fast, and this blocks the member
         write = self._item.write
         return sorted(items, key=lambda item: pack_state(write(item, encoding)))
 
     def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
-        """Write some items."""
         return self._item.write_all(parts, encoding)
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
-        """Read some items."""
         collected.extend(self._item.read_all(parts, encoding))
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
-        """Return the collection."""
         return collected if self._class is list else self._class(collected)
 
 
 class Row(Kind):
-    """A tuple of a fixed length, with a type for each place."""
+    """A fixed-length tuple with one type per position."""
 
     def __init__(self, text: str, items: list[Kind]) -> None:
         super().__init__(text)
@@ -126,30 +115,26 @@ class Row(Kind):
         self.inner = tuple(items)
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take each item."""
         if type(value) is not tuple or len(value) != len(self.inner):
             raise Misfit(self.text, value)
         return [kind.take(item, encoding) for kind, item in zip(self.inner, value, strict=True)]
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write each item."""
         return [kind.write(item, encoding) for kind, item in zip(self.inner, taken, strict=True)]
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read each item."""
         if type(plain) is not list:
             raise Misfit(self.text, plain)
         return tuple([kind.read(item, encoding) for kind, item in zip(self.inner, plain, strict=True)])
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        """Return the latest version that an item needs."""
         return max([kind.needs(item, encoding) for kind, item in zip(self.inner, plain, strict=True)], default=1)
 
 
 class Mapping(Composite):
-    """A dict, or one of its standard subclasses. It travels as a list of alternating keys and values, in its order.
+    """A dict or a standard subclass, encoded as a list of alternating keys and values in insertion order.
 
-    The default of a `defaultdict` is the empty value of its items' type; a function could not be stored.
+    A `defaultdict` defaults to the empty value of its item type, because a factory function cannot be stored.
     """
 
     def __init__(self, text: str, cls: type, key: Kind, item: Kind) -> None:
@@ -162,7 +147,6 @@ class Mapping(Composite):
         self._item = item
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take each key and each value."""
         if type(value) is not self._class:
             raise Misfit(self.text, value)
         if type(value) is defaultdict and not self._is_own(value.default_factory):
@@ -176,11 +160,9 @@ class Mapping(Composite):
         return pack_state(self._item.encode(factory(), VALUE_2)) == pack_state(self._item.encode(empty(), VALUE_2))
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write them."""
         return _alternating(self._key.write_all(taken[::2], encoding), self._item.write_all(taken[1::2], encoding))
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read them."""
         if type(plain) is not list:
             raise Misfit(self.text, plain)
         value = self.begin()
@@ -188,32 +170,26 @@ class Mapping(Composite):
         return self.end(value, encoding)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        """Return the latest version that a key or a value needs."""
         return max([kind.needs(item, encoding) for kind, item in zip(cycle(self.inner), plain)], default=1)
 
     def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        """Return alternating keys and values."""
         parts: list[Any] = taken
         return parts
 
     def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
-        """Write some keys and values."""
         written: list[Any] = self.write_inline(parts, encoding)
         return written
 
     def begin(self) -> Any:
-        """Return an empty dict."""
         return {}
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
-        """Read some keys and values."""
         keys, values = self._key.read_all(parts[::2], encoding), self._item.read_all(parts[1::2], encoding)
         if encoding.is_bounded:
             _check_hashes(keys)
         collected.update(zip(keys, values, strict=True))
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
-        """Return the mapping."""
         if self._class is defaultdict:
             return defaultdict(self._item.empty, collected)
         return collected if self._class is dict else self._class(collected)
@@ -235,7 +211,7 @@ def _check_hashes(keys: list[Any]) -> None:
 
 
 class OrNone(Kind):
-    """Values of another type, or None."""
+    """An optional value: `T | None`."""
 
     def __init__(self, text: str, kind: Kind) -> None:
         super().__init__(text, lambda: None)
@@ -245,25 +221,21 @@ class OrNone(Kind):
         self._kind = kind
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take the value."""
         try:
             return None if value is None else self._kind.take(value, encoding)
         except Misfit as misfit:
             raise self._named(misfit) from None
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write it."""
         try:
             return None if taken is None else self._kind.write(taken, encoding)
         except Misfit as misfit:
             raise self._named(misfit) from None
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read it."""
         return None if plain is None else self._kind.read(plain, encoding)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        """Return the version that it needs."""
         return 1 if plain is None else self._kind.needs(plain, encoding)
 
     def _named(self, misfit: Misfit) -> Misfit:
@@ -273,9 +245,10 @@ class OrNone(Kind):
 
 
 class OneOf(Kind):
-    """Values of several types. Each travels with the name of its type, so the order of the types may change.
+    """A union. Each value is tagged with its type's name, so the alternatives may be reordered.
 
-    Members write canonical names, and read any spelling. Clients write their own, the only one that e54d83b reads.
+    Members write canonical names and accept any spelling. Clients write the name as annotated, which is the only
+    spelling that 0.1.0 accepts.
     """
 
     is_recursive = False
@@ -288,12 +261,12 @@ class OneOf(Kind):
         self._canonical = dict(sorted({canonical(kind.text): kind for kind in kinds}.items()))
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
-        """Write the value by the first type that it fits."""
+        """Encode the value as the first alternative that it matches."""
         if not self.is_recursive:
             return self._first_fit(value, encoding)
         if encoding.choices is None:
             return self.take(value, replace(encoding, choices={}))
-        # Each alternative above may come here again, which would take exponential time.
+        # Memoize: every enclosing alternative may visit this value again, which would take exponential time.
         key = (self, id(value), encoding.depth)
         if key not in encoding.choices:
             try:
@@ -317,16 +290,13 @@ class OneOf(Kind):
         raise problem
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Return it."""
         return taken
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read it."""
         name, written = plain
         return self._kind(name).read(written, encoding)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        """Return the version that it needs."""
         name, written = plain
         return self._kind(name).needs(written, encoding)
 

@@ -1,4 +1,4 @@
-"""`@command` and `@query`: what marks the methods of a machine that clients can call, and their types."""
+"""The `@command` and `@query` decorators, which expose a machine's methods to clients, and their types."""
 
 from __future__ import annotations
 
@@ -21,9 +21,10 @@ _MARK = "_quorate_mark"
 
 
 class Command(Protocol[P, R_co]):
-    """What type checkers see of a command, on a machine as on its client.
+    """The static type of a command, on both the machine and its client.
 
-    No type can add a keyword to other parameters, so a call with `timeout=` is not checked; one after `options` is.
+    Python's typing cannot add a keyword to a `ParamSpec`, so calls with `timeout=` are not checked. Calls made through
+    `options` are.
     """
 
     @overload
@@ -34,7 +35,7 @@ class Command(Protocol[P, R_co]):
 
 
 class Query(Command[P, R_co], Protocol[P, R_co]):
-    """The same for a query. On a client, `wait` waits until the answer is not None."""
+    """The static type of a query. On a client, `wait` blocks until the result is not None."""
 
     @overload
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R_co: ...
@@ -53,7 +54,7 @@ class Query(Command[P, R_co], Protocol[P, R_co]):
 
 
 class Mark(NamedTuple):
-    """What a decorator has noted on a method."""
+    """What the decorator records on a method."""
 
     is_command: bool
     since: int
@@ -68,15 +69,14 @@ def command(*, since: int) -> Callable[[Callable[Concatenate[Any, P], R]], Comma
 
 
 def command(method: Any = None, /, *, since: int = 1) -> Any:
-    """Mark a method of a `Machine` as a command: every member carries it out, in the same order.
+    """Mark a method of a `Machine` as a command, which every member applies in the same order.
 
-    Annotate every argument and the result. The method may change the fields of the machine. It must be deterministic:
-    no clock except `now_ms`, no randomness, no order of sets. To refuse, raise `Refused` before anything is changed;
-    after any other exception the caller gets `CommandFailed`, and what was changed stays changed.
+    Annotate every argument and the result. The method may change the machine's fields. It must be deterministic: no
+    clock except `now_ms`, no randomness, no dependence on set order. To reject the command, raise `Refused` before
+    changing anything. After any other exception the caller gets `CommandFailed`, and changes are not rolled back.
 
     Args:
-        method: the method.
-        since: the version of the machine with which the command came.
+        since: the machine version that added the command.
     """
     return _marked(method, Mark(True, since))
 
@@ -92,11 +92,10 @@ def query(*, since: int) -> Callable[[Callable[Concatenate[Any, P], R]], Query[P
 def query(method: Any = None, /, *, since: int = 1) -> Any:
     """Mark a method of a `Machine` as a query: one member answers, and nothing is written to the log.
 
-    Annotate every argument and the result. The method must change nothing. An exception goes to the caller.
+    Annotate every argument and the result. The method must not change the state. Exceptions reach the caller.
 
     Args:
-        method: the method.
-        since: the version of the machine with which the query came.
+        since: the machine version that added the query.
     """
     return _marked(method, Mark(False, since))
 
@@ -117,6 +116,6 @@ def _marked(method: Any, mark: Mark) -> Any:
 
 
 def mark_of(cls: type, name: str) -> Mark | None:
-    """Return the mark of a method, which methods inherit that override a marked one."""
+    """Return a method's mark. An override inherits the mark of the method that it overrides."""
     marks = [getattr(vars(base).get(name), _MARK, None) for base in cls.__mro__]
     return next((mark for mark in marks if mark is not None), None)

@@ -10,7 +10,7 @@ from typing import Any
 
 
 def first_difference(original: Mapping[str, Any], restored: Mapping[str, Any]) -> str:
-    """Return which field differs, and how; empty if no program could tell the two states apart."""
+    """Describe the first field that differs; return "" if the two states are indistinguishable."""
     copy_of: dict[int, int] = {}
     original_of: dict[int, int] = {}
     pending = deque((name, value, restored[name]) for name, value in original.items())
@@ -52,9 +52,9 @@ def _contents(value: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _summary(value: Any, contents: list[tuple[str, Any]]) -> object:
-    """Return what can be seen of a value beside its contents."""
+    """Return a value's observable properties other than its contents."""
     if isinstance(value, (set, frozenset)):
-        return len(value)  # items have no order in which to pair them
+        return len(value)  # unordered items cannot be paired
     if isinstance(value, datetime):
         return value.isoformat(), value.fold, value.tzname(), getattr(value.tzinfo, "key", None)
     if contents or isinstance(value, (dict, list, tuple, deque)) or is_dataclass(value):

@@ -1,7 +1,8 @@
-"""The rules by which values are written and read. They differ between requests, results, snapshots and releases.
+"""Encoding rules, which differ between requests, results, snapshots and releases.
 
-Encoding 1 is that of e54d83b. Its bytes and its rejections are in logs and snapshots, so they must never change.
-Encoding 2 is in force from feature level 5 on. It keeps time zones and shared objects, and bounds what clients send.
+Encoding 1 is that of release 0.1.0. Its bytes and its rejections are stored in logs and snapshots, so they must never
+change. Encoding 2 applies from feature level 5. It preserves time zones and shared objects, and limits what clients
+send.
 """
 
 from __future__ import annotations
@@ -20,20 +21,20 @@ if TYPE_CHECKING:
 
 LEVEL = 5
 
-# Explicit limits, so that no member runs out of stack where another does not. A command can wrap an argument in as
-# many levels again and still store it.
+# Explicit limits, so that no member overflows its stack where another does not. The state may nest twice as deep as an
+# argument, so that a command can wrap an argument and store it.
 MAX_DEPTH_1 = 16
 MAX_ARGUMENT_DEPTH = 50
 MAX_STATE_DEPTH = 100
 
 
 class Misfit(PortableError):
-    """A value is not of the type that its annotation says.
+    """A value does not match its annotation.
 
     Attributes:
-        expected: the type, as in source code.
-        given: the type of the value.
-        where: the path to the value, such as ".tags[…]"; it names no keys, which may be secret.
+        expected: the annotated type, as written in the source.
+        given: the actual type.
+        where: the path to the value, such as ".tags[…]". It omits keys, which may be secret.
     """
 
     def __init__(self, expected: str, value: object) -> None:
@@ -48,28 +49,27 @@ class Misfit(PortableError):
         return self
 
     def told(self, what: str, is_canonical: bool = False) -> str:
-        """Return the error in words; `what` names the outermost value."""
+        """Return the error message; `what` names the outermost value."""
         expected = canonical(self.expected) if is_canonical else self.expected
         return f"{what}{self.where} must be {expected}, not {self.given}"
 
 
 class Unacceptable(Misfit):
-    """A value has the right type, but exceeds a limit or cannot be kept; `problem` completes its name to a sentence."""
+    """A value has the right type but exceeds a limit or cannot be stored. `problem` follows its name in messages."""
 
     def __init__(self, problem: str) -> None:
         super().__init__(problem, None)
         self._problem = problem
 
     def told(self, what: str, is_canonical: bool = False) -> str:
-        """Return the error in words."""
         return f"{what}{self.where} {self._problem}"
 
 
 class UnknownValue(Misfit):
-    """A value came with a later version of a type, such as a new member of an enum.
+    """A value belongs to a later version of its type, such as a new enum member.
 
     Attributes:
-        value: the value, as in source code.
+        value: the value, as written in the source.
     """
 
     def __init__(self, value: str) -> None:
@@ -77,7 +77,6 @@ class UnknownValue(Misfit):
         self.value = value
 
     def told(self, what: str, is_canonical: bool = False) -> str:
-        """Return the error in words."""
         return f"{what}{self.where} is {self.value}, which this program does not know"
 
 
@@ -87,16 +86,16 @@ class Encoding:
 
     Attributes:
         max_depth: the limit of `depth`.
-        is_first: whether the bytes must be those of encoding 1.
+        is_first: whether to use encoding 1.
         is_request: whether the value comes from a client, so that unknown fields are rejected.
-        has_zones: whether a datetime keeps its zone and fold, and not only its offset.
-        is_exact: whether a value that would lose anything is rejected.
-        version: if not 0, the bytes depend on the value and on this version of the machine alone: not on the order of
-            fields, the spelling of annotations, or the version of Python.
-        rows, objects: the shared objects of the snapshot that is being written, or read.
-        removed: decides about fields in a snapshot that the class lacks.
-        choices: what the recursive unions inside one value have decided so far.
-        depth: the nesting so far, within values whose type does not limit it.
+        has_zones: whether a datetime keeps its zone and fold, not just its offset.
+        is_exact: whether to reject values that would lose information.
+        version: if nonzero, the bytes depend only on the value and this machine version, not on field order, the
+            spelling of annotations or the Python version.
+        rows, objects: the shared objects of the snapshot being written or read, respectively.
+        removed: handles snapshot fields that the class lacks.
+        choices: the alternatives chosen so far by recursive unions within one value.
+        depth: the current nesting depth, counted only in types that allow unbounded nesting.
     """
 
     max_depth: int
@@ -120,7 +119,7 @@ class Encoding:
         """Return the encoding for the contents of a value.
 
         Raises:
-            Misfit: they are nested too deep.
+            Misfit: the contents are nested too deeply.
         """
         if self.depth < self.max_depth:
             return self._deeper

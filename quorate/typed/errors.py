@@ -1,4 +1,4 @@
-"""The errors of typed machines. Each text says what to do."""
+"""Errors raised by typed machines."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from raft.errors import NoEffect, UsageError
 
 
 class InvalidMachine(UsageError, TypeError):
-    """A class cannot be a machine as it is written; raised when it is defined."""
+    """The class is not a valid machine. Raised when the class is defined."""
 
 
 class WrongArgument(UsageError, TypeError):
-    """An argument does not fit the command; nothing was sent."""
+    """An argument does not match the command's signature; nothing was sent."""
 
 
 class WrongState(UsageError, TypeError):
@@ -19,7 +19,7 @@ class WrongState(UsageError, TypeError):
 
 
 class CommandFailed(TookEffect):
-    """The command raised an exception. What it changed before that stays changed, on every member."""
+    """The command raised an exception. Its earlier changes are not rolled back, on any member."""
 
     def __init__(self, command: str) -> None:
         super().__init__(
@@ -28,19 +28,19 @@ class CommandFailed(TookEffect):
 
 
 class Refused(NoEffect):
-    """The machine has refused a command or a query, and nothing was changed.
+    """The machine rejected a command or query; nothing was changed.
 
-    Raise it in a command, before that changes anything. It reaches the caller, also as a subclass of your own, with its
-    text and its attributes.
+    Raise it, or your own subclass, before the command changes anything. The caller receives it with its class, message
+    and attributes.
     """
 
 
 class NeedsVersion(Refused):
-    """A command, or one of its arguments, came with a later version of the machine than the one in force.
+    """A command or one of its arguments needs a later machine version than the cluster's active one.
 
     Attributes:
-        needed: the version that it needs.
-        in_force: the version that the cluster uses.
+        needed: the required version.
+        in_force: the cluster's active version.
     """
 
     def __init__(self, command: str, needed: int, in_force: int) -> None:
@@ -53,10 +53,10 @@ class NeedsVersion(Refused):
 
 
 class UnknownCommand(Refused):
-    """The members do not know the command, or not as this client sends it.
+    """The members do not know the command, or not with the arguments that this client sent.
 
     Attributes:
-        argument: the argument that they do not expect, or miss; empty if it is the command.
+        argument: the unexpected or missing argument; empty if the command itself is unknown.
     """
 
     def __init__(self, command: str, argument: str) -> None:

@@ -1,4 +1,4 @@
-"""Exceptions in commands and alarms: which of them fail only that call, and how they are reported."""
+"""Exceptions in commands and alarms: which ones fail only that call, and how they are reported."""
 
 from __future__ import annotations
 
@@ -24,12 +24,11 @@ def is_environmental(error: Exception) -> bool:
 
 
 class Failures:
-    """The exceptions that one replica has contained. Each traceback is logged once.
+    """The exceptions that one replica has caught. Each traceback is logged once.
 
     Attributes:
-        count: how many there were.
-        last: the last one as text.
-        is_silent: whether nothing is logged.
+        last: a description of the latest one.
+        is_silent: whether logging is disabled.
     """
 
     def __init__(self) -> None:
@@ -39,7 +38,6 @@ class Failures:
         self._logged: set[tuple[str, str]] = set()
 
     def add(self, machine: Machine, call: str, error: Exception) -> None:
-        """Record that a call has failed."""
         self.count += 1
         cause = type(error).__name__, raised_at(error.__traceback__ and error.__traceback__.tb_next)
         self.last = f"{cause[0]}: {text_of(error)} ({cause[1]})"

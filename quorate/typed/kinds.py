@@ -1,9 +1,9 @@
-"""How values travel: each type of an annotation has a `Kind`, which turns values into what msgpack takes, and back.
+"""Serialization: each annotated type has a `Kind`, which converts its values to msgpack types and back.
 
-Writing has two steps. `take` is quick, and later changes of the value do not affect what it returns; `write` checks and
-converts that. So a snapshot takes all at once, and writes bit by bit while the member works.
+Writing has two steps. `take` quickly captures a value, isolated from later changes; `write` validates and converts the
+capture. A snapshot can therefore take everything at once, and write incrementally while the member keeps working.
 
-Methods for many values at once (`take_all` and so on) are here because they save most of the time.
+The bulk methods (`take_all` and so on) exist for speed.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from .packing import Link
 
 
 class Kind:
-    """How values of one type travel.
+    """Serializes the values of one type.
 
     Args:
-        text: the type, as in source code.
-        empty: makes the empty value of the type; None if there is none.
+        text: the type, as written in the source.
+        empty: returns the type's empty value; None if it has none.
 
     Attributes:
-        types: the exact types of values that travel as they are; empty if values must be converted.
-        is_still: whether values cannot change, so that `take` returns them as they are.
-        is_dated: whether some values may need a later version of the machine.
-        inner: the kinds of what a value contains.
+        types: the exact types that need no conversion; empty if all values do.
+        is_still: whether values are immutable, so that `take` need not copy them.
+        is_dated: whether some values may need a later machine version.
+        inner: the kinds of a value's contents.
     """
 
     types: frozenset[type] = frozenset()
@@ -39,7 +39,7 @@ class Kind:
         self.empty = empty
 
     def encode(self, value: Any, encoding: Encoding) -> Any:
-        """Return what msgpack takes for a value.
+        """Convert a value to msgpack types.
 
         Raises:
             Misfit: the value is not of this type.
@@ -51,43 +51,36 @@ class Kind:
         return value if self.is_still else self.read(self.encode(value, VALUE_2), VALUE_2)
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
-        """Return what `write` needs, and what later changes of the value do not affect."""
+        """Capture what `write` needs, isolated from later changes to the value."""
         return value
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Return what msgpack takes for what `take` has returned."""
+        """Convert the result of `take` to msgpack types."""
         raise NotImplementedError
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Return the value for what `write` has returned.
-
-        Raises:
-            Exception: it was written by somebody else.
-        """
+        """Invert `write`. Data from any other source may raise any exception."""
         raise NotImplementedError
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        """Return the version of the machine that a written value needs."""
+        """Return the lowest machine version that can read a written value."""
         return 1
 
     def inner_at(self, version: int | None) -> Iterable[Kind]:
-        """Return those of `inner` that a version of the machine has; all for None."""
+        """Return the part of `inner` that exists in a machine version; all of it for None."""
         return self.inner
 
-    # Many values
+    # Bulk methods
 
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
-        """Take each value."""
         return list(values) if self.is_still else each(self.take, values, encoding)
 
     def write_all(self, taken: list[Any], encoding: Encoding) -> list[Any]:
-        """Write each of them."""
         if self.types and self.types.issuperset(map(type, taken)):
             return taken
         return each(self.write, taken, encoding)
 
     def read_all(self, plain: list[Any], encoding: Encoding) -> list[Any]:
-        """Read each of them."""
         if self.types and self.types.issuperset(map(type, plain)):
             return plain
         return each(self.read, plain, encoding)
@@ -95,70 +88,63 @@ class Kind:
     # One value in parts, for snapshots
 
     def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        """Return a taken value as parts that can be written one after the other, always an even number at once."""
+        """Split a taken value into parts that can be written in batches of even size."""
         return [taken]
 
     def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
-        """Write some of the parts."""
         return [self.write(part, encoding) for part in parts]
 
     def begin(self) -> Any:
-        """Return an object that collects parts."""
+        """Return an accumulator for parts."""
         return []
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
-        """Add written parts to such an object."""
+        """Add written parts to the accumulator."""
         collected.extend(parts)
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
-        """Return the value that was collected."""
+        """Build the value from the accumulator."""
         (plain,) = collected
         return self.read(plain, encoding)
 
 
 class Composite(Kind):
-    """Values that contain others. A snapshot stores one that has several owners once, and a `Link` at each owner.
+    """Values that contain others. A snapshot stores a shared value once, and a `Link` at each reference to it.
 
     Attributes:
         classes: the exact classes of the values.
-        is_linked: whether a snapshot stores every value that way, because values may form cycles.
+        is_linked: whether a snapshot links every value, because values may form cycles.
     """
 
     classes: tuple[type, ...] = ()
     is_linked = False
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take the value, or return a link to it."""
         rows = encoding.rows
         if rows is not None and (self.is_linked or id(value) in rows.shared):
             return rows.link(value, self, encoding)
         return self.take_inline(value, encoding)
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write the value or the link."""
         return taken if type(taken) is Link else self.write_inline(taken, encoding)
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read the value, or follow the link."""
         if type(plain) is Link and encoding.objects is not None:
             return encoding.objects.follow(plain, self, encoding)
         return self.read_inline(plain, encoding)
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take the contents."""
         raise NotImplementedError
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write them."""
         raise NotImplementedError
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read them."""
         raise NotImplementedError
 
 
 def each(convert: Callable[[Any, Encoding], Any], values: Iterable[Any], encoding: Encoding) -> list[Any]:
-    """Convert the items of a collection."""
+    """Convert each item, adding `[…]` to the path of a `Misfit`."""
     try:
         return [convert(value, encoding) for value in values]
     except Misfit as misfit:
@@ -166,7 +152,7 @@ def each(convert: Callable[[Any, Encoding], Any], values: Iterable[Any], encodin
 
 
 def reachable(kinds: Iterable[Kind], version: int | None = None) -> Iterator[Kind]:
-    """Yield the kinds and all kinds inside them, each once; see `Kind.inner_at` for `version`."""
+    """Yield the kinds and all kinds nested in them, each once. See `Kind.inner_at` for `version`."""
     seen, pending = set(), list(kinds)
     while pending:
         kind = pending.pop()

@@ -10,25 +10,20 @@ import msgpack
 
 from .encoding import Unacceptable
 
-MAX_INTEGER_BYTES = 1500  # in a request; fewer digits than Python refuses to print
-SMALL_BYTES = 512  # a request up to this size exceeds no limit
+MAX_INTEGER_BYTES = 1500  # in a request; stays below Python's limit for int-to-str conversion
+SMALL_BYTES = 512  # a request up to this size cannot exceed any limit
 
 _INTEGER = 1  # the extension type of an int that needs more than 64 bits
 _REFUSAL = 2
 _LINK = 3
 _MAX_NESTED_REFUSALS = 256
 
-# It calls no Python code, so no other thread can use it at the same time.
+# Safe to share between threads: it calls no Python code, so it holds the GIL throughout.
 _packer = msgpack.Packer()
 
 
 class Refusal:
-    """The answer to a command that was not carried out.
-
-    Attributes:
-        code: why.
-        details: what the caller must know.
-    """
+    """The answer to a rejected command: a code from `answers`, and its details."""
 
     __slots__ = ("code", "details")
 
@@ -38,7 +33,7 @@ class Refusal:
 
 
 class Link:
-    """Stands for a shared object in a snapshot; `row` is its number there."""
+    """A reference to a shared object in a snapshot, by row number."""
 
     __slots__ = ("row",)
 
@@ -47,10 +42,10 @@ class Link:
 
 
 def pack(plain: Any) -> bytes:
-    """Return None, bool, int, float, str, bytes, and lists and dicts of these, as bytes.
+    """Pack None, bool, int, float, str, bytes, and lists and dicts of these.
 
     Raises:
-        UnicodeEncodeError: a str has surrogates.
+        UnicodeEncodeError: a str contains surrogates.
     """
     packed: bytes
     try:
@@ -61,12 +56,12 @@ def pack(plain: Any) -> bytes:
 
 
 def pack_refusal(code: str, *details: Any) -> bytes:
-    """Return a `Refusal` as bytes."""
+    """Pack a `Refusal` as a msgpack extension type."""
     return pack(msgpack.ExtType(_REFUSAL, pack([code, *details])))
 
 
 def pack_state(plain: Any) -> bytes:
-    """Return the same as `pack`, and also take links and strings with surrogates."""
+    """Like `pack`, but also accept links and strings with surrogates."""
     packed: bytes
     try:
         packed = _packer.pack(plain)
@@ -76,9 +71,9 @@ def pack_state(plain: Any) -> bytes:
 
 
 def unpacker(chunks: Iterable[bytes]) -> Iterator[Any]:
-    """Yield what `pack_state` has packed, one after the other.
+    """Yield the values in a stream of `pack_state` output.
 
-    A first pass waits until a value is complete. msgpack would allocate whatever length an array claims.
+    A first pass waits until each value is complete, because msgpack allocates whatever length an array claims.
     """
     scanner = msgpack.Unpacker(max_buffer_size=0)
     pending, start = bytearray(), 0
@@ -99,7 +94,7 @@ def unpacker(chunks: Iterable[bytes]) -> Iterator[Any]:
 
 
 def unpack_request(body: bytes, max_values: int) -> Any:
-    """Return the arguments that a client has packed.
+    """Unpack a client's arguments.
 
     Raises:
         Unacceptable: they exceed a limit.
@@ -191,7 +186,7 @@ def _refusal(data: bytes) -> Refusal:
 
 
 unpack: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_extended)
-"""Return what was packed. Raises a ValueError or a TypeError if it was not packed here."""
+"""Invert `pack`. Raises ValueError or TypeError for malformed input."""
 
 unpack_small: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_in_request)
 """`unpack_request` for a body of at most `SMALL_BYTES`."""

@@ -1,6 +1,6 @@
-"""The kinds of dataclasses, named tuples, pydantic models and typed dicts.
+"""Kinds for dataclasses, named tuples, pydantic models and typed dicts.
 
-Each travels as a dict of its fields, so that later versions may add, drop and reorder some.
+Each is encoded as a dict of its fields, so that later versions may add, drop and reorder fields.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from typing import Any, NamedTuple
 from .encoding import Encoding, Misfit, Unacceptable
 from .kinds import Composite, Kind, each
 
-MAX_SEEN = 256  # combinations of types that are remembered as right
+MAX_SEEN = 256  # cached combinations of valid field types
 
-_UNSET = ""  # the key under which a model lists the fields that were not given to it
+_UNSET = ""  # the key under which a model lists its unset fields
 _new = object.__new__
 _set = object.__setattr__  # works for frozen classes, too
 
@@ -26,12 +26,10 @@ class Field(NamedTuple):
     """A field of a record or of a machine.
 
     Attributes:
-        name: its name.
-        kind: of its values.
-        default: makes its default; None if it has none.
-        since: the version with which it came. It may be left out while it has its default.
+        default: the default factory, or None.
+        since: the version that added the field. It may be omitted while it equals its default.
         is_marked_directly: whether `Since` is outermost in its annotation; encoding 1 ignores it elsewhere.
-        is_optional: whether a request may lack it. A factory such as `uuid4` would give each member another value.
+        is_optional: whether a request may omit it. A factory such as `uuid4` would give each member a different value.
     """
 
     name: str
@@ -42,11 +40,11 @@ class Field(NamedTuple):
     is_optional: bool = True
 
     def since_in(self, encoding: Encoding) -> int:
-        """Return the version with which it came, as far as an encoding knows."""
+        """Return the version that added the field, as seen by an encoding."""
         return self.since if self.is_marked_directly or not encoding.is_first else 1
 
     def may_be_omitted(self, encoding: Encoding) -> bool:
-        """Whether it is left out while it has its default, so that older versions of the machine write the same."""
+        """Whether to omit the field while it equals its default, so that older machine versions write the same."""
         if encoding.version:
             return self.since > encoding.version
         return self.since_in(encoding) > 1
@@ -63,7 +61,7 @@ class _Layout:
         )
         self.changing = [(at, field.kind) for at, field in enumerate(fields) if not field.kind.is_still]
         self.converted = [(field.name, field.kind) for field in fields if not field.kind.types]
-        self.seen: set[tuple[type, ...]] = set()  # types of values that fit
+        self.seen: set[tuple[type, ...]] = set()  # combinations of types already validated
 
     def check(self, types: tuple[type, ...], taken: Sequence[Any]) -> None:
         for field, value in zip(self.fields, taken, strict=True):
@@ -74,10 +72,10 @@ class _Layout:
 
 
 class Named(Composite):
-    """Values with named fields. `define` follows the constructor, because a field may refer to this very kind.
+    """Values with named fields. `define` is separate from the constructor because a field may refer to this kind.
 
     Attributes:
-        is_mutable: whether it matters which owners share a value.
+        is_mutable: whether object identity matters, so that sharing must be preserved.
         is_recursive: whether values may contain others of this kind.
     """
 
@@ -91,7 +89,6 @@ class Named(Composite):
         self.fields: Sequence[Field] = ()
 
     def define(self, fields: Sequence[Field]) -> None:
-        """Set the fields."""
         self.fields = fields
         self.inner = tuple(field.kind for field in fields)
         self._by_name = {field.name: field for field in fields}
@@ -100,14 +97,12 @@ class Named(Composite):
         self.is_dated = bool(self._dated or self._nested)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        """Return the latest version that a field needs."""
         own = [field.since_in(encoding) for field in self._dated if field.name in plain]
         return max(
             [1, *own, *[field.kind.needs(plain[field.name], encoding) for field in self._nested if field.name in plain]]
         )
 
     def inner_at(self, version: int | None) -> Iterable[Kind]:
-        """Return the kinds of the fields that a version has."""
         return [field.kind for field in self.fields if version is None or field.since <= version]
 
     def _inside(self, value: Any, encoding: Encoding) -> Encoding:
@@ -123,10 +118,9 @@ class Named(Composite):
 
 
 class Record(Named):
-    """Instances of one dataclass. They are restored field by field, without `__init__`, to be what they were."""
+    """Instances of one dataclass. They are restored field by field, bypassing `__init__`, so that they are exact."""
 
     def define(self, fields: Sequence[Field]) -> None:
-        """Set the fields."""
         super().define(fields)
         self._class: Any = self.classes[0]
         self._declared = _Layout(fields)
@@ -135,7 +129,6 @@ class Record(Named):
         self._omitted: dict[tuple[object, ...], list[tuple[str, Any]]] = {}
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take the value of each field."""
         if type(value) is not self._class:
             raise Misfit(self.text, value)
         layout = self._sorted if encoding.version else self._declared
@@ -153,7 +146,6 @@ class Record(Named):
         return taken
 
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
-        """Take each value."""
         layout = self._sorted if encoding.version else self._declared
         is_shared = encoding.rows is not None and not encoding.rows.shared.keys().isdisjoint(map(id, values))
         if layout.changing or is_shared or not {self._class}.issuperset(map(type, values)):
@@ -161,8 +153,9 @@ class Record(Named):
         return list(map(layout.values, values))
 
     def check_attributes(self, values: Collection[Any]) -> None:
-        """Reject instances with attributes beside their fields, which a restore would lose."""
-        # `vars` would give each instance a dict for good. Until then it refers to just its values and its class.
+        """Reject instances with attributes other than their fields, which a restore would lose."""
+        # Avoid `vars`, which materializes a permanent dict. Without one, an instance refers only to its values and its
+        # class.
         count = len(self.fields)
         if count > 1 and {count + 1}.issuperset(map(len, map(gc.get_referents, values))):
             return
@@ -172,7 +165,6 @@ class Record(Named):
                     raise Unacceptable(f"has a {self.text} with the attribute {name}, which is not a field of it")
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write the value of each field."""
         layout = self._sorted if encoding.version else self._declared
         types = tuple(map(type, taken))
         if types not in layout.seen:
@@ -190,7 +182,7 @@ class Record(Named):
         return written
 
     def _defaults(self, encoding: Encoding) -> list[tuple[str, Any]]:
-        """Return the written default of each field that is left out while it has it."""
+        """Return the encoded default of each field that is omitted while it equals its default."""
         style = (
             encoding.max_depth,
             encoding.is_first,
@@ -208,13 +200,12 @@ class Record(Named):
         return self._omitted[style]
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Restore an instance."""
         value = _new(self._class)
         self.fill(value, plain, encoding)
         return value
 
     def fill(self, value: Any, plain: Any, encoding: Encoding) -> None:
-        """Set the fields of a blank instance. One that is missing gets its default."""
+        """Set the fields of a blank instance. Missing fields get their defaults."""
         if type(plain) is not dict:
             raise Misfit(self.text, plain)
         if self.is_recursive:
@@ -246,30 +237,27 @@ class Tuples(Record):
     """Instances of one `NamedTuple`."""
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Restore an instance."""
         draft = _Draft()
         self.fill(draft, plain, encoding)
         return tuple.__new__(self._class, vars(draft).values())
 
 
 class Models(Record):
-    """Instances of one pydantic model. Validators ran where the instance was made, and do not run again."""
+    """Instances of one pydantic model. Validators ran when the instance was created, and do not run again."""
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take the value of each field, and which of them were given."""
+        """Take the field values, and the names of the fields that were set explicitly."""
         return super().take_inline(value, encoding), frozenset(value.model_fields_set)
 
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
-        """Take each value."""
         return each(self.take, values, encoding)
 
     def check_attributes(self, values: Collection[Any]) -> None:
-        """Reject instances with attributes beside their fields."""
+        """Reject instances with attributes other than their fields."""
         if any(len(vars(value)) != len(self.fields) for value in values) and self.is_mutable:
             raise Unacceptable(f"has a {self.text} with an attribute that is not a field of it")
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write them."""
         written = super().write_inline(taken[0], encoding)
         if unset := sorted(written.keys() - taken[1]):
             written[_UNSET] = unset
@@ -295,26 +283,22 @@ class Models(Record):
 
 
 class TypedDicts(Named):
-    """Dicts of one `TypedDict`. The order of the keys is part of the value; a key with a default may be absent."""
+    """Instances of one `TypedDict`. Key order is part of the value; a key with a default may be absent."""
 
     def define(self, fields: Sequence[Field]) -> None:
-        """Set the keys."""
         super().define(fields)
         self.classes = (dict,)
         self._required = {field.name for field in fields if field.default is None}
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take each item."""
         if type(value) is dict and not value.keys() <= self._by_name.keys():
             raise Unacceptable(f"has a key that {self.text} lacks")
         return self._converted(value, "take", encoding)
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Write them."""
         return self._converted(taken, "write", encoding)
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Read them."""
         if type(plain) is dict and not plain.keys() <= self._by_name.keys():
             self._check_unknown(plain, (), encoding)
             plain = {name: item for name, item in plain.items() if name in self._by_name}
@@ -337,6 +321,6 @@ class TypedDicts(Named):
 
 
 def initial(field: Field) -> Any:
-    """Return the value with which a field of a machine begins."""
+    """Return the initial value of a machine's field."""
     assert field.default is not None, "`Specification` has checked it"
     return field.default()

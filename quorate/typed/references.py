@@ -32,19 +32,19 @@ def _most_references(values: list[Any]) -> int:
     return max(map(sys.getrefcount, values))
 
 
-_ONE_OWNER = _most_references([[]]) + 1  # what is counted for an item of a collection that nothing else refers to
+_ONE_OWNER = _most_references([[]]) + 1  # the reference count of an item that only its collection refers to
 
 
 class Survey:
-    """Walks a state before it is taken. It handles a whole collection at a time, because the member waits for it.
+    """Finds shared objects before a snapshot. It works in bulk, because it blocks the member.
 
     Args:
         state: the value of each field.
-        records: the kinds of the classes with fields that the state may hold.
-        walks_keys: whether the key of a dict may be more than a scalar.
+        records: the kinds of the record classes that the state may hold.
+        walks_keys: whether dict keys may be non-scalar.
 
     Attributes:
-        shared: the ids of the mutable objects that can be reached in several ways.
+        shared: the ids of the mutable objects that are reachable by several paths.
     """
 
     def __init__(self, state: Mapping[str, Any], records: Mapping[type, Record], walks_keys: bool) -> None:
@@ -80,14 +80,14 @@ class Survey:
                     pending.append((list(chain.from_iterable(map(methodcaller("values"), alike))), True))
 
     def checks(self) -> Iterator[tuple[str, Record, list[Any]]]:
-        """Yield all instances in slices, each with its field and its kind, for checks that need not block."""
+        """Yield all record instances in batches, with their field and kind, for incremental checks."""
         for field, record, instances in self._instances:
             for start in range(0, len(instances), _SLICE):
                 yield field, record, instances[start : start + _SLICE]
 
 
 def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
-    """Return the values that are met for the first time, and add the others to `shared`."""
+    """Return the values not seen before, and add the others to `shared`."""
     if seen.isdisjoint(map(id, values)):
         before = len(seen)
         seen.update(map(id, values))
@@ -107,11 +107,8 @@ def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
 class Rows:
     """Collects the rows of a snapshot while the state is taken.
 
-    Args:
-        shared: see `Survey`.
-
     Attributes:
-        shared: by id, the link to the first row of each object that needs one; None until it has one.
+        shared: maps the id of each shared object to the link to its first row; None until it has one.
     """
 
     def __init__(self, shared: Iterable[int]) -> None:
@@ -135,7 +132,7 @@ class Rows:
                 return known
         taken = None if kind.is_linked else kind.take_inline(value, encoding)
         if not isinstance(kind, Record):
-            kind.write_inline(taken, encoding)  # a union must learn now whether this alternative fits
+            kind.write_inline(taken, encoding)  # an enclosing union must know now whether this alternative matches
         link = Link(len(self._rows))
         first = self.shared.get(id(value))
         if first is None:
@@ -161,7 +158,7 @@ class Rows:
 
 
 def write_rows(rows: Iterable[tuple[Link, Composite, int, Any]], encoding: Encoding) -> list[Any]:
-    """Return rows as msgpack takes them."""
+    """Convert rows to msgpack types."""
     written = []
     for first, kind, _, taken in rows:
         try:
@@ -175,7 +172,7 @@ class Objects:
     """Turns the rows of a snapshot into objects, each when its first owner is read.
 
     Attributes:
-        rows: the rows so far.
+        rows: the rows read so far.
     """
 
     def __init__(self) -> None:

@@ -1,4 +1,4 @@
-"""Fields that a snapshot has and the class lacks. Their data is dropped only if the class says that it may be."""
+"""Snapshot fields that the class lacks. Their data is dropped only if the class allows it."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ if TYPE_CHECKING:
 
 
 class RemovedFields:
-    """Decides about such fields during one restore.
+    """Checks such fields during one restore.
 
     Args:
-        oldest: the oldest version that the class follows.
-        version: the version in force at the snapshot; 0 if the snapshot may omit fields of that version.
-        since: the version with which each field of the snapshot came, if it is not the first.
+        oldest: the oldest machine version that the class supports.
+        version: the active version at the snapshot; 0 if the snapshot may omit fields of that version.
+        since: the version that added each snapshot field, if above 1.
 
     Attributes:
-        dropped: the fields whose data was dropped; those of records begin with a dot.
+        dropped: the fields whose data was dropped. Record fields begin with a dot.
     """
 
     def __init__(self, oldest: int, version: int, since: Mapping[str, int]) -> None:
@@ -33,7 +33,7 @@ class RemovedFields:
         """Check that a field can be dropped; `missing` are its siblings in the class that the snapshot lacks.
 
         Raises:
-            Unacceptable: it has data that a version of this class still uses, or it seems to be renamed.
+            Unacceptable: it holds data that a supported version still uses, or it appears to have been renamed.
         """
         if plain is None or plain == []:
             return

@@ -1,6 +1,6 @@
-"""What runs a `Machine`: it answers requests, contains exceptions, rings alarms, and takes and restores snapshots.
+"""The runtime of a `Machine`: it answers requests, catches exceptions, fires alarms and handles snapshots.
 
-None of this is in the class itself, where the methods of a user's subclass could collide with it.
+This is kept out of `Machine`, where it could collide with the methods of a user's subclass.
 """
 
 from __future__ import annotations
@@ -30,15 +30,13 @@ if TYPE_CHECKING:
 
 
 class Replica:
-    """What a machine knows beside its fields.
+    """A machine's state other than its fields.
 
     Attributes:
-        version: the version in force.
-        made_by: the version that has made the state; None before the first one is known.
-        is_first: whether the feature level is below that of encoding 2, which also contains exceptions.
+        version: the active machine version.
+        made_by: the version that produced the state; None until one is known.
+        is_first: whether the feature level still selects encoding 1, under which exceptions are not caught.
         now_ms: the log time.
-        alarms: the alarms that are set.
-        failures: the exceptions that were contained.
     """
 
     __slots__ = ("alarms", "failures", "is_first", "made_by", "now_ms", "version")
@@ -53,7 +51,7 @@ class Replica:
 
     def answer(self, machine: Machine, known: Requests, request: bytes) -> bytes:
         """Run a command or a query, and return its encoded answer."""
-        is_first = self.is_first and known.are_commands  # queries are not replicated, so they need not wait
+        is_first = self.is_first and known.are_commands  # queries are not replicated, so can always use encoding 2
         try:
             shape, arguments = known.parse(request, self.version, REQUEST_1 if is_first else REQUEST_2)
         except Rejected as rejected:
@@ -96,10 +94,10 @@ class Replica:
     # Snapshots
 
     def snapshot(self, machine: Machine, is_exact: bool = True) -> Iterator[bytes]:
-        """Return the state; without `is_exact` in the form that members compare.
+        """Serialize the state; without `is_exact`, in the form that members compare.
 
-        That form has neither time zones nor, outside of recursive classes, shared references. Correct replicas may
-        differ in these: after a snapshot of encoding 1, or if commands store a constant of their module.
+        That form has no time zones and, outside recursive classes, no shared references. Correct replicas may differ in
+        both: after restoring an encoding 1 snapshot, or if commands store a module constant.
         """
         specification, name = machine._typed, type(machine).__name__
         values = {each: getattr(machine, each) for each in specification.fields}
@@ -124,7 +122,7 @@ class Replica:
         return snapshots.checked(name, chunks, survey)
 
     def restore(self, machine: Machine, chunks: Iterable[bytes]) -> None:
-        """Replace the state by that of a snapshot. If that raises, the state is unchanged."""
+        """Replace the state with a snapshot's. If this raises, the state is unchanged."""
         specification, name = machine._typed, type(machine).__name__
         found = snapshots.read(chunks, {snapshots.ALARMS: specification.alarms, **specification.fields}, machine.oldest)
         alarms = Alarms()
@@ -146,7 +144,7 @@ def _canonical(version: int) -> Encoding:
 
 
 class Hooks:
-    """Implements `raft.machines.protocols.Hooks`, and what the client port and the simulator need beside."""
+    """Implements `raft.machines.protocols.Hooks`, plus what the client port and the simulator need."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
@@ -154,22 +152,22 @@ class Hooks:
 
     @property
     def failures(self) -> int:
-        """The number of commands and alarms whose exception was contained."""
+        """The number of commands and alarms that raised an exception."""
         return self._replica.failures.count
 
     def use_level(self, level: int) -> bool:
-        """Follow the feature level of the next entry; return whether an existing state has changed its encoding."""
+        """Apply the next entry's feature level; return whether that changed the encoding of an existing state."""
         replica = self._replica
         was_first, replica.is_first = replica.is_first, level < LEVEL
         return was_first and not replica.is_first and replica.now_ms > 0
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return a checksum of the names of the fields, and the state in a form that is equal on equal replicas."""
+        """Return a checksum of the field names, and the state in a form that is identical on equal replicas."""
         replica = self._replica
         return self._machine._typed.layout(replica.version), replica.snapshot(self._machine, is_exact=False)
 
     def check(self, command: bytes) -> None:
-        """Raise `EntryTooLarge` if the arguments of a command exceed the limits of decoding."""
+        """Raise `EntryTooLarge` if a command's arguments exceed the decoding limits."""
         try:
             unpack_request(command.partition(b")")[2], self._machine._typed.commands.max_values)
         except Unacceptable as problem:
@@ -182,11 +180,11 @@ class Hooks:
 
     @property
     def last_failure(self) -> str:
-        """The last exception that was contained; empty if there was none."""
+        """The last exception caught, or ""."""
         return self._replica.failures.last
 
     def silence(self) -> None:
-        """Log no contained exceptions."""
+        """Stop logging caught exceptions."""
         self._replica.failures.is_silent = True
 
     def lost_by_restore(self) -> str:
@@ -197,7 +195,7 @@ class Hooks:
         return first_difference({name: getattr(machine, name) for name in machine._typed.fields}, vars(copy))
 
     def checksums(self, content: bytes) -> dict[str, int]:
-        """Return a checksum of each field in a snapshot. The rows of shared objects count for the field behind them."""
+        """Return a checksum of each field in a snapshot. Shared rows count towards the field that follows them."""
         checksums: dict[str, int] = {}
         rows = 0
         for batch in unpacker([content]):

@@ -1,12 +1,12 @@
-"""Requests: how the call of a command or a query travels, and what a machine makes of it.
+"""The request format for commands and queries, and how a machine parses it.
 
-A request is the least version that the call needs, the call as in source code, but without values, and these as a list
-in msgpack. So `claim("w1")` is `1 claim(worker,lease_ms)` and `["w1", 5000]`. Later versions of the machine may reorder
-the arguments, and add some.
+A request consists of the lowest version that the call needs, the call's name and argument names, and the values as a
+msgpack list. So `claim("w1")` becomes `1 claim(worker,lease_ms)` and `["w1", 5000]`. Later machine versions may add and
+reorder arguments.
 
-A leading zero, as in `01 claim(…)`, says that the client reads answers in encoding 2. Members of e54d83b ignore it.
+A leading zero, as in `01 claim(…)`, means that the client reads answers in encoding 2. Members of 0.1.0 ignore it.
 
-What is refused gets the same answer from each member, whatever its program knows beyond the version in force.
+A rejected request gets the same answer from every member, even from one whose class is newer than the active version.
 """
 
 from __future__ import annotations
@@ -30,27 +30,23 @@ from .kinds import Kind
 from .packing import SMALL_BYTES, Refusal, pack, pack_refusal, unpack, unpack_request, unpack_small
 
 MAX_COMMAND_VALUES = 1 << 20
-MAX_QUERY_VALUES = 1 << 17  # fewer, because nothing but decoding limits the rate of queries
+MAX_QUERY_VALUES = 1 << 17  # lower, because only decoding limits the rate of queries
 
 _WITHOUT_ZONES = replace(REQUEST_2, has_zones=False)
 
-OWN_ARGUMENTS = frozenset(("timeout", "consistency"))  # of every call of a client
-MOST_SHAPES = 1000  # that a machine remembers
-LONGEST_NAME = 100  # of an unknown argument, in an answer
-MAX_NAMES = 1000  # of arguments; the rest of a longer list counts as one unknown name
-LONGEST_NUMBER = 9  # of a version, in digits
+OWN_ARGUMENTS = frozenset(("timeout", "consistency"))  # reserved for the client's own use
+MOST_SHAPES = 1000  # cached per machine
+LONGEST_NAME = 100  # of an unknown argument quoted in an answer
+MAX_NAMES = 1000  # argument names; the rest of a longer list counts as one unknown name
+LONGEST_NUMBER = 9  # digits in a version
 
 
 class Parameter(NamedTuple):
     """An argument of a command or a query.
 
     Attributes:
-        name: its name.
-        kind: of its values.
-        since: the version with which it came.
-        is_required: whether it has no default.
-        default: its default.
-        first_since: the same as `since` for encoding 1, which sees `Since` only outermost in an annotation.
+        since: the version that added it.
+        first_since: `since` for encoding 1, which only sees an outermost `Since`.
     """
 
     name: str
@@ -64,23 +60,13 @@ class Parameter(NamedTuple):
 class Declared:
     """A command or a query of a machine.
 
-    Args:
-        machine: the class of the machine.
-        function: the method.
-        mark: its mark.
-        kinds: makes the kinds of the arguments and the result.
-
     Raises:
-        InvalidMachine: it cannot be called from outside.
+        InvalidMachine: the method cannot be called remotely.
 
     Attributes:
-        name: its name.
-        mark: see above.
-        place: the names of machine and command.
+        place: `Class.method`, for messages.
         stable_place: the same with the machine's `name`, which all its versions share.
-        call: calls the method of a machine, with all arguments by place.
-        parameters: its arguments, in order.
-        result: the kind of the result.
+        call: calls the method on a machine, with all arguments positional.
     """
 
     def __init__(self, machine: Any, function: Any, mark: Mark, kinds: Kinds) -> None:
@@ -104,7 +90,7 @@ class Declared:
         self._types = tuple(each.kind.types for each in parameters)
         self._by_place = sum(each.kind is not each.KEYWORD_ONLY for each in given)
         self.call = function if self._by_place == len(given) else self._calling_by_name(function)
-        # For each number of arguments that are given by place: the defaults of the others; None if some have none.
+        # Indexed by the number of positional arguments: the defaults of the rest, or None if any is required.
         self._others = [
             None
             if any(each.is_required for each in parameters[count:])
@@ -115,7 +101,7 @@ class Declared:
         self._head = self._head_for(mark.since, self._names)
 
     def check_defaults(self) -> None:
-        """Raise `InvalidMachine` if a default does not fit its annotation. The kinds must be finished."""
+        """Raise `InvalidMachine` if a default does not match its annotation. Call after `Kinds.finish`."""
         for each in self.parameters:
             try:
                 if not each.is_required:
@@ -137,14 +123,14 @@ class Declared:
     # For callers
 
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any], encoding: Encoding = REQUEST_2) -> bytes:
-        """Return a request.
+        """Encode a request.
 
         Raises:
-            WrongArgument: the arguments do not fit.
+            WrongArgument: the arguments do not match the signature.
         """
         others = None if kwargs or len(args) > self._by_place else self._others[len(args)]
         values = self._bound(args, kwargs) if others is None else [*args, *others]
-        for place, types in enumerate(self._types):  # a loop over both at once would be slower
+        for place, types in enumerate(self._types):  # faster than zip
             if type(values[place]) not in types:
                 values = self._encoded(values, encoding)
                 break
@@ -157,10 +143,10 @@ class Declared:
             raise WrongArgument(f"{self.place}: a str cannot be encoded: {error.reason}") from None
 
     def without_zones(self, args: tuple[Any, ...], kwargs: dict[str, Any], error: UnknownCommand) -> bytes:
-        """Return the request to send after members have rejected the first: below encoding 2 they take only offsets.
+        """Re-encode a rejected request with UTC offsets, since members before encoding 2 reject time zones.
 
         Raises:
-            UnknownCommand: the request has no time zone, so that is not the reason.
+            UnknownCommand: the request has no time zone, so it was rejected for another reason.
         """
         request = self.encode(args, kwargs, _WITHOUT_ZONES)
         if not error.argument or request == self.encode(args, kwargs):
@@ -193,7 +179,7 @@ class Declared:
         return encoded
 
     def _without_defaults(self, values: list[Any], encoding: Encoding) -> tuple[bytes, list[Any]]:
-        """Leave out later arguments that have their default. Return the head of the request, and the rest."""
+        """Omit `Since` arguments that equal their default. Return the request's head and the remaining values."""
         sent = [
             (each, value)
             for each, value in zip(self.parameters, values, strict=True)
@@ -203,12 +189,12 @@ class Declared:
         return self._head_for(needs, [each.name for each, _ in sent]), [value for _, value in sent]
 
     def answer(self, data: bytes) -> Any:
-        """Return the result that a machine has sent.
+        """Decode a machine's answer.
 
         Raises:
-            Refused: the machine has refused the request.
-            CommandFailed: the command has raised an exception.
-            ResultNotKept: the command was applied, but its result does not fit its annotation.
+            Refused: the machine rejected the request.
+            CommandFailed: the command raised an exception.
+            ResultNotKept: the command was applied, but its result does not match its annotation.
             NotAnswerable: the same for a query.
         """
         plain = unpack(data)
@@ -230,7 +216,7 @@ class Declared:
         )
 
     def answer_or_none(self, data: bytes | None) -> Any:
-        """Return the same, and None if there was no answer in time."""
+        """Like `answer`, but pass on None, which means that a wait timed out."""
         return None if data is None else self.answer(data)
 
     def _error(self, refusal: Refusal) -> Exception:
@@ -254,10 +240,10 @@ class Declared:
 
 
 class Rejected(PortableError):
-    """A request is refused before it is carried out.
+    """A request is rejected before it runs.
 
     Attributes:
-        code: why.
+        code: one of the codes in `answers`.
         answer: the encoded answer.
     """
 
@@ -268,13 +254,13 @@ class Rejected(PortableError):
 
 
 class Shape:
-    """What to do with requests that name certain arguments.
+    """A cached plan for decoding requests with a given list of argument names.
 
     Attributes:
-        declared: what they call.
-        since: the version that they need, by what they say and by the arguments.
-        types: for each of them, the types of values that can be used as they are.
-        is_usual: whether they are all arguments, in order.
+        declared: the command or query.
+        since: the lowest version that the request and its arguments need.
+        types: per argument, the types that need no conversion.
+        is_usual: whether the request has all arguments, in declared order.
         is_first: whether the client reads only answers in encoding 1.
     """
 
@@ -293,7 +279,7 @@ class Shape:
         """Convert the values of a request.
 
         Raises:
-            Rejected: one does not fit.
+            Rejected: a value does not match its annotation.
         """
         return [
             self._read(parameter, plain, version, encoding)
@@ -303,7 +289,7 @@ class Shape:
     def arrange(self, values: list[Any]) -> list[Any]:
         """Return all arguments in order."""
         given = dict(zip(self._places, values, strict=True))
-        # A default that can change must be a new one for each command, or the state would share it.
+        # Copy mutable defaults, or the state would share one object between commands.
         others = {place: parameter.kind.copy(parameter.default) for place, parameter in self._others}
         return [value for _, value in sorted((given | others).items())]
 
@@ -323,31 +309,21 @@ class Shape:
 
 
 class Requests:
-    """Understands the requests for some commands or queries.
-
-    Args:
-        declared: which ones.
-        are_commands: whether they are commands.
-    """
+    """Parses the requests for a machine's commands, or for its queries."""
 
     def __init__(self, declared: Iterable[Declared], are_commands: bool) -> None:
         self.are_commands = are_commands
         self.max_values = MAX_COMMAND_VALUES if are_commands else MAX_QUERY_VALUES
         self._declared = {each.name.encode(): each for each in declared}
-        self._shapes: dict[bytes, Shape] = {}  # by the part of a request before the bracket that closes
+        self._shapes: dict[bytes, Shape] = {}  # by the request's head, up to the closing parenthesis
 
     def parse(self, request: bytes, version: int, encoding: Encoding) -> tuple[Shape, list[Any]]:
-        """Return what a request calls, and all arguments by place.
+        """Parse untrusted bytes under the active `version`; return the shape and the positional arguments.
 
-        This is done for every command at every member, so it avoids calls.
-
-        Args:
-            request: any bytes.
-            version: the version in force.
-            encoding: that of the arguments.
+        This runs for every command on every member, so it avoids function calls.
 
         Raises:
-            Rejected: it cannot be carried out.
+            Rejected: the request is invalid.
         """
         head, _, body = request.partition(b")")
         shape = self._shapes.get(head)
@@ -376,7 +352,7 @@ class Requests:
         return None if declared is None else declared.name
 
     def shown(self, request: bytes) -> str | None:
-        """Return a request as in source code; None if it is none."""
+        """Format a request as a Python call; None if it is malformed."""
         name = self.name(request)
         head, _, body = request.partition(b")")
         names = head.partition(b"(")[2].decode(errors="replace")
@@ -398,17 +374,17 @@ class Requests:
             return error
 
     def _shape(self, head: bytes, version: int, encoding: Encoding) -> Shape:
-        """Understand the head of a request.
+        """Parse the head of a request.
 
         Raises:
-            Rejected: it needs a later version, or nothing in this one is called so.
+            Rejected: it needs a later version, or the active version has no such name.
         """
         call, _, listed = head.partition(b"(")
         number, _, name = call.partition(b" ")
         if not number.isdigit() or len(number) > LONGEST_NUMBER:
             raise Rejected(UNKNOWN, "")
         needs = int(number)
-        if needs > version:  # first of all, since older programs know nothing else about it
+        if needs > version:  # check this first: older classes know nothing else about the call
             raise Rejected(TOO_EARLY, needs, version)
         declared = self._declared.get(name)
         if declared is None or declared.mark.since > version:

@@ -1,4 +1,4 @@
-"""The kinds of immutable values that contain no others."""
+"""Kinds for immutable scalar values."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from .encoding import Encoding, Misfit, Unacceptable, UnknownValue
 from .kinds import Kind
 
-MAX_DECIMAL_DIGITS = 4000  # also of the exponent's magnitude: int(Decimal("1e999999999")) takes minutes
+MAX_DECIMAL_DIGITS = 4000  # also limits the exponent: int(Decimal("1e999999999")) takes minutes
 
 _MICROSECOND = timedelta(microseconds=1)
-# Without the keys that depend on the host.
+# Excludes keys that depend on the host.
 _ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){0,3}", re.ASCII)
 
 
 class Plain(Kind):
-    """Values that msgpack takes as they are."""
+    """Values that msgpack supports natively."""
 
     is_still = True
 
@@ -30,7 +30,6 @@ class Plain(Kind):
         self.types = frozenset(types)
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Check the type."""
         if type(taken) not in self.types:
             raise Misfit(self.text, taken)
         return taken
@@ -39,7 +38,7 @@ class Plain(Kind):
 
 
 class Converted(Kind):
-    """Values of a class, each of which becomes one plain value."""
+    """Instances of a class that each convert to one plain value."""
 
     is_still = True
 
@@ -56,24 +55,21 @@ class Converted(Kind):
         self._read = read
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Convert the value."""
         if type(taken) is not self._class:
             raise Misfit(self.text, taken)
         return self._write(taken)
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Convert it back."""
         value = self._read(plain)
-        if encoding.is_bounded and self._write(value) != plain:  # what else is accepted depends on the Python
+        if encoding.is_bounded and self._write(value) != plain:  # other spellings vary by Python version
             raise Misfit(self.text, plain)
         return value
 
 
 class Member(Converted):
-    """Members of an enum, each of which becomes its name, or its value if that is made of flags."""
+    """Enum members, encoded by name, or by value for a `Flag`."""
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Return the member."""
         try:
             return self._read(plain)
         except (KeyError, ValueError):
@@ -83,10 +79,9 @@ class Member(Converted):
 
 
 class Decimals(Converted):
-    """A Decimal travels as a string."""
+    """A Decimal, encoded as a string."""
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Convert it back."""
         if encoding.is_first:
             return Decimal(plain)
         if type(plain) is not str or not plain.isascii():
@@ -98,13 +93,12 @@ class Decimals(Converted):
 
 
 class Datetimes(Converted):
-    """A datetime travels in ISO 8601. If that would lose something, it is a list: local time, fold and zone.
+    """A datetime, encoded in ISO 8601, or as [local time, fold, zone] if that would lose information.
 
     The zone is None, the key of a `ZoneInfo`, or a list of an offset in microseconds and a name.
     """
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Convert the value."""
         text = super().write(taken, encoding)
         if not encoding.has_zones:
             return text
@@ -129,7 +123,6 @@ class Datetimes(Converted):
         return [offset // _MICROSECOND, None if name == timezone(offset).tzname(None) else name]
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Convert it back."""
         if type(plain) is not list or not encoding.has_zones:
             return super().read(plain, encoding)
         text, fold, zone = plain
@@ -151,7 +144,7 @@ def _named_zone(key: str) -> ZoneInfo:
 
 
 class Choice(Kind):
-    """One of a few plain values: `Literal`."""
+    """A `Literal`."""
 
     is_still = True
 
@@ -160,13 +153,11 @@ class Choice(Kind):
         self._values = {(type(value), value) for value in values}
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        """Check the value."""
         if taken.__hash__ is None or (type(taken), taken) not in self._values:
             raise Misfit(self.text, taken)
         return taken
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Check the value."""
         try:
             return self.write(plain, encoding)
         except Misfit:

@@ -1,7 +1,7 @@
-"""Snapshots of typed machines: a heading, then batches. Each batch is a list of a field's name and parts of its value.
+"""Snapshots of typed machines: a header, then batches. A batch is a list of a field's name and parts of its value.
 
-Batches have about the same number of bytes, so that a member can do its other work between them. An empty list is the
-end. In encoding 2 fields are sorted by name, and each follows the rows that it adds, see `references.py`.
+Batches are of similar size, so that a member can do other work between them. An empty list ends the snapshot. In
+encoding 2, fields are sorted by name, and each follows the rows that it adds; see `references.py`.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ FIRST_PARTS = 16
 MAX_PARTS = 4096
 
 ALARMS = ""  # the name of the field that holds the alarms
-ROWS = "#"  # in the place of a name: rows of shared objects
-LINKED = "@"  # in the place of a name: a field that is itself shared; its name and the link follow
+ROWS = "#"  # instead of a name: rows of shared objects
+LINKED = "@"  # instead of a name: a field that is itself shared; its name and link follow
 _END = pack([])
 
 
@@ -40,14 +40,14 @@ class _Taken(NamedTuple):
 def write(
     machine: str, heading: dict[str, Any], values: Iterable[tuple[Field, Any]], encoding: Encoding
 ) -> Iterator[bytes]:
-    """Take the values of fields at once, and return an iterator that encodes them bit by bit.
+    """Capture the field values now, and return an iterator that encodes them incrementally.
 
     Raises:
-        WrongState: a value does not fit its annotation, or cannot be kept. The iterator may raise it, too.
+        WrongState: a value does not match its annotation or cannot be stored. The iterator may raise it too.
     """
     taken = []
     collects = gc.isenabled()
-    gc.disable()  # it would look through the whole state several times, and there is no garbage
+    gc.disable()  # a collection would scan the whole state several times and find no garbage
     try:
         for field, value in values:
             try:
@@ -78,11 +78,7 @@ def _encoded(machine: str, heading: dict[str, Any], fields: list[_Taken], encodi
 
 
 def checked(machine: str, chunks: Iterator[bytes], survey: Survey) -> Iterator[bytes]:
-    """Yield a snapshot, and meanwhile check that no instance has attributes which it lacks.
-
-    Raises:
-        WrongState: one has.
-    """
+    """Yield a snapshot's chunks; raise `WrongState` if an instance has attributes that the snapshot omits."""
     checks = survey.checks()
     for chunk in chunks:
         for field, record, instances in checks if chunk == _END else islice(checks, 1):
@@ -119,9 +115,9 @@ class Contents(NamedTuple):
     """What a snapshot holds.
 
     Attributes:
-        is_first: whether it has encoding 1.
-        version, now_ms: the version in force, and the log time.
-        values: by the name of the field.
+        is_first: whether it uses encoding 1.
+        version, now_ms: the active version and the log time.
+        values: by field name.
         dropped: the fields whose data was dropped, because the class no longer has them.
     """
 
@@ -133,10 +129,10 @@ class Contents(NamedTuple):
 
 
 def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> Contents:
-    """Return the contents of a snapshot, for a class with these fields that follows versions from `oldest` on.
+    """Read a snapshot for a class with these fields that supports versions from `oldest` on.
 
     Raises:
-        ValueError: it is malformed, does not fit the fields, or holds data that would be lost.
+        ValueError: it is malformed, does not match the fields, or holds data that would be lost.
     """
     batches = _unpacked(chunks)
     match next(batches, None):
@@ -180,7 +176,7 @@ def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> C
 
 
 def _unpacked(chunks: Iterable[bytes]) -> Iterator[Any]:
-    """Yield the heading and the batches."""
+    """Yield the header and the batches."""
     is_whole = False
     for packed in unpacker(chunks):
         if packed == []:

@@ -1,4 +1,4 @@
-"""What a class of machines has: the fields of its state, its commands and its queries."""
+"""Introspection of a machine class."""
 
 from __future__ import annotations
 
@@ -24,26 +24,23 @@ _WITHOUT_FIELDS = frozenset(("quorate.typed.machine", "builtins", "abc", "typing
 
 
 class Specification:
-    """What a class of machines has.
+    """The fields, commands and queries of a machine class.
 
     Args:
-        cls: the class.
-        version: its version.
         reserved: names that fields and commands may not have.
-        settings: names that are no fields, although they may be annotated.
+        settings: names that are not fields, even if annotated.
 
     Raises:
-        InvalidMachine: the class cannot be a machine.
+        InvalidMachine: the class is not a valid machine.
 
     Attributes:
-        fields: by name.
-        alarms: the alarms, as one more field of snapshots.
-        records: the kinds of the classes with fields that the state may hold.
-        has_composite_keys: whether the key of a dict in the state may be more than a scalar.
+        alarms: the alarms, as an extra snapshot field.
+        records: the kinds of the record classes that the state may hold.
+        has_composite_keys: whether dict keys in the state may be non-scalar.
         has_links: whether one of the records is mutable and recursive.
         calls: commands and queries, by name.
-        commands, queries: understand the requests for them.
-        strangers: commands that were sent, and that the class does not know.
+        commands, queries: the request parsers.
+        strangers: logs received commands that the class does not know.
     """
 
     def __init__(self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str]) -> None:
@@ -91,7 +88,7 @@ class Specification:
             )
 
     def since(self, version: int) -> dict[str, int]:
-        """Return the version with which each field of this version came, unless it is the first."""
+        """Return the version that added each field of `version`, if above 1."""
         return {name: since for name, since in self._names(version) if since > 1}
 
     def layout(self, version: int) -> int:
@@ -99,7 +96,7 @@ class Specification:
         return binascii.crc32(" ".join(sorted({name for name, _ in self._names(version)})).encode())
 
     def _names(self, version: int) -> list[tuple[str, int]]:
-        """Return the name and the first version of each field, sorted. Those of records begin with a dot."""
+        """Return each field's name and first version, sorted. Record fields begin with a dot."""
         own = [field for field in self.fields.values() if field.since <= version]
         inside = [kind for kind in reachable((field.kind for field in own), version) if isinstance(kind, Named)]
         names = [(f".{field.name}", field.since) for kind in inside for field in kind.fields if field.since <= version]
@@ -111,7 +108,7 @@ def _annotations(cls: type) -> dict[str, Any]:
     for base in reversed(cls.__mro__):
         if base.__module__ not in _WITHOUT_FIELDS:
             found |= annotations_of(base, base.__module__)
-    # A constant that is `Final` must not change in place either, so it counts as one without an annotation.
+    # Treat a `Final` constant as unannotated: it must not be mutable either.
     return {
         name: annotation
         for name, annotation in found.items()
@@ -125,7 +122,7 @@ def _check_name(cls: type, name: str, reserved: frozenset[str]) -> None:
 
 
 def _with_default(cls: type, field: Field, annotation: Any) -> Field:
-    """Return a field that begins with the value that the class gives it, or else with the empty one of its type."""
+    """Return the field with its default: the class attribute, or else its type's empty value."""
     if hasattr(cls, field.name):
         default = getattr(cls, field.name)
         try:

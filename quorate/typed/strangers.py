@@ -1,40 +1,31 @@
-"""Says in the log which commands a class does not know, although they belong to the version in force.
+"""Logs commands that a class does not know although they claim the active version.
 
-Then another member may know them: somebody has changed its class, and has forgotten to raise the version. The members'
-states part without any other sign. None may stop for it, since a client could send such commands, too.
+Another member may know them, if someone changed its class without raising the version. The replicas then diverge with
+no other sign. A member must not stop over it, because any client could send such a command.
 """
 
 from __future__ import annotations
 
 from actors.log import logger
 
-MOST_NAMES = 100  # that are logged; clients make them up
+MOST_NAMES = 100  # limits logging, since clients can invent names
 LONGEST_NAME = 100
 
 
 class Strangers:
-    """The commands that a class does not know. Each is logged once.
-
-    Args:
-        machine: the name of the class.
-    """
+    """Logs each unknown command once."""
 
     def __init__(self, machine: str) -> None:
         self._machine = machine
         self._names: set[str] = set()
 
     def met(self, request: bytes, version: int) -> None:
-        """Log the name of a command, but none of its arguments.
-
-        Args:
-            request: any bytes.
-            version: the version in force.
-        """
+        """Log the name of the command in an untrusted request, but not its arguments."""
         call, bracket, _ = request.partition(b"(")
         number, _, written = call.partition(b" ")
         name = written[: LONGEST_NAME + 1].decode(errors="replace")
         if not (bracket and number.isdigit() and name.isidentifier()) or len(name) > LONGEST_NAME:
-            return  # it is no command of any class
+            return  # not a valid command for any class
         if name in self._names or len(self._names) == MOST_NAMES:
             return
         self._names.add(name)

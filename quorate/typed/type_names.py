@@ -1,4 +1,4 @@
-"""The names of types. A value of a union travels with the name of its type."""
+"""Type names, which tag the values of unions."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any, get_args
 
-# Names come from clients, too.
+# Limits, because clients send names too.
 _MAX_LENGTH = 2000
 _MAX_BRACKETS = 32
 
@@ -25,7 +25,7 @@ def written(annotation: Any) -> str:
 
 
 def canonical(text: str) -> str:
-    """Return the one name for all spellings of a type: `List[Optional[int]]` becomes `list[int | None]`."""
+    """Return the canonical spelling of a type: `List[Optional[int]]` becomes `list[int | None]`."""
     return text if len(text) > _MAX_LENGTH or text.count("[") > _MAX_BRACKETS else _union(text)
 
 

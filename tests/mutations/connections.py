@@ -87,7 +87,7 @@ CONNECTIONS = (
         "what is cut off is read to its end",
         "transport_zmq/sockets/tcp",
         "            while socket.recv(DROPPED_BYTES, tcp.MSG_TRUNC | tcp.MSG_DONTWAIT):\n"
-        "                pass  # otherwise ZeroMQ would still read, and hold, what the kernel has\n",
+        "                pass  # drain it, or ZeroMQ would still read and buffer what the kernel holds\n",
         "",
         INBOUND,
     ),

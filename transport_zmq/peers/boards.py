@@ -1,8 +1,8 @@
-"""Members that are boards: all are reached over one UDP port, each by a link of its own (see `micro.link`).
+"""Members that are boards. They share one UDP port, and each has its own link (see `micro.link`).
 
-A key on file makes a member a board. It counts as connected while it answers: only the leader hears a witness all the
-time. Its datagrams may come from another address than the known one. Then this member answers there, and has the
-cluster agree on it, as for every member that has moved.
+A member is a board if the board key file has a key for it. It counts as connected while it answers, because only the
+leader hears from a witness regularly. If its datagrams come from a new address, this member replies there and has the
+cluster commit that address, as for any member that has moved.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from transport_zmq.sockets.network import Network
 from transport_zmq.statistics import NO_PEER, QUEUE_FULL, TOO_LARGE_TO_SEND, UNCONNECTED
 from transport_zmq.wire.framing import Framer
 
-LOOK_AGAIN_MS = 5000  # interval of lookups of the names of a board that is silent
+LOOK_AGAIN_MS = 5000  # interval between DNS lookups for a silent board
 
 _REFUSED = {links.OTHER: RECEIVER, links.FORGED: FORGED, links.REPLAYED: REPLAYED, links.MALFORMED: MALFORMED}
 _DROPPED = {links.TOO_LARGE: TOO_LARGE_TO_SEND, links.QUEUE: QUEUE_FULL}
@@ -36,11 +36,8 @@ class Boards:
     """All boards that this member has a key for.
 
     Args:
-        network: of this node.
-        member: its id.
-        listen: the address for datagrams; port 0 picks a free port.
-        keys: that it shares with boards.
-        patience_ms: time without an answer after which a board is no longer connected.
+        listen: the UDP address; port 0 picks a free port.
+        patience_ms: a board that has not answered for this long counts as disconnected.
     """
 
     def __init__(self, network: Network, member: str, listen: Address, keys: BoardKeys, patience_ms: int) -> None:
@@ -57,7 +54,7 @@ class Boards:
 
     @property
     def address(self) -> str:
-        """The address on which it listens, with the chosen port; `listen` must have been called."""
+        """The bound address, with the actual port. Valid after `listen`."""
         assert self._port is not None, "the port is not open"
         return str(self._port.address)
 
@@ -65,10 +62,10 @@ class Boards:
         """Open the port.
 
         Args:
-            deliver: is called with the board, the messages and the size of each datagram that has any.
+            deliver: called with the board, the messages and the size of each datagram that has messages.
 
         Raises:
-            CannotListen: another program listens there.
+            CannotListen: the port is in use.
         """
         self._deliver = deliver
         self._port = DatagramPort(self._listen, self.network.resolve, self._receive, self.network.loop)
@@ -78,7 +75,7 @@ class Boards:
         return self._boards.get(name)
 
     def keys_changed(self) -> None:
-        """Begin anew with boards that have another key, and forget those that have none; called after `reload`."""
+        """After `reload`, reset boards whose key has changed and drop those whose key was removed."""
         for name in [name for name, board in self._boards.items() if board.key != self.keys.get(name)]:
             self._boards.pop(name).close()
         for name in self.keys:
@@ -86,7 +83,7 @@ class Boards:
                 self._boards[name] = Board(name, self)
 
     def send(self, datagrams: list[bytes], places: list[Address]) -> None:
-        """Send datagrams to each of some places."""
+        """Send every datagram to every address."""
         statistics = self.network.statistics
         for datagram in datagrams:
             for place in places:
@@ -97,7 +94,6 @@ class Boards:
                 statistics.bytes_sent += len(datagram)
 
     def close(self) -> None:
-        """Close the port."""
         for board in self._boards.values():
             board.close()
         if self._port is not None:
@@ -118,16 +114,11 @@ class Boards:
 
 
 class Board:
-    """One board; this member uses it like a `Peer`.
-
-    Args:
-        name: the id of the member.
-        boards: to which it belongs.
+    """One board, with the same interface as `Peer`.
 
     Attributes:
-        name: see above.
-        key: that it shares with this member.
-        unresolved: the host names in its addresses that have no IP address.
+        key: the key that it shares with this member.
+        unresolved: its host names that do not resolve.
     """
 
     def __init__(self, name: str, boards: Boards) -> None:
@@ -135,28 +126,28 @@ class Board:
         self.key = boards.keys.key_of(name)
         self._boards = boards
         self._link = Link(boards.member, name, self.key, os.urandom)
-        self._counted: dict[str, int] = {}  # of what the link has refused
+        self._counted: dict[str, int] = {}  # the link's refusals already counted
         self._addresses: list[str] = []
-        self._places: dict[str, list[Address]] = {}  # by address, as it was looked up last
+        self._places: dict[str, list[Address]] = {}  # the latest lookup of each address
         self.unresolved: list[str] = []
         self._looked_up_ms = 0
-        self._source: Address | None = None  # of its last authentic datagram
-        self._unanswered_ms: int | None = None  # when it was sent the first message since then
+        self._source: Address | None = None  # of its last authenticated datagram
+        self._unanswered_ms: int | None = None  # when the oldest unanswered message was sent
         self._stop_lookup: Stop | None = None
-        self._alarm: tuple[int, Stop] | None = None  # when it rings
+        self._alarm: tuple[int, Stop] | None = None  # due time, and how to cancel
 
     @property
     def connected(self) -> bool:
-        """Whether it has answered, and does not leave a message without an answer for long."""
+        """Whether it has answered before, and no message has gone unanswered for too long."""
         waits_since = self._unanswered_ms
         is_patient = waits_since is None or self._boards.now_ms() - waits_since <= self._boards.patience_ms
         return self._link.connected and is_patient
 
     @property
     def reached(self) -> str:
-        """The address from which it speaks, as configured if possible; empty if it is not connected.
+        """The address that it sends from, in configured form if possible; empty if it is not connected.
 
-        A configured name remains: whoever uses names has them follow the board.
+        A configured host name is kept, on the assumption that the name follows the board.
         """
         if self._source is None or not self.connected:
             return ""
@@ -166,7 +157,7 @@ class Board:
         return f"{BOARD}{self._source}"
 
     def set_addresses(self, addresses: list[str]) -> None:
-        """Use these addresses, all at the same time while the board is silent."""
+        """Set its addresses. While it is silent, datagrams go to all of them."""
         if addresses == self._addresses:
             return
         self._addresses = addresses
@@ -182,10 +173,10 @@ class Board:
         self._set_alarm()
 
     def greet(self, frame: bytes) -> None:
-        """Do nothing: a board knows the addresses of the others from its own settings."""
+        """Do nothing: a board takes its peers' addresses from its own settings."""
 
     def send(self, framer: Framer, messages: list[Message]) -> None:
-        """Send messages, which are signed already."""
+        """Send messages that already carry their incarnation and cluster."""
         by_signature: dict[tuple[int, int], list[Any]] = {}
         for message in messages:
             by_signature.setdefault((message.incarnation, message.cluster), []).append(message)
@@ -196,7 +187,7 @@ class Board:
         """Send messages with this incarnation and cluster."""
         statistics = self._boards.network.statistics
         if not self._link.max_bytes_of_peer:
-            statistics.dropped[NO_PEER] += 1  # the two have not spoken yet
+            statistics.dropped[NO_PEER] += 1  # no handshake yet
             return
         now = self._boards.now_ms()
         self._boards.send(self._link.send(messages, signature, now), self._to())
@@ -218,10 +209,10 @@ class Board:
         return messages
 
     def reconsider(self) -> None:
-        """Do nothing: `Boards.keys_changed` replaces boards with another key."""
+        """Do nothing: `Boards.keys_changed` replaces a board whose key has changed."""
 
     def close(self) -> None:
-        """Speak to it no more, except to answer."""
+        """Stop sending to it, except for replies."""
         self._addresses = []
         self._places = {}
         if self._stop_lookup is not None:
@@ -230,14 +221,14 @@ class Board:
         self._set_alarm()
 
     def _to(self) -> list[Address]:
-        """Return the places to send to: where it speaks from, or all where it may be."""
+        """Return the destinations: its source address if it is connected, else every candidate."""
         if self._source is not None and self.connected:
             return [self._source]
         known = [place for places in self._places.values() for place in places]
         return list(dict.fromkeys(known if self._source is None else [*known, self._source]))
 
     def _set_alarm(self) -> None:
-        """Have the link look after its datagrams when it must, if there is anywhere to send them."""
+        """Schedule the link's next tick, if there is an address to send to."""
         due = self._link.deadline if self._addresses else None
         if self._alarm is not None:
             if self._alarm[0] == due:
@@ -259,7 +250,7 @@ class Board:
         self._set_alarm()
 
     def _look_up(self) -> None:
-        """Look up the names in its addresses; nobody waits for that."""
+        """Resolve its host names in the background."""
         self._looked_up_ms = self._boards.now_ms()
         if self._stop_lookup is None and any(not Address.of_board(text).is_literal for text in self._places):
             self._stop_lookup = self._boards.network.loop.spawn(self._resolve)
@@ -279,7 +270,7 @@ class Board:
         self._stop_lookup = None
 
     def _count_refused(self, source: Address | None) -> None:
-        """Enter what the link has refused in the counters of this node."""
+        """Add the link's refusals to this node's statistics."""
         statistics = self._boards.network.statistics
         for reason, count in self._link.refused.items():
             if count == self._counted.get(reason, 0):

@@ -1,4 +1,4 @@
-"""One other member, as this one sees it: a link to each address where it may be."""
+"""Another member, as seen from this one: a link to each of its candidate addresses."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ class Link:
 
     channel: Channel
     snapshot_channel: Channel
-    nonce: int = 0  # for probes over the present connection
-    answered_by: int = 0  # the incarnation that has returned the nonce
+    nonce: int = 0  # identifies probes on the current connection
+    answered_by: int = 0  # the incarnation that echoed the nonce
 
 
 class Peer:
@@ -35,13 +35,12 @@ class Peer:
     Reaching another member by mistake is harmless: each frame names its receiver, and with CURVE the keys differ.
 
     Args:
-        name: the id of the member.
-        on_connected: called each time a link is connected.
-        on_refused: called when its host refuses to be connected: its process seems to have ended.
+        on_connected: called whenever a link connects.
+        on_refused: called when its host refuses a connection, which suggests that its process has exited.
 
     Attributes:
         links: by address.
-        answers_probes: whether its release does, which is known once it has sent a probe itself.
+        answers_probes: whether its release answers probes, which is known once it has sent one.
     """
 
     def __init__(
@@ -74,20 +73,20 @@ class Peer:
 
     @property
     def reached(self) -> str:
-        """The address at which it has answered, or is connected if its release cannot answer; empty for none."""
+        """The address that answered a probe, or the connected one if its release predates probes; else empty."""
         connected = (at for at, link in self._used.items() if link.channel.connected)
         return next((at for at in connected if at in self.proofs or not self.answers_probes), "")
 
     @property
     def unresolved(self) -> list[str]:
-        """The host names in its addresses that have no IP address."""
+        """Its host names that do not resolve."""
         return [host for link in self._used.values() for host in link.channel.unresolved]
 
     def set_addresses(self, addresses: list[str], hints: list[str] | None = None) -> None:
-        """Send to all these addresses. Keep links to the hints, which include them."""
+        """Send to all `addresses`, and keep links open to `hints`, a superset of them."""
         hints = addresses if hints is None else hints
         if hints[:1] != self._hints[:1]:
-            self.answers_probes = False  # it may have been restarted there with an earlier release
+            self.answers_probes = False  # it may have restarted there with an older release
         for text in self.links.keys() - hints:
             link = self.links.pop(text)
             link.channel.close()
@@ -99,7 +98,7 @@ class Peer:
         self._used = {text: self.links[text] for text in addresses if text in self.links}
 
     def prove(self, nonce: int, incarnation: int) -> bool:
-        """Note that an incarnation has answered a probe; return whether that was sent over a present connection."""
+        """Record an incarnation's answer to a probe; return whether the probe was sent on a current connection."""
         links = [link for link in self.links.values() if link.nonce == nonce != 0]
         for link in links:
             link.answered_by = incarnation
@@ -112,10 +111,10 @@ class Peer:
                 link.channel.send(frame)
 
     def send(self, framer: Framer, messages: list[Message]) -> None:
-        """Send messages, in as few frames as possible. Chunks of snapshots have a channel of their own.
+        """Send messages in as few frames as possible. Snapshot chunks use their own channel.
 
-        There is one chunk at a time, and a leader repeats it within an election timeout. On a slow link the repetitions
-        would pile up before the next chunk, so they are left out while the first is still on its way.
+        Only one chunk is in flight, and the leader resends it within an election timeout. On a slow link the resends
+        would pile up ahead of the next chunk, so they are dropped while the first copy is still being sent.
         """
         links = self._used.values()
         chunks: list[Message] = [message for message in messages if type(message) is SnapshotChunk]
@@ -126,13 +125,12 @@ class Peer:
         self._send([link.channel for link in links], framer, messages)
 
     def reconsider(self) -> None:
-        """Check the connections again after a change of keys."""
+        """Recheck the connections after the keys have changed."""
         for link in self.links.values():
             link.channel.reconsider()
             link.snapshot_channel.reconsider()
 
     def close(self) -> None:
-        """Close the connections."""
         self.set_addresses([])
 
     def _channel(self, address: Address, on_connected: Callable[[], None] = lambda: None) -> Channel:
@@ -154,7 +152,7 @@ class Peer:
         return Connection(self._network, route, self._limits.queue_bytes, on_change, on_refused=self._refused)
 
     def _refused(self) -> None:
-        if not self.connected:  # else it is reached at another address
+        if not self.connected:  # otherwise it is reachable at another address
             self._on_refused(self)
 
     def _send(self, channels: list[Channel], framer: Framer, messages: list[Message]) -> None:

@@ -1,8 +1,8 @@
-"""The transport from one member to the others over ZeroMQ; a `Transport` of `actors.ports`.
+"""The ZeroMQ transport between members; implements `actors.ports.Transport`.
 
-All connections are one-way. A member sends through PUSH sockets of its own, and receives everything on its one PULL
-socket. It has two channels to each peer, that is two connections to the same port: one for chunks of snapshots, and one
-for everything else, so that no heartbeat waits behind a snapshot.
+All connections are one-way. A member sends through its own PUSH sockets and receives everything on one PULL socket. It
+has two channels (connections to the same port) to each peer: one for snapshot chunks and one for everything else, so
+that heartbeats never wait behind a snapshot.
 """
 
 from __future__ import annotations
@@ -44,23 +44,20 @@ from .peer import Peer
 if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
 
-ASK_S = 5.0  # a member that traces asks the others for the contexts of traces again after this time
+ASK_S = 5.0  # interval at which a tracing member asks its peers for trace contexts
 ONLY_WITNESS = "in a cluster with servers a board is a witness, and stores nothing"
 
 
 class PeerTransport:
     """The transport of one member.
 
-    It connects to every hint in the address book, and probes it. A member that is not in the configuration yet is
-    answered at the address that it gives itself, since a joining member knows no others.
+    It connects to every hint in the address book and probes it. A sender that is not in the configuration yet is
+    answered at the address that it advertises, since a joining member knows no other addresses.
 
     Args:
-        network: of this node.
-        member: its id.
         listen: address to listen on, as `host:port`; port 0 picks a free port.
-        limits: on the size of frames.
-        advertise: the address that it sends with every frame, if it differs from the one in the configuration; empty
-            for none. Its port may be 0 for the chosen one.
+        advertise: the address sent with every frame, if it differs from the one in the configuration. Port 0 stands for
+            the bound port.
         book: the addresses of the members. None for a new book, which knows only `advertise`.
         boards: the members that are boards; None if there are none.
 
@@ -68,14 +65,13 @@ class PeerTransport:
         InvalidAddress: `listen` or `advertise` is invalid.
 
     Attributes:
-        feature_level: returns the feature level in force, which decides the wire version. Replace it once the node
-            runs; until then it is the lowest.
-        signature: returns the (cluster, incarnation) with which this node signs messages; replace it, too.
-        probe_s: the interval of probes while the address of any peer is unproven; may be set.
-        book: see above.
+        feature_level: returns the active feature level, which selects the wire version. Replace it once the node runs;
+            until then it returns the lowest level.
+        signature: returns the (cluster, incarnation) that this node puts on its messages. Replace it too.
+        probe_s: the probe interval while any peer's address is unproven; may be set.
         elsewhere: the peers whose last frame came from another cluster.
         client_addresses: the client addresses that peers have sent, by id.
-        tracing: of the node; None if nothing is traced. Replace it when the node starts.
+        tracing: the node's tracing, or None. Replace it when the node starts.
     """
 
     def __init__(
@@ -103,20 +99,20 @@ class PeerTransport:
         self.elsewhere: set[str] = set()
         self.client_addresses: dict[str, str] = {}
         self.tracing: MemberTracing | None = None
-        self._tracers: set[str] = set()  # the peers that have asked for contexts since they were connected
+        self._tracers: set[str] = set()  # peers that have asked for trace contexts since they connected
         self._ask_at_s = 0.0
         self._unpacker = MessageUnpacker(limits)
         self._listener: Listener | None = None
         self._mailbox: ActorRef[Any] | None = None
-        self._cluster = 0  # that this node signs messages with, once it is certain
+        self._cluster = 0  # this node's cluster id, once known
         self._boards = boards
         self._peers: dict[str, Peer | Board] = {}
-        # Nodes with a member's id: another incarnation that gets a reply, or this member itself at its new address.
+        # Nodes that share a member's id: another incarnation that needs a reply, or this member at its new address.
         self._namesakes: dict[str, Peer] = {}
 
     @property
     def address(self) -> str:
-        """The address on which it listens, with the chosen port; `listen` must have been called."""
+        """The bound address, with the actual port. Valid after `listen`."""
         assert self._listener is not None, "the port is not open"
         return str(self._listener.address)
 
@@ -126,7 +122,7 @@ class PeerTransport:
         return {name: peer.connected for name, peer in self._peers.items()}
 
     def silence_s(self, member: str) -> float:
-        """Return how long ago a peer has sent something; 0 if it never has."""
+        """Return the time since a peer's last frame; 0 if it has sent none."""
         now_s = time.monotonic()
         return now_s - self._heard_s.get(member, now_s)
 
@@ -136,17 +132,17 @@ class PeerTransport:
         return "" if peer is None else peer.reached
 
     def unresolved(self, member: str) -> list[str]:
-        """Return the host names in the addresses of a peer that have no IP address."""
+        """Return a peer's host names that do not resolve."""
         peer = self._peers.get(member)
         return [] if peer is None else peer.unresolved
 
     @property
     def wire_version(self) -> int:
-        """The current wire version of sent frames."""
+        """The wire version of outgoing frames."""
         return version_at(self.feature_level())
 
     def set_client_address(self, address: str) -> None:
-        """Send this client address of the node with every frame: `host:port`, or `:port` for the same host."""
+        """Advertise this client address in every frame: `host:port`, or `:port` for the same host."""
         self._framer.client_address = address
 
     def listen(self) -> None:
@@ -154,7 +150,7 @@ class PeerTransport:
 
         Raises:
             InsecureBind: there are no keys, and other machines could reach the port.
-            CannotListen: another program listens there.
+            CannotListen: the port is in use.
         """
         if self._listener is None:
             self._network.check_bind(self._listen)
@@ -188,7 +184,7 @@ class PeerTransport:
         self._relink()
 
     def follow_leader(self, leader: str | None) -> None:
-        """Set the leader, as far as this member knows it."""
+        """Record the current leader, or None if it is unknown."""
         if leader != self.book.leader:
             self.book.leader = leader
             self._relink()
@@ -212,7 +208,7 @@ class PeerTransport:
             self._framer.forget()
 
     def keys_changed(self) -> None:
-        """Close connections from and to peers whose keys were removed; called after `reload` of the files with keys."""
+        """Close connections to and from peers whose keys were removed. Call after reloading the key files."""
         if self._listener is not None:
             self._listener.keys_changed()
         if self._boards is not None:
@@ -227,7 +223,7 @@ class PeerTransport:
             peer.reconsider()
 
     def close(self) -> None:
-        """Stop delivering; the port stays open for the next `open`. Harmless if it is not open."""
+        """Stop delivering; the port stays open for the next `open`. Idempotent."""
         self._mailbox = None
         self._cluster = 0
 
@@ -259,7 +255,7 @@ class PeerTransport:
         """Return the peer to send to. A reply may be for another node with the same id."""
         board = self._board(receiver)
         if board is not None:
-            return board  # it is answered where it speaks from, also if it is no member
+            return board  # replies go to its source address, even if it is not a member
         place = self.book.namesake(receiver, message)
         if place is None:
             return None
@@ -290,13 +286,13 @@ class PeerTransport:
             self._namesake(self.member, book.own).answers_probes = True
 
     def _on_connected(self, peer: Peer) -> None:
-        self._tracers.discard(peer.name)  # another program may run there now
+        self._tracers.discard(peer.name)  # another release may be running there now
         self._probe(peer)
         if self.tracing is not None:
             peer.greet(contexts.question(self.member, peer.name))
 
     def _on_refused(self, peer: Peer) -> None:
-        """Tell the node that the process of its leader seems to have ended, so that it need not wait for a timeout."""
+        """Report that the leader's process seems to have exited, so that the node need not wait for a timeout."""
         if self._mailbox is not None and peer.name == self.book.leader:
             with suppress(ActorDeadError):
                 self._mailbox.tell(MemberDown(peer.name))
@@ -304,7 +300,7 @@ class PeerTransport:
     def _send_contexts(
         self, tracing: MemberTracing, for_each: dict[tuple[str, Peer | Board | None], list[Message]]
     ) -> None:
-        """Tell those who have asked which entries are traced; from time to time, ask all peers for the same."""
+        """Send trace contexts to the peers that asked for them, and periodically ask all peers for theirs."""
         for (receiver, peer), messages in for_each.items():
             if receiver in self._tracers and peer is not None:
                 rows = tracing.contexts(messages)
@@ -318,7 +314,7 @@ class PeerTransport:
                     peer.greet(contexts.question(self.member, peer.name))
 
     def _probe_if_due(self) -> None:
-        """Probe all peers while any hint is unproven, since answers pass on addresses; and on a new wire version."""
+        """Probe all peers after a wire version change, and while any hint is unproven, as answers carry addresses."""
         now_s, is_upgraded = time.monotonic(), self._framer.version != self.wire_version
         if is_upgraded or now_s >= self._probe_at_s:
             self._probe_at_s = now_s + self.probe_s
@@ -330,7 +326,7 @@ class PeerTransport:
                 self._probe(peer)
 
     def _probe(self, peer: Peer) -> None:
-        """Send this member's address, so that the peer can answer, and then a probe, over each link."""
+        """On each link, send this member's address, so that the peer can answer, and then a probe."""
         self._framer.set_version(self.wire_version)
         cluster, incarnation = self.signature()
         for link in peer.links.values():
@@ -367,7 +363,7 @@ class PeerTransport:
             sender = header.sender
             if mailbox is None:
                 statistics.dropped[NODE_DOWN] += 1
-                self.book.hear(sender, header.address, header.incarnation, header.cluster)  # it may say so only once
+                self.book.hear(sender, header.address, header.incarnation, header.cluster)  # may not be repeated
                 return
             if header.kind != PEER:
                 (self._take_contexts if header.kind == CONTEXTS else self._take_answer)(header, body)
@@ -400,7 +396,7 @@ class PeerTransport:
                 self.tracing.follow(index, term, context)
 
     def _opened(self, frame: zmq.Frame) -> tuple[Header, memoryview]:
-        """Return the header and body of a frame, if it is meant for this node and its key fits the sender."""
+        """Return a frame's header and body, if it is addressed to this node and its key matches the sender."""
         if len(frame) > self._limits.frame_bytes:
             raise Refusal(TOO_LARGE, f"{len(frame)} bytes, at most {self._limits.frame_bytes}")
         security = self._network.security
@@ -419,7 +415,7 @@ class PeerTransport:
         return header, body
 
     def _receive_from_board(self, board: Board, messages: list[Any], size_bytes: int) -> None:
-        """Deliver the messages of an authentic datagram."""
+        """Deliver the messages of an authenticated datagram."""
         statistics = self._network.statistics
         cluster, incarnation = messages[0].cluster, messages[0].incarnation
         if cluster and self._cluster and cluster != self._cluster:
@@ -444,7 +440,7 @@ class PeerTransport:
             statistics.dropped[NODE_DOWN] += 1
 
     def _hear(self, header: Header, leads: bool) -> None:
-        """Record the address that a peer gives. The number of peers outside the configuration is limited."""
+        """Record the address that a peer advertises. The number of peers outside the configuration is limited."""
         sender = header.sender
         is_new = sender not in self._peers
         if is_new and (sender == self.member or len(self._peers) >= MAX_PEERS):
@@ -456,11 +452,10 @@ class PeerTransport:
 
 
 class RoutingObserver:
-    """An observer that tells the transport the members and the leader; an `Observer` of `actors.ports`.
+    """An `actors.ports.Observer` that passes membership and leader changes to the transport.
 
     Args:
-        transport: the transport.
-        observer: receives the events that it wants; None for no further observer.
+        observer: the next observer in the chain, if any.
     """
 
     def __init__(self, transport: PeerTransport, observer: Observer | None = None) -> None:
@@ -470,7 +465,6 @@ class RoutingObserver:
         self.level = ESSENTIAL if level is None else level
 
     def observe(self, event: object) -> None:
-        """Pass on an event."""
         if isinstance(event, ConfigurationChanged):
             self._transport.follow(event.configuration)
         elif isinstance(event, RoleChanged):

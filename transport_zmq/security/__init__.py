@@ -1,1 +1,1 @@
-"""Keys, and the allow-list."""
+"""Keys and the allow-list."""

@@ -30,17 +30,17 @@ CLIENT = "client"
 ADMIN = "admin"
 ROLES = (PEER, CLIENT, ADMIN)
 MOST_SHOWN = 40
-MAX_FILE_BYTES = 4 * 1024 * 1024  # 50,000 keys; reading them blocks the loop
+MAX_FILE_BYTES = 4 * 1024 * 1024  # 50,000 keys; parsing blocks the event loop
 
-_COMMENT = re.compile(rf"(?<=\s\S{{{KEY_LENGTH}}})\s+#.*")  # behind a key, since names may have a # themselves
+_COMMENT = re.compile(rf"(?<=\s\S{{{KEY_LENGTH}}})\s+#.*")  # only after a key, since a name may contain #
 
 
 class Grant(NamedTuple):
     """The permissions of a key.
 
     Attributes:
-        name: of its owner.
-        roles: some of `ROLES`.
+        name: the name of the key's owner.
+        roles: a subset of `ROLES`.
     """
 
     name: str
@@ -52,13 +52,7 @@ class Grant(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """What a line says.
-
-    Attributes:
-        name: of the owner of the key.
-        roles: in the order of the line; not checked.
-        key: the public key; not checked.
-    """
+    """One line of the file. Its roles and key have not been validated."""
 
     name: str
     roles: tuple[str, ...]
@@ -69,7 +63,7 @@ def entry_in(line: str) -> Entry | None:
     """Return the entry in a line; None if the line is empty or a comment.
 
     Raises:
-        ValueError: it has fewer than three parts.
+        ValueError: it has fewer than three fields.
     """
     line = line.strip()
     if not line or line.startswith("#"):
@@ -78,7 +72,7 @@ def entry_in(line: str) -> Entry | None:
     if len(fields) != 3:
         raise ValueError("expected three fields")
     name, roles, key = fields
-    most = 2 * len(ROLES)  # parts of a list with blanks around its commas
+    most = 2 * len(ROLES)  # pieces of a role list with spaces around its commas
     while most and (name.endswith(",") or roles.startswith(",")):
         most -= 1
         *before, word = name.rsplit(None, 1)
@@ -96,14 +90,13 @@ class AllowList:
     """The accepted keys. Its `repr` is safe: the list has public keys only.
 
     Args:
-        path: the file, which is read at once. None for an empty list, for clients, which accept no connections.
+        path: the file, which is read immediately. None gives an empty list, for clients, which accept no connections.
 
     Attributes:
-        path: see above.
-        is_shared: whether a group can write to the file.
+        is_shared: whether the file is group-writable.
 
     Raises:
-        KeyFileError: the file cannot be read, is too large, or everyone can write to it.
+        KeyFileError: the file cannot be read, is too large, or is world-writable.
         InvalidAllowList: the file has an invalid line.
     """
 
@@ -114,17 +107,17 @@ class AllowList:
         self.reload()
 
     def reload(self) -> None:
-        """Read the file again. If that fails, the previous list stays in force.
+        """Read the file again. On failure the previous list stays in effect.
 
         Raises:
-            KeyFileError: the file cannot be read, is too large, or everyone can write to it.
+            KeyFileError: the file cannot be read, is too large, or is world-writable.
             InvalidAllowList: the file has an invalid line.
         """
         if self.path is None:
             return
         try:
             if self._grants and self.path.exists() and not self.path.is_file():
-                raise KeyFileError(self.path, "not a regular file, so it cannot be read again")  # a pipe never ends
+                raise KeyFileError(self.path, "not a regular file, so it cannot be read again")  # a pipe would block
             with open(self.path, "rb") as file:
                 mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
                 content = file.read(MAX_FILE_BYTES + 1)

@@ -1,4 +1,4 @@
-"""Changes the file of an allow-list. The file is replaced atomically: readers find the old list or the new one."""
+"""Edits allow-list files. The file is replaced atomically, so readers see either the old list or the new one."""
 
 from __future__ import annotations
 
@@ -31,13 +31,7 @@ class KeyOfAnother(KeyFileError):
 
 
 def allow(path: Path, name: str, roles: Iterable[str], key: str) -> None:
-    """Add a key to a list, or replace the roles of a key that the name has already. Creates the list if necessary.
-
-    Args:
-        path: the file.
-        name: of the owner of the key.
-        roles: some of `allow_list.ROLES`.
-        key: the public key.
+    """Add a key under a name, or replace its roles if the name has it already. Creates the file if necessary.
 
     Raises:
         KeyOfAnother: the list has the key under another name.
@@ -85,12 +79,12 @@ def _lines(path: Path) -> list[str]:
 
 
 def _replace(path: Path, lines: list[str]) -> None:
-    """Replace the file, with the owner and mode of the old one, or else readable by its owner only.
+    """Replace the file, keeping its owner and mode. A new file is readable only by its owner.
 
-    If `path` is a link, the file that it leads to is replaced.
+    If `path` is a symlink, its target is replaced.
     """
     if path.exists():
-        path = path.resolve()  # members may read the list by that path
+        path = path.resolve()  # members may read the list through that path
 
     def prepare(new: Path) -> None:
         if path.exists():

@@ -1,11 +1,11 @@
-"""The keys that a server shares with boards, one for each board.
+"""The keys that a server shares with boards, one per board.
 
 Each line of the file has the id of a board and a key of 32 bytes, in hexadecimal:
 
     # board  key
     b1       93d7…
 
-A key is secret, and belongs to two members: it proves only that a datagram is from that board, or from this server.
+Each key is a secret between two members. It proves only that a datagram came from that board or this server.
 """
 
 from __future__ import annotations
@@ -26,21 +26,15 @@ MAX_FILE_BYTES = 64 * 1024  # a cluster has at most 64 members
 
 
 def new_key() -> str:
-    """Return a random key, as files have it."""
+    """Return a random key in hexadecimal."""
     return secrets.token_hex(KEY_BYTES)
 
 
 class BoardKeys:
-    """The keys in a file, which is read at once. Only its path is ever shown.
-
-    Args:
-        path: the file.
-
-    Attributes:
-        path: see above.
+    """The keys in a file, which is read immediately. The `repr` shows only the path.
 
     Raises:
-        KeyFileExposed: others can read the file.
+        KeyFileExposed: other users can read the file.
         InvalidBoardKeys: a line is invalid.
         KeyFileError: the file cannot be read, or is too large.
     """
@@ -51,7 +45,7 @@ class BoardKeys:
         self.reload()
 
     def reload(self) -> None:
-        """Read the file again; raises the same errors, and then keeps the old keys."""
+        """Read the file again. Raises the same errors as the constructor, and then keeps the old keys."""
         content = read_secret(self.path, MAX_FILE_BYTES + 1)
         if len(content) > MAX_FILE_BYTES:
             raise KeyFileError(self.path, f"a board key file must have at most {MAX_FILE_BYTES:,} bytes")
@@ -81,22 +75,15 @@ class BoardKeys:
         self._keys = keys
 
     def key_of(self, board: str) -> bytes:
-        """Return the key of a board.
-
-        Raises:
-            NoBoardKey: there is none.
-        """
         key = self.get(board)
         if key is None:
             raise NoBoardKey(self.path, board)
         return key
 
     def get(self, board: str) -> bytes | None:
-        """Return the key of a board, or None."""
         return self._keys.get(board)
 
     def __iter__(self) -> Iterator[str]:
-        """Yield the ids of the boards."""
         return iter(self._keys)
 
     def __repr__(self) -> str:

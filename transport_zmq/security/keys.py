@@ -1,4 +1,4 @@
-"""CURVE keys and their files, which have 40 characters of Z85 and perhaps a comment."""
+"""CURVE keys and key files. A key file holds 40 Z85 characters and optional comments."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ MAX_FILE_BYTES = 4096
 
 
 class KeyPair:
-    """A secret key and its public key. Only the public key is ever shown.
+    """A secret key and its public key. The `repr` shows only the public key.
 
     Args:
         secret: the secret key in Z85.
@@ -33,15 +33,15 @@ class KeyPair:
 
     @classmethod
     def generate(cls) -> KeyPair:
-        """Return a new pair."""
+        """Generate a random key pair."""
         return cls(zmq.curve_keypair()[1])
 
     @classmethod
     def load(cls, path: Path) -> KeyPair:
-        """Return the pair of the secret key in a file.
+        """Load the key pair from a secret key file.
 
         Raises:
-            KeyFileExposed: others can read the file, see `_is_exposed`.
+            KeyFileExposed: other users can read the file.
             KeyFileError: the file cannot be read, or has no key.
         """
         secret = _key_in(read_secret(path, MAX_FILE_BYTES))
@@ -79,7 +79,7 @@ class KeyPair:
 
 
 def is_key_file(path: Path) -> bool:
-    """Return whether a file has a secret key, whoever may read it."""
+    """Return whether a file holds a secret key, regardless of its permissions."""
     try:
         with open(path, "rb") as file:
             return _key_in(file.read(MAX_FILE_BYTES)) is not None
@@ -88,7 +88,7 @@ def is_key_file(path: Path) -> bool:
 
 
 def _key_in(content: bytes) -> str | None:
-    """Return the one key in the content of a file; None if it has none, or anything else but comments."""
+    """Return the single key in a file's content; None unless the rest is only comments."""
     try:
         lines = decoded(content).splitlines()
     except NotText:
@@ -97,16 +97,16 @@ def _key_in(content: bytes) -> str | None:
     for words in filter(None, map(str.split, lines)):
         if is_key(words[0]) and "".join(words[1:])[:1] in ("", "#"):
             keys.append(words[0])
-        elif not words[0].startswith("#"):  # a key never does
+        elif not words[0].startswith("#"):  # a key never starts with #
             return None
     return keys[0] if len(keys) == 1 else None
 
 
 def read_secret(path: Path, most_bytes: int) -> bytes:
-    """Return the content of a file with secrets, up to a number of bytes.
+    """Read up to `most_bytes` from a file that holds secrets.
 
     Raises:
-        KeyFileExposed: others can read the file, see `_is_exposed`.
+        KeyFileExposed: other users can read the file; see `_is_exposed`.
         KeyFileError: the file cannot be read.
     """
     try:
@@ -122,8 +122,8 @@ def read_secret(path: Path, most_bytes: int) -> bytes:
 def _is_exposed(status: os.stat_result) -> bool:
     """Return whether anyone but the owner can read or write a file, with one exception.
 
-    A file of root may be readable by a group of this process. That is how Kubernetes mounts secrets (fsGroup), and how
-    hosts share them with a service. Only root can set this up, and root can read everything anyway.
+    A file owned by root may be readable by one of this process's groups. That is how Kubernetes mounts secrets
+    (fsGroup), and how hosts share them with a service. Only root can set this up, and root can read everything anyway.
     """
     mode = stat.S_IMODE(status.st_mode)
     if mode & (stat.S_IWGRP | stat.S_IXGRP | stat.S_IRWXO):
@@ -133,7 +133,7 @@ def _is_exposed(status: os.stat_result) -> bool:
 
 
 def is_key(text: str) -> bool:
-    """Return whether a text can be a key: 40 characters of Z85."""
+    """Return whether a string is a well-formed key: 40 Z85 characters."""
     if len(text) != KEY_LENGTH:
         return False
     try:

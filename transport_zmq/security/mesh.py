@@ -1,8 +1,8 @@
-"""The files of a mesh: a folder for each member, with a key for each pair that has a board in it.
+"""The files of a mesh: a directory per member, with a key for each pair of members that includes a board.
 
-    mesh/members.json     who there is, without secrets
-    mesh/a/board.json     the settings of the board a, with the keys that it shares with each other member
-    mesh/n1/board-keys    the keys that the server n1 shares with the boards, see `board_keys`
+    mesh/members.json     the member list, without secrets
+    mesh/a/board.json     the settings of board a, with the keys that it shares with each other member
+    mesh/n1/board-keys    the keys that server n1 shares with the boards, see `board_keys`
 
 A pair of servers needs no key here, because servers reach each other over ZeroMQ.
 """
@@ -32,16 +32,15 @@ JOIN = "join"
 
 
 class MeshError(PortableError):
-    """The files of a mesh cannot be created; nothing has changed."""
+    """The mesh files cannot be created; nothing was changed."""
 
 
 class NewMember(NamedTuple):
     """A member to create files for.
 
     Attributes:
-        address: at which boards reach it, `udp://host:port` or `espnow://` and a hardware address.
-        listens: what a board opens: the same for all addresses of the host, or `espnow:` and a channel.
-        is_server, is_witness: what it is.
+        address: where boards reach it: `udp://host:port`, or `espnow://` and a MAC address.
+        listens: what a board listens on: the same for all of the host's addresses, or `espnow:` and a channel.
     """
 
     address: str
@@ -51,13 +50,10 @@ class NewMember(NamedTuple):
 
 
 class Mesh:
-    """The files in one directory.
-
-    Args:
-        directory: it may be missing or empty, or have the files of earlier calls.
+    """The mesh files in one directory, which may be missing, empty or written by earlier calls.
 
     Raises:
-        MeshError, KeyFileError: it has other files, or cannot be read.
+        MeshError, KeyFileError: the directory holds other files, or cannot be read.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -70,25 +66,23 @@ class Mesh:
 
     @property
     def is_new(self) -> bool:
-        """Whether there are no members yet."""
         return not self._members
 
     @property
     def has_servers(self) -> bool:
-        """Whether any member is a server."""
         return any(member.get(SERVER) for member in self._members.values())
 
     def add(self, new: Mapping[str, NewMember], joins: bool = False) -> None:
-        """Create the files of new members, and enter these in the files of all others.
+        """Create the files of new members, and add these members to the files of all others.
 
-        The first call names who founds the cluster. Those of later calls wait to be added to it.
+        The members of the first call bootstrap the cluster. Later ones wait to be added to it.
 
         Args:
             new: the members by id.
-            joins: whether there is a cluster already, so that even those of the first call wait.
+            joins: whether the cluster already exists, so that even the first call's members wait to be added.
 
         Raises:
-            MeshError: a member exists already, or the members could not be a cluster.
+            MeshError: a member already exists, or the members cannot form a cluster.
             KeyFileError: a file cannot be read or written.
         """
         for id in new:
@@ -117,7 +111,7 @@ class Mesh:
             _make_directory(self._directory / id)
         for path, text in changed.items():
             replace(path, text)
-        replace(self._directory / MEMBERS, _as_json(members))  # last: who is not in it does not exist yet
+        replace(self._directory / MEMBERS, _as_json(members))  # last: this write commits the new members
         self._members = members
 
 
@@ -132,13 +126,13 @@ def _first_settings(id: str, member: NewMember, joins: bool) -> dict[str, Any]:
 
 
 def _peer(member: Mapping[str, Any], key: str) -> dict[str, Any]:
-    """Return how a board knows another member."""
+    """Return a member's entry in a board's `peers` setting."""
     marks = {name: True for name in (WITNESS, JOIN) if member.get(name)}
     return {"address": member["address"], "key": key, **marks}
 
 
 def _check(members: Mapping[str, Mapping[str, Any]], joins: bool) -> None:
-    """Check that the members can be one cluster."""
+    """Check that the members can form a cluster."""
     witnesses = tuple(sorted(id for id, member in members.items() if member.get(WITNESS)))
     if any(member.get(SERVER) for member in members.values()):
         full = sorted(id for id, member in members.items() if not member.get(SERVER) and id not in witnesses)

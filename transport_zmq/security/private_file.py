@@ -1,4 +1,4 @@
-"""Files that only their owner can read, replaced in one step."""
+"""Atomic replacement of files that only their owner can read."""
 
 from __future__ import annotations
 
@@ -14,10 +14,7 @@ def replace(path: Path, text: str, prepare: Callable[[Path], object] = lambda ne
     """Replace a file atomically and durably, or create it.
 
     Args:
-        path: of the file.
-        text: its new content.
-        prepare: called with the path of the new file before that takes the old one's place; if it raises, the old file
-            stays.
+        prepare: called with the temporary file's path before the rename. If it raises, the old file stays.
 
     Raises:
         KeyFileError: the file cannot be written.

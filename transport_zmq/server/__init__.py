@@ -1,1 +1,1 @@
-"""The port of a node for clients."""
+"""The port on which a node serves clients."""

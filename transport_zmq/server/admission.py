@@ -1,4 +1,4 @@
-"""Admission control: limits on the pending requests of each client, and of all clients of a node together."""
+"""Admission control: limits on pending requests, per client and per node."""
 
 from __future__ import annotations
 
@@ -16,10 +16,6 @@ from .client_session import Caller, Pending
 class AdmissionControl:
     """Counts pending requests, and refuses those beyond the limits.
 
-    Args:
-        limits: of the client port.
-        statistics: count refused requests.
-
     Attributes:
         requests, bytes: number and size of the pending requests of all clients.
     """
@@ -31,7 +27,7 @@ class AdmissionControl:
         self._statistics = statistics
 
     def has_room(self, caller: Caller, requests: int, size_bytes: int) -> bool:
-        """Return whether this many requests of a client, of this total size, are certainly within the limits."""
+        """Return whether a client's batch of `requests`, totalling `size_bytes`, is certain to fit the limits."""
         limits = self._limits
         return (
             len(caller.pending) + requests <= limits.requests
@@ -65,7 +61,7 @@ class AdmissionControl:
         caller.pending_bytes += pending.size
 
     def end(self, pending: Pending, numbers: Sequence[int]) -> None:
-        """Remove some of them. Their size counts until all are removed."""
+        """Remove answered requests. The batch's size counts until its last request is removed."""
         caller = pending.caller
         for number in numbers:
             del caller.pending[number]

@@ -1,8 +1,8 @@
-"""Backups that clients take: copies of the state machine, which they fetch piece by piece.
+"""Online backups: copies of the state machine that clients fetch piece by piece.
 
-`BACKUP` is answered with the id of the member, and the index, term, log time and configuration of the last entry in the
-copy. Each `PIECE` is answered with the next bytes of its content, and None, or after the last ones the fingerprint of
-all. The client asks for the next piece when it has stored the last one, so neither side holds more than one.
+`BACKUP` is answered with the member id, and the index, term, log time and configuration of the copy's last entry. Each
+`PIECE` is answered with the next bytes and None, or with the last bytes and the fingerprint of the whole copy. The
+client asks for a piece only after storing the previous one, so neither side holds more than one.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from raft.storage.fingerprint import EMPTY, extended
 from transport_zmq.errors import NotAnswerable, PortOverloaded
 from transport_zmq.sockets.alarm import Alarm
 
-PIECE_BYTES = 1024 * 1024  # least size of a piece; the last one may be smaller, and none is twice as large
-TURN_S = 0.002  # time after which the making of a piece lets others run
-MOST = 4  # copies at once; each keeps what the state machine has replaced meanwhile
-IDLE_S = 10.0  # time after which an unused copy makes room for another one
-FORGOTTEN_S = 120.0  # time after which an unused copy is dropped in any case; its client has gone, or its disk is stuck
+PIECE_BYTES = 1024 * 1024  # minimum piece size, except for the last; always below twice this
+TURN_S = 0.002  # building a piece yields to the event loop after this long
+MOST = 4  # concurrent backups; each keeps alive the state that has since been overwritten
+IDLE_S = 10.0  # a copy idle for this long may be evicted for another
+FORGOTTEN_S = 120.0  # a copy idle for this long is dropped: its client is gone or has a stalled disk
 
 Reply = Callable[[Exception | None, Any], object]
 
 
 class _Copy:
-    """A copy of the state machine, as far as it was not fetched yet; until the node has made it, the place for it."""
+    """The unfetched rest of a copy of the state machine. Empty until the node has taken the copy."""
 
     def __init__(self) -> None:
         self.content: Iterator[bytes] | None = None
@@ -38,11 +38,7 @@ class _Copy:
 
 
 class Backups:
-    """The copies, one for each connection.
-
-    Args:
-        member: the id of this member.
-    """
+    """The backups in progress, at most one per connection."""
 
     def __init__(self, member: str) -> None:
         self._member = member
@@ -53,11 +49,7 @@ class Backups:
         return len(self._copies)
 
     def begin(self, connection: bytes, reply: Reply) -> Reply:
-        """Keep a place for a copy, and return the function to which the node gives it.
-
-        Args:
-            connection: the client; its earlier copy is dropped.
-            reply: answers the client.
+        """Reserve a slot, dropping the connection's earlier copy; return the callback that receives the new one.
 
         Raises:
             PortOverloaded: other clients are taking too many backups.
@@ -90,11 +82,10 @@ class Backups:
         if copy is None or content is None:
             reply(ReadFailed(f"{self._member} has no such backup, or is busy with it"), None)
             return
-        copy.content = None  # until this piece is made
+        copy.content = None  # until this piece is built
         gevent.spawn(self._make, connection, copy, content, reply)
 
     def clear(self) -> None:
-        """Drop all copies."""
         self._alarm.cancel()
         self._copies.clear()
 
@@ -141,7 +132,7 @@ class Backups:
 
 
 def _divided(chunks: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield chunks, large ones in parts of at most `PIECE_BYTES`."""
+    """Yield the chunks, split into parts of at most `PIECE_BYTES`."""
     for chunk in chunks:
         if len(chunk) <= PIECE_BYTES:
             yield chunk

@@ -4,13 +4,13 @@ A daemon creates it beside the transport between members, on the same network an
 
     port = ClientPort(network, "n1", "127.0.0.1:7201", ClientLimits.of(config), session_limits, addresses)
     port.listen()
-    port.open(actor, machine)  # each time a node has started; until then clients are told that it is down
+    port.open(actor, machine)  # after each start of the node; until then clients see it as down
     port.drain(5.0)  # before a clean shutdown of the node
     port.close()  # the node is down; the port stays open
     port.release()
 
-All requests of a frame go to the node's mailbox at once, and so into one turn of the node. All answers of a turn leave
-together, in one frame for each client.
+All requests in a frame enter the node's mailbox together, so the node handles them in one batch. All answers from a
+batch leave together, in one frame per client.
 """
 
 from __future__ import annotations
@@ -93,16 +93,16 @@ from .watches import Watches
 if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
 
-LONGEST_WATCH_MS = 90_000  # limits watches of clients that have hung up; the client library asks again after a minute
-SWEEP_S = 1.0  # interval of checks for requests whose clients have stopped waiting
-LATE_SWEEP_S = 5.0  # the same while all requests are watches
+LONGEST_WATCH_MS = 90_000  # bounds the watches of disconnected clients; the client renews after a minute
+SWEEP_S = 1.0  # interval between checks for requests whose clients have timed out
+LATE_SWEEP_S = 5.0  # the same when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
 
-_IN_SESSION = bytes([SESSION])  # how a command in a session begins
+_IN_SESSION = bytes([SESSION])  # the prefix of a command in a session
 _AT_ONCE = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
 _OF_DAEMON = (LOG_LEVEL, DUMP)
 _OF_BACKUP = (BACKUP, PIECE)
-_ADMIN_KINDS = (CHANGE, TRANSFER, *_OF_DAEMON, *_OF_BACKUP)  # a backup has the sessions of all clients (contract A2)
+_ADMIN_KINDS = (CHANGE, TRANSFER, *_OF_DAEMON, *_OF_BACKUP)  # a backup contains every client's session (contract A2)
 _APART = frozenset((*_OF_DAEMON, *_OF_BACKUP))
 
 
@@ -110,22 +110,18 @@ class ClientPort:
     """Receives requests from clients, sends them to the node, and answers.
 
     Args:
-        network: of this node.
-        member: its id.
         listen: address to listen on, as `host:port`; port 0 picks a free port.
-        limits: on the size and number of pending requests.
-        session_limits: the limits that clients are told until the log sets others.
-        addresses: the client addresses of members, as far as known; may change at any time. They are used to redirect
-            clients to the leader.
+        session_limits: the limits reported to clients until the log sets others.
+        addresses: the members' known client addresses, for redirecting clients to the leader. May change at any time.
 
     Raises:
         InvalidAddress: `listen` is invalid.
 
     Attributes:
-        facts: returns what `status` shows beside the status of the node, as a JSON object; replace it at any time.
-        set_log_level: logs from a level on, unless it is None, and returns the one in force. None without a daemon.
-        dump: returns all that helps to debug the daemon, as bytes of JSON. None without a daemon.
-        tracing: of the node; None if nothing is traced. Replace it when the node starts.
+        facts: returns extra JSON fields for `status`; may be replaced at any time.
+        set_log_level: sets the log level, unless passed None, and returns the current one. None without a daemon.
+        dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
+        tracing: the node's tracing, or None. Replace it when the node starts.
     """
 
     def __init__(
@@ -142,7 +138,7 @@ class ClientPort:
         self.dump: Callable[[], bytes] | None = None
         self.tracing: MemberTracing | None = None
         self._context: TraceContext | None = None  # of the next request in the same frame
-        self._drawn: set[int] = set()  # numbers of the requests in it that are traced, although their clients do not
+        self._drawn: set[int] = set()  # requests in that frame sampled by this node, not by their client
         self._network = network
         self._member = member
         self._listen = Address.parse(listen)
@@ -158,10 +154,8 @@ class ClientPort:
         self._draining = False
         self._callers: dict[bytes, Caller] = {}
         self._admission = AdmissionControl(limits, network.statistics)
-        self._described: dict[
-            int, bytes
-        ] = {}  # encoded information about this node in this turn, by the kind of request
-        self._answered: dict[Caller, None] = {}  # clients with an answer at the end of this turn, in order
+        self._described: dict[int, bytes] = {}  # this loop iteration's encoded node information, by request kind
+        self._answered: dict[Caller, None] = {}  # ordered set of clients to flush after this iteration
         self._flush_soon: Any = None
         self._unread = Unread(limits.all_answer_bytes, self._look_after, self._cut)
         self._sweep_alarm = Alarm(SWEEP_S, self._sweep)
@@ -171,23 +165,23 @@ class ClientPort:
 
     @property
     def address(self) -> str:
-        """The address on which it listens, with the chosen port; `listen` must have been called."""
+        """The bound address, with the actual port. Valid after `listen`."""
         assert self._listener is not None, "the port is not open"
         return str(self._listener.address)
 
     @property
     def connections(self) -> int:
-        """How many connections of clients are open."""
+        """The number of open client connections."""
         return 0 if self._listener is None else self._listener.connections
 
     @property
     def requests(self) -> int:
-        """How many requests have no answer yet."""
+        """The number of pending requests."""
         return self._admission.requests
 
     @property
     def watches(self) -> int:
-        """How many of them wait until something changes."""
+        """The number of pending requests that are watches."""
         return len(self._watches)
 
     def listen(self) -> None:
@@ -195,7 +189,7 @@ class ClientPort:
 
         Raises:
             InsecureBind: there are no keys, and other machines could reach the port.
-            CannotListen: another program listens there.
+            CannotListen: the port is in use.
         """
         if self._listener is None:
             self._network.check_bind(self._listen)
@@ -208,7 +202,6 @@ class ClientPort:
         """Send requests to a node from now on; opens the port like `listen`.
 
         Args:
-            actor: the node.
             machine: its state machine, whose `encode_result` encodes results; None for a witness.
         """
         self.listen()
@@ -218,9 +211,9 @@ class ClientPort:
         self._draining = False
 
     def drain(self, timeout: float) -> bool:
-        """Refuse new requests, and wait until all pending ones are answered, for at most `timeout` seconds.
+        """Refuse new requests, and wait up to `timeout` seconds for the pending ones to be answered.
 
-        Clients with new requests are told to ask another node.
+        New requests are redirected to another node.
 
         Returns:
             Whether all were answered.
@@ -234,7 +227,7 @@ class ClientPort:
         return not self._callers
 
     def status(self) -> dict[str, Any]:
-        """Return the status of this node, see `node_info.report`, with the `facts`, as a JSON object."""
+        """Return the node's status (see `node_info.report`) merged with `facts`, as a JSON object."""
         status: dict[str, Any] = {"id": self._member, "role": "down"}
         actor = self._actor
         if actor is not None:
@@ -246,7 +239,7 @@ class ClientPort:
         return {**status, **self.facts()}
 
     def load(self) -> dict[str, int]:
-        """Return how much is under way, as a JSON object."""
+        """Return the counts of pending work, as a JSON object."""
         return {
             "clients": len(self._callers),
             "requests": self._admission.requests,
@@ -255,12 +248,12 @@ class ClientPort:
         }
 
     def keys_changed(self) -> None:
-        """Cut off clients whose keys were removed; called after `reload` of the allow-list."""
+        """Disconnect clients whose keys were removed. Call after reloading the allow-list."""
         if self._listener is not None:
             self._listener.keys_changed()
 
     def close(self) -> None:
-        """Send nothing more to the node; the port stays open for the next `open`. Harmless if it is not open."""
+        """Stop forwarding to the node; the port stays open for the next `open`. Idempotent."""
         self._actor = None
 
     def release(self) -> None:
@@ -305,11 +298,11 @@ class ClientPort:
         self._context = None
         self._drawn = set() if self.tracing is None else self.tracing.draw(request.number for request in requests)
         try:
-            # `groupby` asks for the key of a request only after a `CONTEXT` before it was handled.
+            # `groupby` is lazy, so a preceding `CONTEXT` is handled before a request's key is computed.
             for kind, group in groupby(requests, self._goes_with_others):
                 together = list(group) if kind and has_room else []
                 if together and self._may_begin(caller, together):
-                    with suppress(RaftError):  # then each gets its own answer
+                    with suppress(RaftError):  # fall back to one request at a time
                         messages.append(self._together(caller, kind, together, now_s, budget))
                         continue
                 for request in together or group:
@@ -330,13 +323,13 @@ class ClientPort:
                     except RaftError as error:
                         self._answer_error(caller, [request.number], error)
         finally:
-            self._put(messages)  # they count as pending already
+            self._put(messages)  # they already count as pending
             self._sweep_alarm.set()
 
     def _goes_with_others(self, request: Request) -> int:
-        """Return the kind of a request if the node gets consecutive ones of this kind together, else 0.
+        """Return a request's kind if consecutive requests of this kind can be batched, else 0.
 
-        These are linearizable reads, and small commands in a session that are not traced.
+        That holds for linearizable reads, and for small untraced commands in a session.
         """
         kind, number, _, argument = request
         if kind == PROPOSE:
@@ -345,7 +338,7 @@ class ClientPort:
         return kind if kind in (READ, READ_LEASE) else 0
 
     def _may_begin(self, caller: Caller, requests: list[Request]) -> bool:
-        """Whether the node takes requests, and all of these have new numbers; if not, each gets its own answer."""
+        """Whether the node accepts requests and all these numbers are unused, so that they can be batched."""
         numbers = {request.number for request in requests}
         return (
             self._actor is not None
@@ -357,16 +350,16 @@ class ClientPort:
     def _together(
         self, caller: Caller, kind: int, requests: list[Request], now_s: float, budget: result_codec.Budget
     ) -> ProposeAll | ReadAll:
-        """Register requests of one kind, and return one message for the node with all of them.
+        """Register requests of one kind, and return a single message that carries them all to the node.
 
         Raises:
-            RaftError: one of them is refused, and none registered.
+            RaftError: one of them is refused; none is registered.
         """
         _, numbers, patiences_ms, arguments = zip(*requests, strict=True)
         queries = [] if kind == PROPOSE else queries_in(arguments, budget)
         encode: Encode = of_reply if kind == PROPOSE else of_encoded
         size, until_s = sum(map(len, arguments)), now_s + max(patiences_ms) / 1000
-        self._context = None  # it was for the first of them
+        self._context = None  # it belonged to the first request
         pending = Pending(caller, numbers, kind != PROPOSE, encode, size, until_s)
         self._admission.begin(pending)
         reply = partial(self._on_replies, pending)
@@ -375,7 +368,7 @@ class ClientPort:
         return ReadAll(queries, CONSISTENCIES[kind], reply, partial(self._encode_read, caller))
 
     def _encode_read(self, caller: Caller, result: Any) -> bytes:
-        """Encode a result while the node reads, so that a turn that is late leaves the others to the next one."""
+        """Encode a result during the read, so that a batch that runs late defers the other reads to the next."""
         if caller.room_bytes <= 0:
             self._network.statistics.dropped[SLOW_CLIENT] += 1
             raise ReadFailed(UNREAD)
@@ -414,7 +407,7 @@ class ClientPort:
         elif kind == CONTEXT:
             assert type(argument) is bytes
             self._context = TraceContext.decode(argument)
-            self._network.statistics.client_requests -= 1  # it is a part of the next one
+            self._network.statistics.client_requests -= 1  # it is part of the next request
         else:
             assert kind == UNWATCH and type(argument) is int
             unwanted = caller.pending.get(argument)
@@ -423,11 +416,11 @@ class ClientPort:
                 self._end(unwanted, unwanted.numbers)
 
     def _asked_of_daemon(self, request: Request) -> bytes:
-        """Return the answer to a request that concerns neither the node nor the port.
+        """Answer a request that is meant for the daemon, not the node or the port.
 
         Raises:
             NotUnderstood: there is no daemon.
-            NotAnswerable: there is no such level.
+            NotAnswerable: the log level is unknown.
         """
         if request.kind == DUMP and self.dump is not None:
             return self._once(DUMP, self.dump)
@@ -505,7 +498,7 @@ class ClientPort:
         return message
 
     def _put(self, messages: list[Any]) -> None:
-        """Send the messages so far to the node, and empty the list."""
+        """Send the collected messages to the node, and clear the list."""
         if messages:
             assert self._actor is not None, "messages exist only while there is a node"
             try:
@@ -529,7 +522,7 @@ class ClientPort:
         start: int = 0,
         stop: int | None = None,
     ) -> None:
-        """Answer requests when the node replies; called in the node's turn, so this must neither wait nor raise."""
+        """Answer requests when the node replies. Runs inside the node's batch, so it must not block or raise."""
         caller, numbers = pending.caller, pending.numbers[start:stop]
         statistics = self._network.statistics
         if not pending.left:
@@ -546,7 +539,7 @@ class ClientPort:
         answers: list[Answer] = []
         for number, result in zip(numbers, results, strict=True):
             if room_bytes <= 0:
-                # The result is not even encoded: a request of a few bytes may have an answer of megabytes.
+                # Skip encoding: a request of a few bytes may have an answer of megabytes.
                 statistics.dropped[SLOW_CLIENT] += len(numbers) - len(answers)
                 error = ReadFailed(UNREAD) if pending.is_read else OutcomeUnknown(UNREAD)
                 self._answer_error(caller, numbers[len(answers) :], error)
@@ -566,7 +559,7 @@ class ClientPort:
             return of_error(number, error)
 
     def _stop(self, pending: Pending, error: RaftError | None) -> None:
-        """Answer a waiting request, although nothing has changed."""
+        """Answer a watch although nothing has changed."""
         self._watches.stop(pending)
         self._on_reply(pending, error, None)
 
@@ -584,14 +577,14 @@ class ClientPort:
         if self._listener is None:
             return
         if caller.answer(answers) or is_last:
-            # Either it is a full batch, which the client can start with, or no other answer could join this one.
+            # Flush early: either the batch is full, or no other answer could join it.
             caller.flush(self._cluster, time.monotonic())
         self._answered[caller] = None
         if self._flush_soon is None:
             self._flush_soon = get_hub().loop.run_callback(self._flush)
 
     def _once(self, kind: int, describe: Callable[[], Any]) -> bytes:
-        """Return information about this node, encoded at most once per turn, since clients may ask at any rate."""
+        """Encode node information at most once per loop iteration, since clients may ask at any rate."""
         encoded = self._described.get(kind)
         if encoded is None:
             encoded = self._described[kind] = result_codec.encode(describe())
@@ -607,7 +600,7 @@ class ClientPort:
             self._look_after(caller)
 
     def _look_after(self, caller: Caller) -> None:
-        """Schedule a retry for a client that does not read; forget one without pending requests."""
+        """Schedule a retry for a client that is not reading, or forget an idle one."""
         if caller.queued_bytes:
             self._unread.add(caller)
         elif caller.idle:
@@ -622,7 +615,7 @@ class ClientPort:
     # Timers
 
     def _sweep(self) -> None:
-        """Forget requests whose clients have stopped waiting; the node may still carry them out."""
+        """Forget requests whose clients have timed out. The node may still execute them."""
         now_s = time.monotonic()
         for caller in list(self._callers.values()):
             for pending in [each for each in dict.fromkeys(caller.pending.values()) if each.until_s < now_s]:

@@ -1,4 +1,4 @@
-"""One client, as seen by the port of a node: its pending requests, and the answers that it has not read."""
+"""The client port's state for one client: its pending requests and unread answers."""
 
 from __future__ import annotations
 
@@ -11,24 +11,22 @@ from transport_zmq.statistics import CLIENT_GONE, SLOW_CLIENT, Statistics
 from transport_zmq.wire.client_codec import ANSWERS, Answer, RowPacker, frame_of
 from transport_zmq.wire.limits import BATCH_ITEMS
 
-FRAME_BYTES = 256 * 1024  # a frame of answers that reaches this size is sent, and the next one started
-SLOW_S = 10.0  # a client that reads nothing for this time loses its waiting answers
+FRAME_BYTES = 256 * 1024  # a frame of answers is sent when it reaches this size
+SLOW_S = 10.0  # a client that reads nothing for this long loses its queued answers
 
 Send = Callable[[bytes, bytes], str]  # takes a connection and a frame; see `ClientListener.send`
-Encode = Callable[[int, Any], Answer]  # takes the number of a request, and the reply of the node
+Encode = Callable[[int, Any], Answer]  # takes a request number and the node's reply
 
 
 class Pending:
-    """Requests of one kind that were sent to the node together: usually one, or the commands of a frame.
+    """Requests of one kind that were sent to the node together: a single request, or a batch from one frame.
 
     Attributes:
-        caller: the client.
-        numbers: of the requests, in their order.
-        is_read: whether they change nothing.
-        encode: encodes an answer.
-        size: for the limits, in bytes.
-        until_s: when the client stops waiting, by the monotonic clock.
-        left: how many of them have no answer yet.
+        numbers: the request numbers, in order.
+        is_read: whether the requests are read-only.
+        size: their size in bytes, for admission control.
+        until_s: the client's deadline, on the monotonic clock.
+        left: how many are still unanswered.
     """
 
     __slots__ = ("caller", "encode", "is_read", "left", "numbers", "size", "until_s")
@@ -49,19 +47,15 @@ class Caller:
     """A client with pending requests or answers.
 
     Args:
-        connection: its name.
-        send: sends it a frame.
-        packer: encodes answers.
-        statistics: of the node.
-        answer_bytes: when this many bytes of answers wait for it, it is sent errors instead of results.
-        descriptor: of its connection; -1 if unknown.
+        connection: its ZeroMQ routing id.
+        answer_bytes: once this many bytes are queued for it, it gets errors instead of results.
+        descriptor: its connection's file descriptor; -1 if unknown.
 
     Attributes:
-        connection, descriptor: see above.
         pending: its pending requests, by number; maintained by `admission.AdmissionControl`.
-        pending_bytes: their size, for the limits; likewise.
+        pending_bytes: their total size, maintained likewise.
         queued_bytes: size of the frames that it has not read.
-        stuck_since_s: when it has last read something, while something waits; by the monotonic clock.
+        stuck_since_s: monotonic time of its last read, while frames are queued.
     """
 
     def __init__(
@@ -82,32 +76,32 @@ class Caller:
         self._statistics = statistics
         self._answer_bytes = answer_bytes
         self._packer = packer
-        self._answers: list[bytes] = []  # of this turn
+        self._answers: list[bytes] = []  # from this loop iteration
         self._size = 0
         self._queue: deque[bytes] = deque()
-        self._sent_sizes: deque[int] = deque(maxlen=WAITING_FRAMES)  # what ZeroMQ holds while it takes no more
+        self._sent_sizes: deque[int] = deque(maxlen=WAITING_FRAMES)  # frames that ZeroMQ holds when its queue is full
         self.stuck_since_s = 0.0
 
     @property
     def idle(self) -> bool:
-        """Whether it has neither pending requests nor waiting answers."""
+        """Whether it has neither pending requests nor queued answers."""
         return not (self.pending or self._answers or self._queue)
 
     @property
     def held_bytes(self) -> int:
-        """Size of the frames held for it, by ZeroMQ too, while it does not read."""
+        """The bytes held here and in ZeroMQ for a client that is not reading."""
         return self.queued_bytes + sum(self._sent_sizes)
 
     @property
     def room_bytes(self) -> int:
-        """How many bytes of answers it may still be sent; below that, it is sent errors instead of results."""
+        """How many more bytes of answers may be queued before it gets errors instead of results."""
         return self._answer_bytes - self.queued_bytes - self._size
 
     def answer(self, answers: list[Answer]) -> bool:
-        """Keep answers until the end of the turn. If the client does not even read errors, drop and count them.
+        """Buffer answers until `flush`. If the client does not even read errors, drop and count them.
 
         Returns:
-            Whether there are enough answers to send a frame before the turn ends.
+            Whether enough answers are buffered to send a frame early.
         """
         if self.queued_bytes + self._size >= 2 * self._answer_bytes:
             self._statistics.dropped[SLOW_CLIENT] += len(answers)
@@ -118,7 +112,7 @@ class Caller:
         return len(self._answers) >= BATCH_ITEMS
 
     def flush(self, cluster: int, now_s: float) -> None:
-        """Send the answers of this turn, in as few frames as useful."""
+        """Send the buffered answers, in frames of about `FRAME_BYTES` at most."""
         if self._size <= FRAME_BYTES:
             frames = [self._answers]
         else:
@@ -137,7 +131,7 @@ class Caller:
                 self._post(frame_of(ANSWERS, cluster, pieces), now_s)
 
     def retry(self, now_s: float) -> None:
-        """Send waiting frames, as far as the client reads; drop them if it has read nothing for long."""
+        """Send as many queued frames as the client accepts; drop them if it has read nothing for `SLOW_S`."""
         while self._queue:
             outcome = self._sent(self._queue[0])
             if outcome == GONE:
@@ -150,7 +144,7 @@ class Caller:
             self.queued_bytes -= len(self._queue.popleft())
 
     def forget(self, reason: str) -> None:
-        """Drop all waiting frames, and count them."""
+        """Drop and count all queued frames."""
         self._statistics.dropped[reason] += len(self._queue)
         self._queue.clear()
         self.queued_bytes = 0

@@ -1,4 +1,4 @@
-"""Information of a node about itself, as JSON objects: for `quorate status`, HTTP and clients."""
+"""What a node reports about itself, as JSON objects: for `quorate status`, HTTP and clients."""
 
 from __future__ import annotations
 
@@ -16,8 +16,7 @@ from transport_zmq.sockets.security import Security
 def report(status: Status) -> dict[str, Any]:
     """Return the status of a node as a JSON object.
 
-    The names are those of `raft.status.Status`. `configuration` and `restoring` are objects, or None for `restoring`,
-    and `followers` is a list of objects.
+    The keys are those of `raft.status.Status`.
     """
     configuration = status.configuration
     return {
@@ -71,7 +70,7 @@ def _restoring(how_far: tuple[int, int] | None) -> dict[str, int] | None:
 def greeting(
     member: str, leader: str | None, machine: StateMachine | None, limits: SessionLimits, frame_bytes: int
 ) -> dict[str, Any]:
-    """Return what a node tells a connecting client; together with `ways` it is what `node_connection.About` needs."""
+    """Return a node's greeting to a new client. With `ways`, it has all that `node_connection.About` needs."""
     return {
         "member": member,
         "leader": leader,
@@ -84,6 +83,6 @@ def greeting(
 
 
 def ways(addresses: Mapping[str, str], security: Security | None) -> dict[str, Any]:
-    """Return the client addresses of the members, and the public keys that each may have; no keys without CURVE."""
+    """Return the members' client addresses and, with CURVE, their allowed public keys."""
     keys = {} if security is None else {member: security.allow_list.keys_of(member, PEER) for member in addresses}
     return {"addresses": dict(addresses), "keys": keys}

@@ -1,4 +1,4 @@
-"""Maps requests of clients to messages for the node, and its replies to answers."""
+"""Translates client requests into messages for the node, and its replies into answers."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ CONSISTENCIES = {READ: LINEARIZABLE, READ_LEASE: LEASE, READ_STALE: STALE}
 """The consistency of each kind of read."""
 
 BOARD_LEVEL = 3
-"""The feature level from which on boards can be added: no program of a lower one reaches them."""
+"""The lowest feature level at which boards can be added; older releases cannot reach them."""
 
 UNCHECKED_BYTES = 4096
 """A command up to this size is harmless to decode, so only larger ones are checked before they enter the log."""
@@ -62,15 +62,10 @@ _REGISTER = register()
 def message_of(
     request: Request, reply: Callable[[Exception | None, Any], None], node: NodeActor, budget: result_codec.Budget
 ) -> Any:
-    """Return the message of `raft.driver.actor` for a request.
+    """Return the `raft.driver.actor` message for a request.
 
-    A client that opens a session gets an id that no other client can guess, if the feature level in force allows it.
-
-    Args:
-        request: of the client.
-        reply: is called with the reply.
-        node: that gets the message.
-        budget: limits how much is decoded of all requests in a frame.
+    A client that opens a session gets an unguessable id, if the active feature level allows it. `budget` limits
+    decoding across all requests in a frame.
 
     Raises:
         RaftError: the argument is malformed, or too large.
@@ -104,7 +99,7 @@ def message_of(
 
 
 def query_in(argument: bytes, budget: result_codec.Budget) -> Any:
-    """Return the query that is the argument of a request.
+    """Decode a request's query.
 
     Raises:
         RaftError: it is malformed, or too large.
@@ -121,7 +116,7 @@ def query_in(argument: bytes, budget: result_codec.Budget) -> Any:
 
 
 def queries_in(arguments: Sequence[bytes], budget: result_codec.Budget) -> list[Any]:
-    """Return the queries of several reads; if one is refused, the budget is as before. Raises as `query_in` does."""
+    """Decode several queries like `query_in`. If one is refused, the budget is restored."""
     left = budget.left
     try:
         return [query_in(argument, budget) for argument in arguments]
@@ -131,10 +126,10 @@ def queries_in(arguments: Sequence[bytes], budget: result_codec.Budget) -> list[
 
 
 def _check_board(change: Change, node: NodeActor) -> None:
-    """Refuse a new address of a board where a board could not do its part.
+    """Refuse to add or move a board that could not work in this cluster.
 
     Raises:
-        InvalidChange: an older program may run on other members, and lead; or the board would need a state machine.
+        InvalidChange: a member on an older release could become leader, or the board would need the state machine.
     """
     if change.address is None or not is_board(change.address):
         return
@@ -151,7 +146,7 @@ def _check_board(change: Change, node: NodeActor) -> None:
 
 
 def farewell(request: Request) -> Propose:
-    """Return the message that closes the session in a request; the client waits for no answer.
+    """Return the message that closes the request's session. The client expects no answer.
 
     Raises:
         Refusal: the session id is invalid.
@@ -164,23 +159,19 @@ def farewell(request: Request) -> Propose:
 
 
 class Translator:
-    """Maps replies of a node to answers.
-
-    Args:
-        encode: encodes results of its state machine.
-    """
+    """Translates a node's replies into answers, using `encode` for the results of its state machine."""
 
     def __init__(self, encode: Callable[[Any], bytes]) -> None:
         self._encode = encode
 
     def encode(self, result: Any) -> bytes:
-        """Return a result as bytes. This may raise any error of a state machine."""
+        """Encode a result. The state machine's encoder may raise anything."""
         return self._encode(result)
 
     def encoder(self, request: Request) -> Encode:
-        """Return the function that encodes the answer to a request. It may raise any error of a state machine."""
+        """Return the function that encodes the answer to a request. That function may raise anything."""
         if request.kind == PROPOSE:
-            # The result of a command in a session is stored as bytes; that of a plain one is the object itself.
+            # A session stores a command's result as bytes; a plain command returns the object itself.
             assert type(request.argument) is bytes
             return self._of_plain if request.argument[:1] == _PLAIN else of_reply
         if request.kind == READ_STALE:

@@ -1,4 +1,4 @@
-"""Clients that do not read their answers: they are sent when the client reads, and dropped when they grow too large."""
+"""Backpressure for clients that do not read their answers: retries, and a limit on what is queued."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from transport_zmq.sockets.alarm import Alarm
 
 from .client_session import Caller
 
-RETRY_S = 0.01  # pause before sending again to a client that does not read
+RETRY_S = 0.01  # pause before retrying a client that is not reading
 
 
 class Unread:
-    """Sends again to clients that read slowly.
+    """Retries sending to slow clients.
 
     Args:
-        most_bytes: maximum size of what is held for all of them. Beyond it, the connections of those that have read
-            nothing for longest are closed, until half of it is left.
+        most_bytes: the limit on what is held for all of them. Above it, the clients that have been stalled longest are
+            disconnected until half of it is left.
         look_after: called with each client after a retry; it may add the client again.
-        cut: closes the connection of a client, and takes the reason.
+        cut: closes a client's connection, with a reason.
     """
 
     def __init__(
@@ -35,12 +35,10 @@ class Unread:
         return len(self._callers)
 
     def add(self, caller: Caller) -> None:
-        """Add a client with unread answers."""
         self._callers[caller] = None
         self._alarm.set()
 
     def clear(self) -> None:
-        """Forget all clients."""
         self._alarm.cancel()
         self._callers.clear()
 

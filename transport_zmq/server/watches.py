@@ -20,12 +20,7 @@ from .client_session import Caller, Pending
 
 
 class Watches:
-    """The waiting requests, with limits on their number.
-
-    Args:
-        limits: of the client port.
-        statistics: of the node.
-    """
+    """The pending watches, with limits on their number."""
 
     def __init__(self, limits: ClientLimits, statistics: Statistics) -> None:
         self._limits = limits
@@ -40,15 +35,14 @@ class Watches:
         return pending in self._waiting
 
     def check(self, caller: Caller, machine: StateMachine | None) -> None:
-        """Check whether one more request of a client may wait.
+        """Check that a client may start one more watch.
 
         Args:
-            caller: the client.
             machine: the state machine of the node; None for a witness, which refuses the request itself.
 
         Raises:
             NotWatchable: the state machine does not support waiting.
-            PortOverloaded: too many requests wait.
+            PortOverloaded: there are too many watches.
         """
         if machine is not None and not callable(getattr(machine, "watcher", None)):
             raise NotWatchable(type(machine).__name__)
@@ -62,28 +56,24 @@ class Watches:
                 raise PortOverloaded(what, waiting, limit)
 
     def begin(self, pending: Pending, actor: NodeActor, wait: WaitFor) -> None:
-        """Add a request that waits at a node."""
         self._waiting[pending] = (actor, wait)
         self._counts[pending.caller] += 1
 
     def forget(self, pending: Pending) -> None:
-        """Remove a request, if it is waiting."""
         if self._waiting.pop(pending, None) is not None:
             self._counts[pending.caller] -= 1
             if not self._counts[pending.caller]:
                 del self._counts[pending.caller]
 
     def stop(self, pending: Pending) -> None:
-        """Tell the node that nothing waits for an answer any longer."""
+        """Cancel a watch at the node."""
         actor, wait = self._waiting[pending]
-        with suppress(ActorDeadError):  # a dead node has no waiting requests
+        with suppress(ActorDeadError):  # a stopped node has no watches
             actor.actor_ref.tell(StopWaiting(wait, lambda error, result: None))
 
     def all(self) -> list[Pending]:
-        """Return all waiting requests."""
         return list(self._waiting)
 
     def clear(self) -> None:
-        """Remove all requests."""
         self._waiting.clear()
         self._counts.clear()

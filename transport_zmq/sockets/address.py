@@ -1,6 +1,6 @@
 """Addresses: `host:port`, where the host is a name, an IPv4 address, or an IPv6 address in brackets.
 
-The address of a member that is a board begins with `udp://`.
+A board's address begins with `udp://`.
 """
 
 from __future__ import annotations
@@ -17,11 +17,10 @@ from transport_zmq.errors import InvalidAddress
 Resolve = Callable[[str], list[str]]
 
 BOARD = "udp://"
-"""Begins the address of a board."""
 
 
 class Address(NamedTuple):
-    """The address of a port.
+    """A host and a port.
 
     Attributes:
         host: a name or an IP address, without brackets.
@@ -33,11 +32,7 @@ class Address(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Address:
-        """Return the address in a text.
-
-        Raises:
-            InvalidAddress: the text is not an address.
-        """
+        """Parse `host:port`; raise `InvalidAddress` if it is malformed."""
         host, colon, port = text.rpartition(":")
         bracketed = host.startswith("[") and host.endswith("]")
         if bracketed:
@@ -51,11 +46,7 @@ class Address(NamedTuple):
 
     @classmethod
     def of_board(cls, text: str) -> Address:
-        """Return the host and port in the address of a board.
-
-        Raises:
-            InvalidAddress: the text is not the address of a board.
-        """
+        """Parse `udp://host:port`; raise `InvalidAddress` if it is malformed."""
         if not is_board(text) or len(text) > MAX_ADDRESS_LENGTH:
             raise InvalidAddress(text)
         return cls.parse(text.removeprefix(BOARD))
@@ -73,7 +64,7 @@ class Address(NamedTuple):
 
     @property
     def endpoint(self) -> str:
-        """The address in the notation of ZeroMQ."""
+        """The address as a ZeroMQ endpoint."""
         return f"tcp://{self}"
 
     def __str__(self) -> str:
@@ -81,12 +72,12 @@ class Address(NamedTuple):
 
 
 def is_board(text: str) -> bool:
-    """Return whether the address of a member is that of a board."""
+    """Return whether a member's address begins with `udp://`."""
     return text.startswith(BOARD)
 
 
 def resolve(host: str) -> list[str]:
-    """Return the IP addresses of a name, the best first; empty if there are none. The loop runs meanwhile.
+    """Return a name's IP addresses, best first, or an empty list. Does not block the event loop.
 
     ZeroMQ could resolve names itself, but a slow name server would block its only thread, and with it all peers.
     """
@@ -94,18 +85,18 @@ def resolve(host: str) -> list[str]:
 
 
 def look_up(host: str) -> list[str]:
-    """Do what `resolve` does, but block; this needs no loop."""
-    import socket  # takes long, and who gives IP addresses needs none of it
+    """The blocking form of `resolve`, which needs no event loop."""
+    import socket  # slow to import, and not needed for IP addresses
 
     try:
         found = original("socket", "getaddrinfo")(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):  # the latter for what no name can be, such as "db1..example"
+    except (OSError, UnicodeError):  # UnicodeError: a malformed name, such as "db1..example"
         return []
     return list(dict.fromkeys(str(one[4][0]) for one in found))
 
 
 def unknown_names(names: list[str]) -> str:
-    """Return in words that these names have no IP address; empty if there are none."""
+    """Return a message that these names do not resolve, or "" if there are none."""
     if not names:
         return ""
     return f"the name {names[0]} does not resolve" if len(names) == 1 else f"{' and '.join(names)} do not resolve"

@@ -1,4 +1,4 @@
-"""A timer on an event loop for work that can wait."""
+"""A one-shot timer on an event loop."""
 
 from __future__ import annotations
 
@@ -8,13 +8,7 @@ from actors.runtime.loop import GEVENT, Loop, Stop
 
 
 class Alarm:
-    """Calls a function some time after `set`.
-
-    Args:
-        delay_s: seconds until the call.
-        on_alarm: the function; must neither wait nor raise. It may set the alarm again.
-        loop: the event loop.
-    """
+    """Calls `on_alarm` `delay_s` seconds after `set`. The callback must not block or raise; it may call `set`."""
 
     def __init__(self, delay_s: float, on_alarm: Callable[[], None], loop: Loop = GEVENT) -> None:
         self._delay_s = delay_s
@@ -23,12 +17,12 @@ class Alarm:
         self._stop: Stop | None = None
 
     def set(self, delay_s: float | None = None) -> None:
-        """Start the timer, unless it is running; another delay may be given for this time."""
+        """Start the timer unless it is running. `delay_s` overrides the delay this once."""
         if self._stop is None:
             self._stop = self._loop.call_later(self._delay_s if delay_s is None else delay_s, self._ring)
 
     def cancel(self) -> None:
-        """Stop the timer; harmless if it is not running."""
+        """Stop the timer if it is running."""
         if self._stop is not None:
             self._stop()
             self._stop = None

@@ -1,4 +1,4 @@
-"""The memory that this process has allocated from the C library: by ZeroMQ, and for large objects of Python."""
+"""Measures what this process has allocated with malloc: ZeroMQ's buffers and large Python objects."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from typing import Any
 
 from transport_zmq.statistics import Statistics
 
-MOMENT_S = 1.0  # between two measurements, since each takes 0.3 ms
-COPIES = 8  # of the data in a frame, at most: in the log, in the state machine, on the way to other members, …
+MOMENT_S = 1.0  # minimum interval between measurements, which take 0.3 ms each
+COPIES = 8  # upper bound on copies of a frame's data: in the log, the state machine, frames to peers, …
 
 
 class _Mallinfo2(ctypes.Structure):
@@ -35,11 +35,7 @@ class _Mallinfo2(ctypes.Structure):
 
 
 class Growth:
-    """Measures how much memory the process has allocated beyond what accepted frames explain.
-
-    Args:
-        statistics: count these frames.
-    """
+    """Measures memory growth that the accepted frames counted in `statistics` do not explain."""
 
     def __init__(self, statistics: Statistics) -> None:
         self._statistics = statistics
@@ -62,7 +58,7 @@ class Growth:
 
 
 def allocated_bytes() -> int:
-    """Return the allocated bytes, without freed memory if the C library can tell."""
+    """Return the allocated bytes, excluding freed memory if the C library reports it."""
     mallinfo2 = _mallinfo2()
     if mallinfo2 is not None:
         info = mallinfo2()
@@ -71,7 +67,7 @@ def allocated_bytes() -> int:
         with open("/proc/self/statm", encoding="ascii") as file:
             return int(file.read().split()[1]) * mmap.PAGESIZE
     except OSError:
-        return 0  # this system does not report what connections have sent either
+        return 0  # such a system reports no per-connection byte counts either
 
 
 @cache

@@ -1,4 +1,4 @@
-"""The IP addresses on which a port listens: `localhost` may be 127.0.0.1, ::1 or both, and a machine may lack one."""
+"""Chooses the IP addresses to bind: `localhost` may be 127.0.0.1, ::1 or both, and a machine may lack one."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ T = TypeVar("T")
 
 
 def hosts_of(address: Address, resolve: Resolve) -> list[str]:
-    """Return the IP addresses of the host of a port that is to be opened, those of IPv4 first.
+    """Return the IP addresses to bind for an address, IPv4 first.
 
     Raises:
-        CannotListen: the host has a name that does not resolve.
+        CannotListen: the host name does not resolve.
     """
     hosts = [address.host] if address.is_literal else resolve(address.host)
     if not hosts:
@@ -25,15 +25,10 @@ def hosts_of(address: Address, resolve: Resolve) -> list[str]:
 
 
 def open_one(address: Address, resolve: Resolve, open: Callable[[str], T]) -> T:
-    """Open a port on the first IP address of its host that works.
-
-    Args:
-        address: of the port.
-        resolve: resolves names.
-        open: opens the port on an IP address, and returns it.
+    """Call `open` with each of the host's IP addresses, and return the first result that succeeds.
 
     Raises:
-        CannotListen: another program listens there, or this machine does not have the address.
+        CannotListen: the port is in use, or the address is not local.
     """
     problems = []
     for host in hosts_of(address, resolve):

@@ -1,4 +1,4 @@
-"""A channel: the connection to one peer for one kind of frames, over any route that works."""
+"""A channel: the connection to one peer for one kind of traffic, over any route that works."""
 
 from __future__ import annotations
 
@@ -10,29 +10,26 @@ from actors.runtime.loop import GEVENT, Loop
 from .address import Address, Resolve
 from .connection import Connection, Route
 
-FIRST_PATIENCE_S = 1.0  # time for a route to connect before the next one is tried; doubles each time
+FIRST_PATIENCE_S = 1.0  # connect timeout before the next route is tried; doubles each time
 MAX_PATIENCE_S = 8.0
-LOOK_AGAIN_S = 30.0  # interval of lookups for a connected peer, since its address may belong to another host by now
+LOOK_AGAIN_S = 30.0  # interval between DNS lookups while connected, since the address may be reassigned
 
 
 class Channel:
     """Keeps one connection to a peer. A coroutine resolves names and chooses the route, so senders never wait.
 
-    The name is resolved again whenever the connection is lost or cannot be made, and from time to time while it is up:
-    a restarted pod has a new address.
+    The name is resolved again whenever the connection is lost or fails, and periodically while it is up, because a
+    restarted pod has a new address.
 
-    If there are several routes, for several IP addresses or keys, each is tried in turn.
+    Several IP addresses or keys give several routes, which are tried round robin.
 
     Args:
-        address: of the peer.
-        resolve: resolves names.
-        server_keys: returns the keys that the peer may have; only None without CURVE.
-        connect: opens a connection over a route. The connection calls the given function when it is up or down.
-        loop: the event loop.
-        on_connected: called when the channel is connected, the first time or again.
+        server_keys: returns the keys that the peer may have; `[None]` without CURVE.
+        connect: opens a connection over a route. The connection calls the given function when it goes up or down.
+        on_connected: called on every connect and reconnect.
 
     Attributes:
-        unresolved: the host name if it has no IP address, as last looked up for a new connection.
+        unresolved: the host name, if the last lookup for a new connection failed.
     """
 
     def __init__(
@@ -63,16 +60,16 @@ class Channel:
 
     @property
     def carries_bulk(self) -> bool:
-        """Whether large frames are on their way, so that small ones may come late."""
+        """Whether large frames are in flight, which may delay small ones."""
         return self._connection is not None and self._connection.carries_bulk
 
     @property
     def sends_bulk(self) -> bool:
-        """Whether a large frame is still on its way to the peer."""
+        """Whether a large frame is still in flight to the peer."""
         return self._connection is not None and self._connection.sends_bulk
 
     def reconsider(self) -> None:
-        """Check the route again after a change of keys."""
+        """Recheck the route after the keys have changed."""
         self._changed.set()
 
     def send(self, frame: bytes) -> bool:
@@ -83,8 +80,8 @@ class Channel:
         return True
 
     def close(self, linger_ms: int = 0) -> None:
-        """Close the connection for good; see `Connection.close`."""
-        self._closed = True  # the coroutine may be scheduled already, and would run before it can be stopped
+        """Close the channel permanently; see `Connection.close`."""
+        self._closed = True  # the coroutine may already be scheduled, and would run before it is stopped
         self._stop()
         self._hang_up(linger_ms)
 
@@ -103,9 +100,9 @@ class Channel:
             if self._connection is None or patience_s:
                 await self._try_next()
             patience_s = min((2 * patience_s) or FIRST_PATIENCE_S, MAX_PATIENCE_S)
-            # Those who have lost the same peer must not all try again at once.
+            # Jitter, so that everyone who lost the same peer does not retry at once.
             if not await self._loop.wait(self._changed, patience_s * uniform(1.0, 1.5)):
-                await self._loop.sleep(0)  # in a busy process the news that it is connected may still be unread
+                await self._loop.sleep(0)  # in a busy process the connect event may still be unread
 
     def _on_change(self) -> None:
         self._changed.set()
@@ -126,7 +123,7 @@ class Channel:
             return [address.endpoint]
         try:
             hosts = await self._loop.run_blocking(self._resolve, address.host)
-        except Exception as error:  # it must not end the coroutine, which tries again
+        except Exception as error:  # the coroutine must survive and retry
             self._loop.report(error)
             return []
         return [Address(host, address.port).endpoint for host in hosts]
@@ -139,8 +136,8 @@ class Channel:
     async def _try_next(self) -> None:
         """Open the next route, or the same one again: after some errors ZeroMQ does not retry by itself.
 
-        But if there is only one, and a busy peer has begun to answer, a new connection would have to queue again, and
-        cost the peer another handshake. ZeroMQ itself gives up a peer that never completes it.
+        The exception is a single route whose handshake has begun. A new connection to a busy peer would queue again and
+        cost it another handshake. ZeroMQ times out a handshake that never completes.
         """
         routes = await self._routes()
         if self._closed or self.connected or not routes:

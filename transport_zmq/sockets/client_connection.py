@@ -1,4 +1,4 @@
-"""A connection of a client to a node: a DEALER socket, which also receives the answers."""
+"""A client's connection to a node: a DEALER socket that sends requests and receives answers."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from .network import Network
 from .watcher import FEW, NOBLOCK, UNBOUNDED
 
 ANSWER_BYTES = 64 * 1024 * 1024  # maximum size of an answer; nodes are trusted, up to a point
-TURN_ANSWERS = 64  # frames to read before others have their turn
-QUEUE_BYTES = 256 * 1024 * 1024  # never reached: the session and the limits of the node keep requests far below
+TURN_ANSWERS = 64  # frames to read before yielding to the event loop
+QUEUE_BYTES = 256 * 1024 * 1024  # never reached: the session window and the node's limits keep requests far below it
 SILENCE_MS = 2000  # shorter than `connection.SILENCE_MS`: a user is waiting, and another node may answer sooner
 HEARTBEAT_MS = 900  # often enough for the watchdog; a node may have thousands of idle clients
 HUNG_UP = (errno.EPIPE, errno.ECONNRESET)
-BREAKS = 3  # after this many interrupted handshakes in a row, the keys must be wrong
+BREAKS = 3  # this many aborted handshakes in a row mean that the keys are wrong
 
 
 class ClientConnection(Connection):
@@ -28,13 +28,13 @@ class ClientConnection(Connection):
 
     Args:
         network, route, on_change: as for `Connection`.
-        on_answer: called with each received frame; must neither wait nor raise.
+        on_answer: called with each received frame; must not block or raise.
         on_close: called when the connection is closed.
         on_refusal: called with the reason if the node refuses this client.
     """
 
     KIND = zmq.DEALER
-    # Not `REFUSED`: those reports would pile up while the program does not call the client.
+    # Not `REFUSED`: those events would pile up while the application is not calling the client.
     EVENTS = OPENED | CONNECTED | DISCONNECTED | NOT_ADMITTED | MISUNDERSTOOD | BROKEN_OFF
 
     def __init__(
@@ -56,20 +56,18 @@ class ClientConnection(Connection):
         self._watcher.start()
 
     def send(self, frame: bytes) -> None:
-        """Send a frame, or drop and count it."""
         super().send(frame)
         self._watcher.look_again()
 
     def close(self, linger_ms: int = 0) -> None:
-        """Close the connection at once; queued frames are lost."""
         super().close(linger_ms)
         self._on_close()
 
     def _prepare(self) -> None:
         for option, value in (
-            (zmq.RCVHWM, UNBOUNDED),  # the number of requests limits the answers
+            (zmq.RCVHWM, UNBOUNDED),  # bounded by the number of requests
             (zmq.MAXMSGSIZE, ANSWER_BYTES),
-            (zmq.RECONNECT_IVL_MAX, 0),  # no growing pauses: a user is waiting
+            (zmq.RECONNECT_IVL_MAX, 0),  # no backoff: a user is waiting
         ):
             self._socket.set(option, value)
 
@@ -88,8 +86,8 @@ class ClientConnection(Connection):
             self._on_refusal(NotAdmitted.key(node, self._key))
         elif event == MISUNDERSTOOD and value == zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH:
             self._on_refusal(NotAdmitted.no_keys(node) if self._key is None else NotAdmitted.plain(node))
-        elif self._key is not None and value in HUNG_UP:  # a timeout, in contrast, says nothing about keys
-            self._breaks += 1  # a node with an unexpected key cannot say so, and hangs up
+        elif self._key is not None and value in HUNG_UP:  # a timeout would say nothing about keys
+            self._breaks += 1  # a node with an unexpected key cannot report that, and hangs up
             if self._breaks >= BREAKS:
                 self._on_refusal(NotAdmitted.server_key(node))
 

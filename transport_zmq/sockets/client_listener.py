@@ -1,4 +1,4 @@
-"""The socket of the client port: a ROUTER, which has a name for each connection, and can answer on it."""
+"""The client port's socket: a ROUTER, which can reply on each connection by its routing id."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class ClientListener(Listener):
 
     Args:
         network, address, frame_bytes, connections: as for `Listener`.
-        on_request: called with the name of a connection and a frame; must neither wait nor raise.
+        on_request: called with a connection's routing id and a frame; must not block or raise.
     """
 
     def __init__(
@@ -37,7 +37,7 @@ class ClientListener(Listener):
         on_request: Callable[[bytes, zmq.Frame], None],
     ) -> None:
         self._on_request = on_request
-        self._name = b""  # of the connection whose message is being read
+        self._name = b""  # routing id of the message being read
         super().__init__(
             network,
             address,
@@ -68,7 +68,7 @@ class ClientListener(Listener):
         self._socket.set(zmq.ROUTER_MANDATORY, 1)  # report frames that cannot be sent, instead of dropping them
 
     def _take_one(self) -> int:
-        # Read part by part: a message may have any number of parts, though only one should follow the name.
+        # Read part by part: a message may have any number of parts, though only one should follow the routing id.
         if not self._in_parts:
             self._name = self._socket.recv(NOBLOCK)
         return super()._take_one()

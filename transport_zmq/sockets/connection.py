@@ -1,8 +1,8 @@
 """One outgoing connection: a PUSH socket, and a queue of frames.
 
-Frames may be lost, so none are kept for a peer that is not connected, and sending never blocks. ZeroMQ itself queues
-only a few frames. The rest waits here, with a limit in bytes. A limit in frames would be useless, since one frame may
-be an empty heartbeat, and another one an entry of megabytes.
+Frames may be lost, so none are kept for a disconnected peer, and sending never blocks. ZeroMQ queues only a few frames;
+the rest wait here, under a limit in bytes. A limit in frames would be useless, since a frame may be an empty heartbeat
+or an entry of megabytes.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from .watcher import NOBLOCK, UNBOUNDED, Watcher
 
 ZEROMQ_FRAMES = 16  # frames that ZeroMQ may queue for a connection
 RECONNECT_MS = 100
-MAX_RECONNECT_MS = 2000  # the pause between attempts doubles up to this
+MAX_RECONNECT_MS = 2000  # the reconnect backoff doubles up to this
 HEARTBEAT_MS = 2000  # often enough for the watchdog; each heartbeat and its answer wake both ends
 ANSWER_BYTES = 4096  # enough for handshakes and heartbeats; nothing else is received
-SILENCE_MS = 5000  # a connection on which nothing moves for this long is dead
+SILENCE_MS = 5000  # a connection that makes no progress for this long is dead
 
 
 class Route(NamedTuple):
@@ -34,7 +34,7 @@ class Route(NamedTuple):
 
     Attributes:
         address: as configured.
-        endpoint: the same for ZeroMQ, with an IP address.
+        endpoint: the ZeroMQ endpoint, with an IP address.
         server_key: the public key that the peer must have; None without CURVE.
     """
 
@@ -47,18 +47,15 @@ class Connection:
     """Keeps one route connected until it is closed.
 
     Args:
-        network: of this node.
-        route: to the peer.
         queue_bytes: maximum size of the queue; a single frame may exceed it.
-        on_change: called when the connection is up or down.
+        on_change: called when the connection goes up or down.
         heartbeat_ms: interval of heartbeats; 0 for `HEARTBEAT_MS`.
-        silence_ms: end a connection on which nothing moves for this long; 0 for `SILENCE_MS`.
-        on_refused: called when the peer's host has refused an attempt to connect.
+        silence_ms: close the connection after this long without progress; 0 for `SILENCE_MS`.
+        on_refused: called when the peer's host refuses a connection attempt.
 
     Attributes:
-        route: see above.
         connected: whether frames can be sent.
-        is_opening: whether the other end has taken the connection, and the handshake is under way.
+        is_opening: whether TCP is connected and the handshake is in progress.
     """
 
     KIND = zmq.PUSH
@@ -98,7 +95,7 @@ class Connection:
             (zmq.HANDSHAKE_IVL, SILENCE_MS),
             (zmq.HEARTBEAT_IVL, heartbeat_ms),
             (zmq.HEARTBEAT_TIMEOUT, unanswered_ms(silence_ms)),
-            (zmq.TCP_MAXRT, 2 * silence_ms),  # for sandboxes in which the watchdog learns nothing
+            (zmq.TCP_MAXRT, 2 * silence_ms),  # for sandboxes that give the watchdog no TCP statistics
         ):
             socket.set(option, value)
         self._prepare()
@@ -112,12 +109,12 @@ class Connection:
 
     @property
     def carries_bulk(self) -> bool:
-        """Whether large frames are on their way here or there."""
+        """Whether large frames are in flight in either direction."""
         return self._watchdog.carries_bulk
 
     @property
     def sends_bulk(self) -> bool:
-        """Whether a large frame is still on its way to the peer."""
+        """Whether a large frame is still in flight to the peer."""
         return bool(self._queue) or (self.connected and self._watchdog.sends_bulk)
 
     def send(self, frame: bytes) -> None:
@@ -131,11 +128,10 @@ class Connection:
             self._watch_for_room(True)
 
     def close(self, linger_ms: int = 0) -> None:
-        """Close the connection at once; queued frames are lost.
+        """Close the connection immediately; queued frames are lost.
 
         Args:
-            linger_ms: for this time ZeroMQ may go on sending its own queue, in milliseconds; `Network.end` waits for
-                it.
+            linger_ms: how long ZeroMQ may keep sending its own queue; `Network.end` waits for it.
         """
         self._watcher.stop()
         self._watchdog.stop()
@@ -144,10 +140,10 @@ class Connection:
         self._forget()
 
     def _prepare(self) -> None:
-        """Set more options for the kind of this socket."""
+        """Hook for subclasses to set more socket options."""
 
     def _on_ready(self) -> bool:
-        """Use the socket, which is ready; return whether there may be more to do."""
+        """Service the ready socket; return whether there may be more to do."""
         self._flush()
         return True
 

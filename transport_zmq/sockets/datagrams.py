@@ -10,24 +10,22 @@ from actors.runtime.loop import GEVENT, Loop, Stop
 from .address import Address, Resolve
 from .binding import open_one
 
-TURN_DATAGRAMS = 64  # read at most this many before others have their turn
+TURN_DATAGRAMS = 64  # datagrams to read before yielding to the event loop
 MOST_BYTES = 65_535  # no datagram is longer
 
 
 class DatagramPort:
-    """Sends datagrams, and receives those of everybody.
+    """Sends datagrams, and receives them from any sender.
 
     Args:
-        address: to listen on; port 0 picks a free port.
-        resolve: resolves names.
-        on_datagram: called with each datagram and the IP address and port that it comes from; must not wait.
-        loop: the event loop.
+        address: the address to bind; port 0 picks a free port.
+        on_datagram: called with each datagram and its source address; must not block.
 
     Raises:
-        CannotListen: another program listens there, or this machine does not have the address.
+        CannotListen: the port is in use, or the address is not local.
 
     Attributes:
-        address: on which it listens, with the chosen port.
+        address: the bound address, with the actual port.
     """
 
     def __init__(
@@ -44,15 +42,14 @@ class DatagramPort:
         self._unwatch: Stop = loop.watch(self._socket.fileno(), self._take)
 
     def send(self, datagram: bytes, place: Address) -> bool:
-        """Send a datagram to an IP address and port; return whether this machine has taken it."""
+        """Send a datagram to an IP address and port; return whether the kernel accepted it."""
         try:
             self._socket.sendto(datagram, place)
-        except OSError:  # no room, no route, or an IP address of the other version: as if it got lost
+        except OSError:  # buffer full, no route or wrong IP version: treat it as packet loss
             return False
         return True
 
     def close(self) -> None:
-        """Close the port."""
         self._unwatch()
         self._socket.close()
 
@@ -60,7 +57,7 @@ class DatagramPort:
         for _ in range(TURN_DATAGRAMS):
             try:
                 datagram, source = self._socket.recvfrom(MOST_BYTES)
-            except OSError:  # there is none, or the system reports that an earlier one did not arrive
+            except OSError:  # nothing to read, or an earlier datagram was undeliverable
                 return
             try:
                 self._on_datagram(datagram, Address(source[0], source[1]))
@@ -75,7 +72,7 @@ def _bound(host: str, port: int) -> socket.socket:
     bound = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
         if family == socket.AF_INET6:
-            bound.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # else sources look unlike others
+            bound.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # no IPv4-mapped source addresses
         bound.bind((host, port))
     except OSError:
         bound.close()

@@ -1,4 +1,4 @@
-"""A timer of gevent's loop for work that comes regularly, but for which an idle process need not wake."""
+"""A gevent timer for periodic work that need not wake an idle process on time."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from gevent import get_hub
 
 
 class DeferrableTimer:
-    """Calls a function again and again.
+    """Calls a function periodically.
 
     Args:
-        least_s: seconds between two calls, at least; it makes no call while the loop sleeps.
-        most_s: but it wakes a loop that has slept for so long.
-        on_time: the function; must neither wait nor raise.
+        least_s: the minimum interval between calls. It does not wake a sleeping loop.
+        most_s: the longest that the loop may sleep before the timer wakes it.
+        on_time: the callback; must not block or raise.
     """
 
     def __init__(self, least_s: float, most_s: float, on_time: Callable[[], None]) -> None:
@@ -37,7 +37,7 @@ class DeferrableTimer:
             self._timer.start(self._look, update=True)
 
     def stop(self) -> None:
-        """Stop the timer; harmless if it is not running."""
+        """Stop the timer if it is running."""
         if self._watcher is not None:
             for watcher in (self._watcher, self._timer):
                 watcher.stop()

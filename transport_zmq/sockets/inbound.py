@@ -1,13 +1,13 @@
-"""The incoming TCP connections of a port: limits on their number, and on the memory that each may use.
+"""Limits on a port's incoming TCP connections: their number, and the memory that each may use.
 
-ZeroMQ reports which connections come and go, and on which descriptor a frame has arrived. But it has three gaps. It
-limits the size of one part of a message, but not the number of parts, and holds all of them until the last one has
-arrived. It accepts connections until the process has no descriptors left, and then retries in a busy loop. And it keeps
-connections whose key is no longer allowed. This module fills these gaps with means of the operating system: it reads
-how many bytes a connection has received, and shuts connections down.
+ZeroMQ reports connects and disconnects, and the descriptor on which each frame arrived, but it has three gaps. It
+limits the size of a message part but not the number of parts, and buffers them all until the last arrives. It accepts
+connections until the process runs out of descriptors, and then retries in a busy loop. And it keeps connections whose
+key has been revoked. This module closes the gaps through the kernel: it reads how many bytes a connection has received,
+and shuts connections down.
 
-A descriptor may belong to another connection by the time it is used here. So the address of the other end is compared
-first. At worst, another client has to reconnect.
+A descriptor may have been reused by the time it is handled here, so the remote address is compared first. At worst,
+another client has to reconnect.
 """
 
 from __future__ import annotations
@@ -30,36 +30,36 @@ from .allocated import Growth
 from .deferrable_timer import DeferrableTimer
 from .security import user_of
 
-LOOK_S = 0.1  # interval of checks for unfinished messages
+LOOK_S = 0.1  # interval between checks for unfinished messages
 ASLEEP_S = 0.25  # the same while the event loop sleeps
-IDLE_LOOK_S = 1.0  # and while this process does so little that
-LITTLE_S = 0.005  # it has used less processor time: ZeroMQ reads some ten megabytes in it at most
-SHARE = 10  # a check that takes long waits until the process has worked for so many times as long
-LOOK_CONNECTIONS = 200  # connections per check, in turn: this takes some milliseconds
-PATIENT_LOOKS = 10  # checks for which a connection may exceed its limit while whole messages wait to be read
-HEARTBEAT_BYTES_S = 200  # more than the heartbeats of a second, also encrypted ones
-BACKLOG_BYTES = 16 * 1024 * 1024  # of whole messages that wait; honest clients and members send far less at a time
+IDLE_LOOK_S = 1.0  # the same while the process uses less CPU time than `LITTLE_S`
+LITTLE_S = 0.005  # CPU time in which ZeroMQ reads some ten megabytes at most
+SHARE = 10  # after a slow check, wait until the process has used this many times as much CPU time
+LOOK_CONNECTIONS = 200  # connections per check, round robin; takes a few milliseconds
+PATIENT_LOOKS = 10  # checks that a connection may stay over its limit while complete messages are queued
+HEARTBEAT_BYTES_S = 200  # upper bound on heartbeat traffic per second, even encrypted
+BACKLOG_BYTES = 16 * 1024 * 1024  # of queued complete messages; honest clients and members send far less
 FEW_BYTES = 1024 * 1024  # of unfinished messages on all connections; less is never a problem
-HELD_BYTES = 256 * 1024 * 1024  # for unfinished messages on all connections: four times the limit of pending requests
-PLAIN_BYTES = 2  # that ZeroMQ adds to a small frame
+HELD_BYTES = 256 * 1024 * 1024  # limit on all unfinished messages: four times that on pending requests
+PLAIN_BYTES = 2  # ZeroMQ's overhead on a small frame
 CURVE_BYTES = 35  # the same with CURVE
-LONG_BYTES = 7  # added besides to a frame longer than `SHORT_BYTES`
+LONG_BYTES = 7  # extra overhead on a frame longer than `SHORT_BYTES`
 SHORT_BYTES = 255 - CURVE_BYTES
 SPARE_BYTES = 256 * 1024  # for handshakes, heartbeats, and the overhead of encryption
-SHARE_OF_FILES = 3  # a port may use a third of the descriptors, since there are two ports, and a disk
+SHARE_OF_FILES = 3  # a port may use a third of the file descriptors: there are two ports and a disk
 
 
 class InboundConnection:
-    """One connection.
+    """The state of one incoming connection.
 
     Attributes:
-        source: address and port of the other end.
-        key: the public key of the other end; None until a frame has arrived, empty without CURVE.
-        has_brought: whether a whole message has arrived since the last check.
-        bytes: received by then.
-        looked_s: when that was.
+        source: the remote address and port.
+        key: the remote public key; None until a frame has arrived, empty without CURVE.
+        has_brought: whether a complete message has arrived since the last check.
+        bytes: bytes received up to that check.
+        looked_s: the time of that check.
         looks: number of checks at which it has exceeded its limit.
-        taken: size on the wire of all its messages that were read.
+        taken: wire size of all the messages read from it.
         unfinished: size of an unfinished message at the last check.
     """
 
@@ -80,11 +80,11 @@ class Inbound:
     """The incoming connections of one socket.
 
     Args:
-        statistics: count connections that are cut off, by reason.
-        connections: maximum number; lower if the process may not open enough files. At the limit, the connection that
-            has been silent for longest is cut off, or the newest one if all have sent something.
+        statistics: counts closed connections, by reason.
+        connections: the maximum number; lowered if the open file limit requires it. At the limit, the oldest connection
+            that has sent nothing is closed, or the newest one if all have sent something.
         message_bytes: maximum size of an unfinished message with all its parts.
-        some_wait: returns whether whole messages wait to be read.
+        some_wait: returns whether complete messages are waiting to be read.
         encrypted: whether CURVE adds to the size of frames.
         silence_ms: a connection that sends nothing for this long, not even heartbeats, is closed.
     """
@@ -110,18 +110,18 @@ class Inbound:
         self._unfinished = 0  # bytes of unfinished messages on all connections
         self._growth = Growth(statistics)
         self._looked_s = 0.0  # when connections were last checked
-        self._due_s = 0.0  # the processor time of this process at which the next check is due
+        self._due_s = 0.0  # the process CPU time at which the next check is due
         self._timer = DeferrableTimer(LOOK_S, max(LOOK_S, ASLEEP_S), self._look)
 
     def __len__(self) -> int:
         return len(self._connections)
 
     def accept(self, descriptor: int) -> None:
-        """Add a new connection; if there are too many, cut one off."""
+        """Add a new connection; if there are too many, close one."""
         source = tcp.peer_of(descriptor)
         known = self._connections.get(descriptor)
         if source is None or (known is not None and known.source == source):
-            return  # it has disconnected, or its first frame was read before ZeroMQ's report
+            return  # it has disconnected, or its first frame was read before the accept event
         self.forget(descriptor)
         self._connections[descriptor] = InboundConnection(source)
         self._silent[descriptor] = None
@@ -153,7 +153,7 @@ class Inbound:
                 self._silent.pop(descriptor, None)
 
     def refuse_parts(self, frame: zmq.Frame) -> None:
-        """Cut off the connection that has sent a message of several parts; no member or client sends one."""
+        """Close a connection that sent a multipart message, which no member or client does."""
         descriptor = descriptor_of(frame)
         if descriptor in self._connections:
             self._cut(descriptor, PARTS, "")
@@ -166,11 +166,7 @@ class Inbound:
             self._cut(descriptor, reason, detail)
 
     def keys_changed(self, is_good: Callable[[str], bool]) -> None:
-        """Cut off connections whose key is no longer allowed, and silent ones, which have to authenticate again.
-
-        Args:
-            is_good: returns whether a public key is allowed.
-        """
+        """Close connections whose key fails `is_good`, and silent ones, which must authenticate again."""
         for descriptor, connection in list(self._connections.items()):
             if connection.key is None:
                 self._end(descriptor)
@@ -184,7 +180,7 @@ class Inbound:
         self._silent.clear()
 
     def _look(self) -> None:
-        """Cut off connections that send a message without end, or faster than it can be read."""
+        """Close connections that send an endless message, or send faster than this process reads."""
         now_s, begun_s = time.monotonic(), time.process_time()
         if begun_s < self._due_s and now_s - self._looked_s < IDLE_LOOK_S:
             return
@@ -196,11 +192,11 @@ class Inbound:
             if progress is None:
                 continue
             if progress.silent_ms > self._silence_ms:
-                self._end(descriptor)  # its process hangs; if its network has failed, the system closes the connection
+                self._end(descriptor)  # its process hangs; the kernel handles network failures
                 continue
             sent = progress.read_bytes
             if none_waits:
-                connection.taken = sent  # start again, without the heartbeats so far
+                connection.taken = sent  # reset, discounting past heartbeats
             # Heartbeats are not part of an unfinished message.
             heartbeats = int(HEARTBEAT_BYTES_S * (now_s - connection.looked_s))
             connection.bytes = min(sent, connection.bytes + heartbeats)
@@ -223,7 +219,7 @@ class Inbound:
             self._timer.stop()
 
     def _look_at_all(self) -> None:
-        """If unfinished messages make this process use too much memory, cut off the connections with the largest."""
+        """If unfinished messages use too much memory, close the connections that have the largest ones."""
         if self._unfinished < FEW_BYTES:
             self._growth.restart()
         elif (grown := self._growth.unexplained_bytes()) > HELD_BYTES:
@@ -247,7 +243,7 @@ class Inbound:
 
 
 def descriptor_of(frame: zmq.Frame) -> int:
-    """Return the descriptor on which a frame has arrived; -1 if unknown: old protocols do not report it."""
+    """Return the descriptor on which a frame arrived, or -1: old ZMTP versions do not report it."""
     try:
         return int(frame.get(zmq.SRCFD))
     except zmq.ZMQError:

@@ -1,4 +1,4 @@
-"""A port of a node: the one socket to which all senders connect."""
+"""A node's port: the one socket to which all senders connect."""
 
 from __future__ import annotations
 
@@ -19,33 +19,32 @@ from .network import Network
 from .watchdog import unanswered_ms
 from .watcher import FEW, NOBLOCK, UNBOUNDED, Watcher
 
-TURN_FRAMES = 64  # read at most this many frames, or bytes, or for this time, before others have their turn
+TURN_FRAMES = 64  # limits on frames, bytes and time before reading yields to the event loop
 TURN_BYTES = 4 * 1024 * 1024
 TURN_S = 0.01
-HANDSHAKE_MS = 5000  # a connection without a completed handshake is cut off after this time
-SILENCE_MS = 10_000  # a connection from which nothing comes for this long, or on which nothing arrives, is dead
-BACKLOG = 4096  # new connections that wait to be accepted; the system may allow fewer
+HANDSHAKE_MS = 5000  # a connection that has not completed its handshake by then is closed
+SILENCE_MS = 10_000  # a connection that sends or acknowledges nothing for this long is dead
+BACKLOG = 4096  # the listen backlog; the kernel may lower it
 
 
 class Listener:
-    """Receives frames from everyone who may connect.
+    """Receives frames from all authorized connections.
 
     Args:
-        network: of this node.
-        address: to listen on; port 0 picks a free port.
-        role: that the keys of connections must have, with CURVE.
+        address: the address to bind; port 0 picks a free port.
+        role: the role that a connection's key must have, with CURVE.
         frame_bytes: maximum size of a valid frame. Frames of up to twice that size are still passed on, so that they
-            can be counted; for a larger one the connection is cut off before anything is stored. The same limit applies
-            to messages of several parts, which are never valid.
+            can be counted; a larger one closes the connection before anything is buffered. The same limit applies to
+            multipart messages, which are never valid.
         connections: maximum number of connections.
-        on_frame: called with each frame, in one greenlet; must neither wait nor raise.
-        kind: of the socket.
+        on_frame: called with each frame, in one greenlet; must not block or raise.
+        kind: the ZeroMQ socket type.
 
     Raises:
-        CannotListen: another program listens there, or this machine does not have the address.
+        CannotListen: the port is in use, or the address is not local.
 
     Attributes:
-        address: on which it listens, with the chosen port.
+        address: the bound address, with the actual port.
     """
 
     def __init__(
@@ -98,37 +97,30 @@ class Listener:
 
     @property
     def connections(self) -> int:
-        """How many connections are open."""
         return len(self._inbound)
 
     def close(self) -> None:
-        """Cut off all connections, and close the port."""
+        """Close all connections and the port."""
         self._watcher.stop()
         self._inbound.close()
         self._monitor.close()
         self._socket.close()
 
     def keys_changed(self) -> None:
-        """Cut off connections whose keys are no longer allowed here; called after `reload` of the allow-list."""
+        """Close connections whose keys are no longer allowed. Call after reloading the allow-list."""
         security = self._network.security
         if security is not None:
             self._inbound.keys_changed(lambda key: security.allow_list.allows(key, self._role))
 
     def cut(self, descriptor: int, reason: str, detail: str) -> None:
-        """Close the connection on a descriptor, if there is one.
-
-        Args:
-            descriptor: as returned by `inbound.descriptor_of`.
-            reason: one of `refusal.REASONS`.
-            detail: more about it.
-        """
+        """Close the connection on a descriptor, if any, and count it under one of `refusal.REASONS`."""
         self._inbound.cut(descriptor, reason, detail)
 
     def _prepare(self) -> None:
-        """Set more options for the kind of this socket."""
+        """Hook for subclasses to set more socket options."""
 
     def _bind(self, address: Address) -> Address:
-        """Listen on every IP address of the host that this machine has, and return the address with the chosen port."""
+        """Bind every local IP address of the host, and return the address with the actual port."""
         port, problems = address.port, []
         hosts = hosts_of(address, self._network.resolve)
         for host in hosts:
@@ -168,7 +160,7 @@ class Listener:
         return len(frame)
 
     def _is_whole(self, frame: zmq.Frame) -> bool:
-        """Return whether a frame is a whole message; if it is one of several parts, cut the sender off."""
+        """Return whether a frame is a complete message. If it is part of a multipart one, disconnect the sender."""
         begins, self._in_parts = not self._in_parts, frame.more
         self._inbound.count(frame)
         if begins and frame.more:

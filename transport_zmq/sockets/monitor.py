@@ -13,18 +13,18 @@ from actors.runtime.loop import GEVENT, Loop
 from .watcher import NOBLOCK, Watcher
 
 ACCEPTED = zmq.EVENT_ACCEPTED
-OPENED = zmq.EVENT_CONNECTED  # by TCP; the handshake follows
+OPENED = zmq.EVENT_CONNECTED  # TCP is connected; the handshake follows
 CONNECTED = zmq.EVENT_HANDSHAKE_SUCCEEDED
 DISCONNECTED = zmq.EVENT_DISCONNECTED
 REFUSED = zmq.EVENT_CLOSED  # an attempt to connect has failed
-NOT_ADMITTED = zmq.EVENT_HANDSHAKE_FAILED_AUTH  # the value is the status code of ZAP
+NOT_ADMITTED = zmq.EVENT_HANDSHAKE_FAILED_AUTH  # the value is the ZAP status code
 MISUNDERSTOOD = zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
 BROKEN_OFF = zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
 HANDSHAKE_FAILED = BROKEN_OFF | MISUNDERSTOOD
 
-TURN_REPORTS = 64  # read at most this many before others have their turn
+TURN_REPORTS = 64  # events to read before yielding to the event loop
 
-_REPORT = struct.Struct("=Hi")  # event and value; zmq.utils.monitor reads it too, and imports all of asyncio
+_REPORT = struct.Struct("=Hi")  # event and value; zmq.utils.monitor would import all of asyncio
 _numbers = count()
 
 
@@ -33,9 +33,8 @@ class Monitor:
 
     Args:
         socket: not connected or bound yet.
-        events: the wanted ones.
+        events: a mask of the events to report.
         on_event: called with each event and its value, a descriptor or a code; must not raise.
-        loop: the event loop.
     """
 
     def __init__(
@@ -46,7 +45,7 @@ class Monitor:
         name = f"inproc://monitor-{next(_numbers)}"
         socket.monitor(name, events)
         self._reports = socket.context.socket(zmq.PAIR)
-        # No limit: ZeroMQ's own thread writes the reports, and would block on a full queue.
+        # No limit: ZeroMQ's I/O thread writes the events, and would block on a full queue.
         self._reports.set(zmq.RCVHWM, 0)
         self._reports.set(zmq.LINGER, 0)
         self._reports.connect(name)
@@ -54,7 +53,7 @@ class Monitor:
         self._watcher.start()
 
     def close(self) -> None:
-        """Stop the reports; must be called before the socket is closed."""
+        """Stop monitoring. Must be called before the socket is closed."""
         self._watcher.stop()
         self._socket.disable_monitor()
         self._reports.close()

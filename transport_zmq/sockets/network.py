@@ -1,4 +1,4 @@
-"""What all ports of a node share: the context of ZeroMQ, the keys and the counters."""
+"""What all ports of a node share: the ZeroMQ context, the keys and the counters."""
 
 from __future__ import annotations
 
@@ -14,18 +14,11 @@ from .security import Authenticator, Security
 
 
 class Network:
-    """The access of one node to the network. Create it, and everything that uses it, in the thread of the event loop.
+    """One node's access to the network. Create it, and everything that uses it, on the event loop's thread.
 
     Args:
-        security: the keys of the node, and the allowed ones. None for no encryption and no authentication.
+        security: the node's keys and allow-list. None disables encryption and authentication.
         insecure_bind: whether other machines may reach ports without `security`.
-        resolve: resolves names.
-        loop: the event loop.
-
-    Attributes:
-        security, resolve, loop: see above.
-        context: of ZeroMQ, whose own thread transfers the data.
-        statistics: of everything on this network.
     """
 
     def __init__(
@@ -64,7 +57,7 @@ class Network:
         )
 
     def close(self) -> None:
-        """Release everything; all users of the network must be closed before."""
+        """Release everything. All users of the network must be closed first."""
         self.leave()
         self.end()
 
@@ -74,5 +67,5 @@ class Network:
             self._authenticator.close()
 
     def end(self) -> None:
-        """Wait for the end of ZeroMQ's thread, after `leave`; may be called in any thread."""
+        """Wait for ZeroMQ's I/O thread to exit. Call after `leave`, from any thread."""
         self.context.destroy(linger=0)  # `term` would wait forever for a socket that was not closed

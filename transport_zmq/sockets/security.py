@@ -1,9 +1,9 @@
-"""CurveZMQ: authentication of connections, before any of their frames are accepted.
+"""CurveZMQ: authenticates connections before any of their frames is accepted.
 
-ZeroMQ asks about each connection by ZAP (RFC 27), with a request on `inproc://zeromq.zap.01` that is answered here, on
-the loop. The domain of the request is the role that the port requires. The answer has the public key as the user id,
-which ZeroMQ attaches to each frame. So the allow-list can be checked again for every frame, and removing a key takes
-effect on open connections too.
+For each connection ZeroMQ sends a ZAP request (RFC 27) to `inproc://zeromq.zap.01`, which is answered here, on the
+event loop. The request's domain is the role that the port requires. The answer sets the public key as the user id,
+which ZeroMQ attaches to every frame. The allow-list can thus be checked per frame, so removing a key also affects open
+connections.
 """
 
 from __future__ import annotations
@@ -26,12 +26,7 @@ _REQUEST_PARTS = 7  # version, request id, domain, address, identity, mechanism,
 
 
 class Security:
-    """The keys of a node, and the allowed ones.
-
-    Args:
-        keys: of the node.
-        allow_list: of the others.
-    """
+    """A node's own keys, and the allow-list of everyone else's."""
 
     def __init__(self, keys: KeyPair, allow_list: AllowList) -> None:
         self.keys = keys
@@ -53,7 +48,7 @@ class Security:
         """Return the current permissions of the key that has sent a frame.
 
         Raises:
-            Refusal: the key does not have the role, or no longer.
+            Refusal: the key lacks the role, or has been revoked.
         """
         grant = self.allow_list.grant(user_of(frame))
         if grant is None or not grant.may_act_as(role):
@@ -62,14 +57,7 @@ class Security:
 
 
 class Authenticator:
-    """Answers the authentication requests of ZeroMQ for one context.
-
-    Args:
-        context: of ZeroMQ; it can have only one authenticator.
-        allow_list: of the accepted keys.
-        statistics: count refused connections.
-        loop: the event loop.
-    """
+    """Answers the ZAP requests of a ZeroMQ context, which can have only one authenticator."""
 
     def __init__(
         self,
@@ -87,12 +75,11 @@ class Authenticator:
         self._watcher.start()
 
     def close(self) -> None:
-        """Stop answering."""
         self._watcher.stop()
         self._socket.close()
 
     def _answer(self) -> bool:
-        # One at a time: the watcher calls again while there are more, so that a flood of connections blocks nothing.
+        # One at a time, so that a flood of connections cannot block the loop. The watcher calls again for the rest.
         try:
             request = self._socket.recv_multipart(NOBLOCK)
         except zmq.Again:
@@ -132,7 +119,7 @@ def source_of(frame: zmq.Frame) -> str:
 
 
 def _property(frame: zmq.Frame, name: str) -> str:
-    """Return a property of the connection of a frame; empty if there is none, as with old protocols."""
+    """Return a property of a frame's connection; empty if it is missing, as with old ZMTP versions."""
     try:
         return str(frame.get(name))
     except zmq.ZMQError:

@@ -1,6 +1,6 @@
-"""TCP connections of ZeroMQ, by their descriptors: what the kernel knows about them, and how to end them.
+"""Inspects and shuts down ZeroMQ's TCP connections through their file descriptors.
 
-A descriptor may belong to another connection by the time it is used here. So whoever ends one says whose it was.
+A descriptor may have been reused by the time it is handled here, so `end` also takes the expected remote address.
 """
 
 from __future__ import annotations
@@ -15,22 +15,22 @@ from typing import Any, NamedTuple, TypeVar
 
 DROPPED_BYTES = 64 * 1024 * 1024  # discarded per call; this needs no memory
 REPORTS = sys.platform == "linux"
-"""Whether this system reports how much a connection has carried, and when."""
+"""Whether this system reports traffic counters for a connection."""
 
 _INFO = struct.Struct("@52x I 64x Q Q")  # the part of `struct tcp_info` up to the received bytes; since Linux 4.1
 _BYTES = struct.Struct("@i")
-_AT_ONCE = struct.pack("@ii", 1, 0)  # linger, for no time
+_AT_ONCE = struct.pack("@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
 
 T = TypeVar("T")
 
 
 class Progress(NamedTuple):
-    """What a connection has carried.
+    """A connection's traffic counters.
 
     Attributes:
-        silent_ms: time since the last data has arrived.
-        arrived_bytes: of all that was sent; the other end has confirmed them.
-        read_bytes: that ZeroMQ has read.
+        silent_ms: time since data was last received.
+        arrived_bytes: sent bytes that the other end has acknowledged.
+        read_bytes: received bytes that ZeroMQ has read.
     """
 
     silent_ms: int
@@ -44,7 +44,7 @@ def peer_of(descriptor: int) -> Any:
 
 
 def progress_of(descriptor: int) -> Progress | None:
-    """Return what a connection has carried; None if it has ended, or the system does not report it."""
+    """Return a connection's counters; None if it is closed, or the system does not report them."""
     return _with(descriptor, _progress) if REPORTS else None
 
 
@@ -57,9 +57,8 @@ def end(descriptor: int, peer: Any, *, at_once: bool = False) -> None:
     """Shut the connection with `peer` down; ZeroMQ notices it, and closes the descriptor.
 
     Args:
-        descriptor: of the connection.
         peer: as returned by `peer_of`.
-        at_once: whether to forget what is still to be delivered. Otherwise it may arrive after a partition.
+        at_once: whether to discard unsent data, which could otherwise arrive after a partition heals.
     """
 
     def shut_down(socket: tcp.socket) -> None:
@@ -68,7 +67,7 @@ def end(descriptor: int, peer: Any, *, at_once: bool = False) -> None:
                 socket.setsockopt(tcp.SOL_SOCKET, tcp.SO_LINGER, _AT_ONCE)
             socket.shutdown(tcp.SHUT_RDWR)
             while socket.recv(DROPPED_BYTES, tcp.MSG_TRUNC | tcp.MSG_DONTWAIT):
-                pass  # otherwise ZeroMQ would still read, and hold, what the kernel has
+                pass  # drain it, or ZeroMQ would still read and buffer what the kernel holds
 
     _with(descriptor, shut_down)
 
@@ -85,7 +84,7 @@ def _ask(socket: tcp.socket, what: int) -> int:
 def _with(descriptor: int, use: Callable[[tcp.socket], T]) -> T | None:
     """Call a function with the socket of a descriptor, and return its result; None if the descriptor is closed."""
     try:
-        # Python needs the family only to make room for an address, and one of IPv4 fits, too.
+        # Python uses the family only to size the address buffer, and an IPv4 address fits too.
         socket = tcp.socket(tcp.AF_INET6, tcp.SOCK_STREAM, 0, descriptor)
     except OSError:
         return None

@@ -1,8 +1,9 @@
-"""Ends connections on which nothing moves.
+"""Closes connections that make no progress.
 
-ZeroMQ can end a connection whose heartbeats get no answer. But a heartbeat waits behind the data, so a large frame on a
-slow link would never arrive. And after a partition nothing would be sent until TCP tries again, up to two minutes
-later. So the watchdog asks the system what the connection has carried, and heartbeats only keep it talking.
+ZeroMQ can close a connection whose heartbeats go unanswered. But heartbeats queue behind data, so a large frame on a
+slow link would never get through. And without a timeout, nothing would be sent after a partition until TCP retransmits,
+up to two minutes later. So the watchdog reads the kernel's traffic counters, and heartbeats only keep the connection
+from going idle.
 """
 
 from __future__ import annotations
@@ -14,27 +15,26 @@ from actors.runtime.loop import Loop
 from . import tcp
 from .alarm import Alarm
 
-LOOKS = 4  # without any movement, until the connection is ended
-BULK_BYTES = 4096  # more than the heartbeats and small requests that may be on their way
+LOOKS = 4  # checks without progress before the connection is closed
+BULK_BYTES = 4096  # more than the heartbeats and small requests that may be in flight
 
 
 def unanswered_ms(silence_ms: int) -> int:
-    """Return for how long ZeroMQ waits for the answer to a heartbeat: for ever, where there is a watchdog."""
+    """Return ZeroMQ's heartbeat timeout: 0, meaning none, where the watchdog works."""
     return 0 if tcp.REPORTS else silence_ms
 
 
 class Watchdog:
     """Watches one connection at a time.
 
-    The other end must send something, or there must be much to send to it, of which some arrives. The system of a
-    process that hangs still confirms what it receives, so a little that arrives shows nothing.
+    Progress means that the other end sends something, or acknowledges part of a large backlog. The kernel still
+    acknowledges data for a hung process, so a few acknowledged bytes prove nothing.
 
     Args:
-        silence_ms: end the connection if nothing has moved for this long.
-        loop: the event loop.
+        silence_ms: close the connection after this long without progress.
 
     Attributes:
-        carries_bulk: whether more than heartbeats has moved recently, or is moving.
+        carries_bulk: whether more than heartbeats is in flight, or was recently.
     """
 
     def __init__(self, silence_ms: int, loop: Loop) -> None:
@@ -43,11 +43,11 @@ class Watchdog:
         self._descriptor = -1
         self._peer: Any = None
         self._last = tcp.Progress(0, 0, 0)
-        self._still = 0  # looks without any movement; a count, because this process may have been stopped meanwhile
+        self._still = 0  # checks without progress; not a time, since this process may have been suspended
 
     @property
     def sends_bulk(self) -> bool:
-        """Whether the other end has not received all that was sent, apart from heartbeats and small requests."""
+        """Whether more than heartbeats and small requests is still unacknowledged."""
         return tcp.unsent_bytes(self._descriptor) > BULK_BYTES
 
     def watch(self, descriptor: int) -> None:
@@ -58,7 +58,6 @@ class Watchdog:
             self._alarm.set()
 
     def stop(self) -> None:
-        """Stop watching."""
         self._alarm.cancel()
         self._descriptor = -1
         self.carries_bulk = False
@@ -66,12 +65,12 @@ class Watchdog:
     def _look(self) -> None:
         progress = tcp.progress_of(self._descriptor)
         if progress is None:
-            return  # it has ended, and ZeroMQ is about to report that
+            return  # it is closed, and ZeroMQ is about to report that
         last, self._last = self._last, progress
         read_bytes, arrived_bytes = progress.read_bytes - last.read_bytes, progress.arrived_bytes - last.arrived_bytes
         self.carries_bulk = read_bytes > BULK_BYTES or (arrived_bytes > 0 and self.sends_bulk)
         moves = read_bytes > 0 or self.carries_bulk
-        is_reported = progress.read_bytes > 0  # always so after a handshake, except in sandboxes such as gVisor
+        is_reported = progress.read_bytes > 0  # true after any handshake, except in sandboxes such as gVisor
         self._still = 0 if moves or not is_reported else self._still + 1
         if self._still >= LOOKS:
             tcp.end(self._descriptor, self._peer, at_once=True)

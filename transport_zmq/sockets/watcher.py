@@ -1,12 +1,11 @@
 """A ZeroMQ socket on an event loop.
 
-The descriptor of a ZeroMQ socket does not say that a message has arrived. It signals once that something may have
-changed; ZMQ_EVENTS then says what. And every call on the socket may consume that signal, so after each call ZMQ_EVENTS
-must be checked before waiting.
+A ZeroMQ socket's descriptor is edge-triggered: it signals once that something may have changed, and ZMQ_EVENTS says
+what. Any call on the socket may consume that signal, so ZMQ_EVENTS must be checked after each call, before waiting.
 
-So all sockets here are plain ones, used without blocking. Each has a watcher, which checks after every signal, and
-after every use by its owner. Messages cause no switches of greenlets: the owner reads as many as it likes, and is
-called again while there are more, after others have had their turn.
+All sockets here are therefore plain and non-blocking. Each has a watcher, which checks it after every signal and after
+every use by its owner. Messages cause no greenlet switches: the owner reads as many as it likes, and while there are
+more, it is called again after other callbacks have run.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ import zmq
 
 from actors.runtime.loop import GEVENT, Loop, Stop
 
-# As plain integers: the enumerations of pyzmq are slower than the socket calls themselves.
+# Plain integers: pyzmq's enums are slower than the socket calls themselves.
 NOBLOCK = int(zmq.NOBLOCK)
 NOBLOCK_MORE = int(zmq.NOBLOCK | zmq.SNDMORE)  # not the last part
 _EVENTS = int(zmq.EVENTS)
@@ -29,7 +28,7 @@ UNBOUNDED = 0
 """Maximum number of frames that wait to be read on any socket here: no limit.
 
 With a limit, ZeroMQ (4.3.5) stops reading a connection while its frames wait. If the other end then hangs up or sends a
-heartbeat, an assertion in ZeroMQ ends the process (libzmq issues 3937 and 4767): a member that was frozen for a while
+heartbeat, an assertion in ZeroMQ aborts the process (libzmq issues 3937 and 4767): a member that was frozen for a while
 would crash when it resumes, and every client could cause this. `inbound.Inbound` limits what may wait instead.
 """
 
@@ -38,11 +37,9 @@ class Watcher:
     """Calls a function while a socket is ready.
 
     Args:
-        socket: the socket.
-        event: to wait for, `zmq.POLLIN` or `zmq.POLLOUT`.
+        event: `zmq.POLLIN` or `zmq.POLLOUT`.
         on_ready: does some of the work, possibly none, and returns whether there may be more. It must not return False
             before the socket, or `is_still_ready`, has said so. It may stop the watcher, or close the socket.
-        loop: the event loop.
     """
 
     def __init__(
@@ -55,7 +52,7 @@ class Watcher:
         self._unwatch: Stop | None = None
         self._stop_next: Stop | None = None  # cancels the scheduled check
         self._is_unasked = False  # whether the socket has not been checked since the last signal
-        self._comes_alone = False  # whether there was only one frame at the last first check after a signal
+        self._comes_alone = False  # whether the previous signal brought only one frame
 
     def watch_for(self, event: int) -> None:
         """Wait for another event from now on."""
@@ -64,11 +61,10 @@ class Watcher:
 
     @property
     def active(self) -> bool:
-        """Whether it is watching."""
         return self._unwatch is not None
 
     def start(self) -> None:
-        """Start watching; a socket that is ready already counts too."""
+        """Start watching. A socket that is already ready triggers a call too."""
         if self._unwatch is None:
             # The descriptor signals every event by becoming readable.
             self._unwatch = self._loop.watch(int(self._socket.get(zmq.FD)), self._on_signal)
@@ -96,10 +92,10 @@ class Watcher:
 
     @property
     def is_still_ready(self) -> bool:
-        """Whether `on_ready` should go on reading; if not, it is called again when there is more.
+        """Whether `on_ready` should keep reading. If not, it is called again when there is more.
 
-        An exception for an empty socket costs as much as two or three checks. And where frames arrive one by one, the
-        socket is checked only after the first one was processed, since its sender is waiting.
+        The exception from reading an empty socket costs as much as two or three checks. When frames arrive one at a
+        time, the check is deferred until the first has been processed, because its sender is waiting.
         """
         is_first, self._is_unasked = self._is_unasked, False
         if is_first and self._comes_alone:

@@ -1,4 +1,4 @@
-"""Answers to requests as a code and a value: results, and errors that are the same on both ends.
+"""Encodes results and errors as a code and a value, so that the client raises the same error as the node.
 
 A code is never reused. A client treats an unknown code as `OutcomeUnknown`, which is always correct.
 """
@@ -93,7 +93,7 @@ ERRORS: dict[int, tuple[type[RaftError], tuple[str, ...]]] = {
 _OUTCOME_CODES = {outcome: code for code, outcome in OUTCOMES.items()}
 _ERROR_CODES = {kind: code for code, (kind, _) in ERRORS.items()}
 MAX_CHANGES = 2 * MAX_MEMBERS  # all members may be replaced at once; each change is compared with all others
-_MAX_TEXT = 1000  # characters of an error; a state machine can raise texts of any length
+_MAX_TEXT = 1000  # characters of an error message; a state machine's may be of any length
 
 
 def of_reply(number: int, reply: Reply) -> Answer:
@@ -116,16 +116,12 @@ def of_error(number: int, error: Exception) -> Answer:
 
 
 def _text(text: str) -> str:
-    """Return a text that can be encoded, whatever characters it has."""
+    """Truncate a string, and replace characters that UTF-8 cannot encode."""
     return text[:_MAX_TEXT].encode("utf-8", "replace").decode()
 
 
 def reply_in(answer: Answer) -> Reply:
-    """Return the reply to a proposal.
-
-    Raises:
-        RaftError: the answer is this error.
-    """
+    """Return the reply to a proposal, or raise the `RaftError` that the answer holds."""
     outcome = OUTCOMES.get(answer.code)
     if outcome is None:
         raise error_in(answer)
@@ -133,11 +129,7 @@ def reply_in(answer: Answer) -> Reply:
 
 
 def value_in(answer: Answer) -> Any:
-    """Return the value in an answer.
-
-    Raises:
-        RaftError: the answer is this error.
-    """
+    """Return the answer's value, or raise the `RaftError` that it holds."""
     if answer.code != DONE:
         raise error_in(answer)
     return answer.value
@@ -157,7 +149,7 @@ def error_in(answer: Answer) -> RaftError:
 
 
 def encode_changes(changes: list[Change]) -> bytes:
-    """Return changes of membership as bytes."""
+    """Encode membership changes."""
     return result_codec.encode(
         [
             (change.member, change.part, change.address, change.incarnation, change.witness, change.priority)
@@ -167,10 +159,9 @@ def encode_changes(changes: list[Change]) -> bytes:
 
 
 def decode_changes(data: bytes, budget: result_codec.Budget | None = None) -> list[Change]:
-    """Return changes of membership from bytes of any origin. The leader checks what they ask for.
+    """Decode membership changes from untrusted bytes. The leader validates what they ask for.
 
     Args:
-        data: the bytes.
         budget: limits how much is decoded; None for no limit.
 
     Raises:

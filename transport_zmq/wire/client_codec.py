@@ -1,4 +1,4 @@
-"""Requests of clients and answers of nodes, as bytes.
+"""The wire format of client requests and node answers.
 
 A frame is a header and a body:
 
@@ -8,11 +8,11 @@ A frame is a header and a body:
     cluster  8 bytes   id of the cluster, 0 while the sender does not know it
 
 The body is a sequence of small msgpack arrays, ended by a nil, for the same reasons as in `codec.py`. A request is
-(kind, number, patience in ms, argument), an answer is (number of the request, code, value); `client_answers.py` has the
-codes. Nothing is nested: a structured argument or value is encoded to bytes by `raft.machines.result_codec`.
+(kind, number, timeout in ms, argument), an answer is (request number, code, value); `client_answers.py` has the codes.
+Nothing is nested: a structured argument or value is encoded to bytes by `raft.machines.result_codec`.
 
-A client that knows its cluster names it. Addresses are reused, and a command of a session must not reach another
-cluster that has a session with the same number.
+A client that knows its cluster id sends it. Addresses are reused, and a session's command must not reach another
+cluster that has a session with the same id.
 """
 
 from __future__ import annotations
@@ -49,8 +49,8 @@ _HEAD = struct.Struct(">4sBBQ")
 HEAD_BYTES = _HEAD.size
 
 # The kinds of requests in wire version 1. A number is never reused.
-HELLO = 1  # asks who the node is, and for all that a client must know; argument: nil
-PROPOSE = 2  # argument: the command as the log will have it, see `raft.machines.session_commands`
+HELLO = 1  # asks for the node's identity and limits; argument: nil
+PROPOSE = 2  # argument: the command as stored in the log, see `raft.machines.session_commands`
 READ = 3  # linearizable; argument: the query, by `raft.machines.result_codec`
 READ_LEASE = 4
 READ_STALE = 5
@@ -58,10 +58,10 @@ STATUS = 6  # argument: nil
 CHANGE = 7  # argument: the changes, by `client_answers.encode_changes`
 TRANSFER = 8  # argument: the next leader, or nil
 WATCH = 9  # answered when something has changed, or with nil after a while; argument: as for READ
-UNWATCH = 10  # argument: the number of a WATCH that the client has given up; neither is answered
-LEAVE = 11  # argument: the session that the client has finished with; not answered, since nobody waits for it
-LOG_LEVEL = 12  # of the daemon, answered with the level in force; argument: the new one, or nil to leave it
-DUMP = 13  # answered with all that helps to debug the daemon, as JSON; argument: nil
+UNWATCH = 10  # argument: the number of the WATCH to cancel; neither is answered
+LEAVE = 11  # argument: the session to close; not answered
+LOG_LEVEL = 12  # answered with the daemon's log level; argument: the new level, or nil to keep it
+DUMP = 13  # answered with the daemon's debug dump, as JSON; argument: nil
 CONTEXT = 14  # argument: the span of the next request in the frame, see `actors.tracing.context`; not answered
 BACKUP = 15  # takes a copy of the state, answered with its description, see `server/backups.py`; argument: nil
 PIECE = 16  # the next piece of the copy that this connection has taken; argument: nil
@@ -88,18 +88,18 @@ _ARGUMENTS: dict[int, tuple[type, ...]] = {
 
 MAX_NUMBER = (1 << 63) - 1
 MAX_PATIENCE_MS = 24 * 3600 * 1000
-MAX_TEXT_BYTES = 4096  # for ids of members, and descriptions of errors
+MAX_TEXT_BYTES = 4096  # for member ids and error messages
 _VALUES = (_NOTHING, int, str, bytes)
 
 
 class Request(NamedTuple):
-    """A request of a client.
+    """A client request.
 
     Attributes:
-        kind: one of the above. In a received request also any other, which a later program may know.
+        kind: one of the constants above. A received request may have any other, from a later release.
         number: identifies the answer; unique among the pending requests of a connection.
-        patience_ms: for how long the client waits, 1 ms to a day.
-        argument: see the kinds.
+        patience_ms: the client's timeout, from 1 ms to a day.
+        argument: depends on the kind.
     """
 
     kind: int
@@ -109,15 +109,15 @@ class Request(NamedTuple):
 
     @property
     def is_known(self) -> bool:
-        """Whether this program knows the kind of the request."""
+        """Whether this release knows the request's kind."""
         return self.kind in _ARGUMENTS
 
 
 class Answer(NamedTuple):
-    """The answer of a node to a request.
+    """A node's answer to a request.
 
     Attributes:
-        number: of the request; 0 for an answer to the connection as a whole.
+        number: the request's number; 0 for an answer to the connection as a whole.
         code: the outcome.
         value: depends on the code and the request.
     """
@@ -132,10 +132,10 @@ new_row: Any = tuple.__new__
 
 
 class RowPacker:
-    """Encodes parts of bodies.
+    """Encodes the rows of a body.
 
     Attributes:
-        pack: returns a `Request`, an `Answer`, or a plain tuple with the same fields, as a part of a body.
+        pack: encodes a `Request`, an `Answer`, or a plain tuple with the same fields.
     """
 
     def __init__(self) -> None:
@@ -143,16 +143,12 @@ class RowPacker:
 
 
 def frame_of(kind: int, cluster: int, pieces: list[bytes]) -> bytes:
-    """Return a frame with these parts in its body."""
+    """Return a frame whose body consists of these encoded rows."""
     return b"".join((_HEAD.pack(MAGIC, WIRE_VERSION, kind, cluster), *pieces, END))
 
 
 def split(frame: bytes, kind: int) -> tuple[int, memoryview]:
-    """Return the cluster that a frame names, and its body.
-
-    Args:
-        frame: bytes of any origin.
-        kind: the only kind that is accepted.
+    """Return the cluster id and the body of an untrusted frame, which must be of this `kind`.
 
     Raises:
         Refusal: the frame is not acceptable. No other error is ever raised, whatever the bytes.
@@ -170,7 +166,7 @@ def split(frame: bytes, kind: int) -> tuple[int, memoryview]:
 
 
 class RowReader:
-    """Decodes bodies of any origin.
+    """Decodes untrusted bodies.
 
     Args:
         limit_bytes: maximum size of a body.
@@ -200,7 +196,7 @@ class RowReader:
             if type(patience_ms) is not int or not 1 <= patience_ms <= MAX_PATIENCE_MS:
                 raise Refusal(MALFORMED, f"the timeout of a request must be an integer from 1 to {MAX_PATIENCE_MS}")
             if kind not in _ARGUMENTS:
-                row = (kind, number, patience_ms, None)  # of a later program; the receiver rejects it
+                row = (kind, number, patience_ms, None)  # from a later release; the receiver rejects it
             elif type(argument) not in _ARGUMENTS[kind]:
                 wrong = type(argument).__name__
                 raise Refusal(MALFORMED, f"a request of kind {kind} must not have a {wrong} as its argument")
@@ -232,7 +228,7 @@ class RowReader:
         try:
             unpacker.feed(body)
             next_row = long_rows(body, unpacker).__next__ if by_field else unpacker.unpack
-            # Read no further than the nil: the beginning of an array after it would wait for the next body.
+            # Stop at the nil: a partial array after it would be completed by the next body.
             rows = list(islice(iter(next_row, None), self._limit_rows + 1))
             if len(rows) > self._limit_rows:
                 raise Refusal(TOO_MANY, f"more than {self._limit_rows}")

@@ -1,18 +1,18 @@
-"""Messages of the core as msgpack.
+"""The msgpack encoding of Raft messages.
 
 A body is a sequence of small arrays, ended by a nil. A message is one array: the number of its kind, then its fields in
 the order of `FIELDS`, without the sender, which is in the header of the frame. An `Append` has the number of its
 entries in place of the entries, and each entry follows as an array of its own. A `SnapshotChunk` has the fields of its
 snapshot in place of the snapshot.
 
-So nothing is nested, and a hostile body cannot make the reader allocate much more than was sent: msgpack reserves
-memory for an array when it reads its head, on every level again. The nil reveals a body that was cut off between two
+Nothing is nested, so a hostile body cannot make the reader allocate much more than was sent: msgpack reserves memory
+for an array on reading its header, at every nesting level. The nil reveals a body that was truncated between two
 messages.
 
 An append that goes to several peers is encoded once.
 
-This module checks only the number of the fields. `Message.problem`, in the core, checks their values before the message
-changes anything.
+This module checks only the number of fields. `Message.problem`, in the core, validates their values before the message
+has any effect.
 """
 
 from __future__ import annotations
@@ -58,8 +58,8 @@ from .limits import Limits
 from .rows import END as END
 from .rows import KEPT_BYTES, MAX_ARRAY_LENGTH, long_rows, may_nest
 
-# The numbers of all versions. A number is never reused, and a new one needs a new version: a program that does not know
-# a number drops the whole frame.
+# The message numbers of all wire versions. A number is never reused, and a new one needs a new wire version, because a
+# release that does not know a number drops the whole frame.
 KINDS: dict[int, type[Any]] = {
     1: PreVoteRequest,
     2: PreVoteReply,
@@ -101,9 +101,9 @@ _LENGTHS[_NUMBERS[SnapshotChunk]] += len(Snapshot.FIELDS) - 1
 
 
 class MessagePacker:
-    """Encodes the messages of one turn.
+    """Encodes the messages of one batch.
 
-    Followers that have the same log get the same `Append` object. Its bytes are kept until the end of the turn.
+    Followers with the same log get the same `Append` object, so its bytes are cached until the batch ends.
     """
 
     def __init__(self) -> None:
@@ -112,7 +112,7 @@ class MessagePacker:
         self._appends: dict[int, tuple[bytes, int]] = {}  # by `id`, which is unique while the message lives
 
     def forget(self) -> None:
-        """Forget the appends at the end of the turn, since they may be freed after it."""
+        """Clear the cache at the end of a batch, after which the messages may be freed and their ids reused."""
         self._appends.clear()
 
     def pack(self, message: Message) -> tuple[bytes, int]:
@@ -127,7 +127,7 @@ class MessagePacker:
             if packed is None:
                 *before, entries = fields
                 head = self._pack((_NUMBERS[Append], *before, len(entries)))
-                # One call for all entries: without its own head, an array is the sequence of its elements.
+                # One call for all entries: without its header, an array is just the sequence of its elements.
                 rows = self._pack([(e.index, e.term, e.kind, e.data, e.stamp_ms) for e in entries])
                 begin = len(self._packer.pack_array_header(len(entries)))
                 packed = b"".join((head, memoryview(rows)[begin:])), 1 + len(entries)
@@ -141,22 +141,14 @@ class MessagePacker:
 
 
 class MessageUnpacker:
-    """Decodes messages from bytes of any origin.
-
-    Args:
-        limits: of the size of a body.
-    """
+    """Decodes messages from untrusted bytes."""
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
         self._unpacker = self._fresh()
 
     def unpack(self, body: bytes | memoryview, header: Header) -> list[Message]:
-        """Return all messages of a body.
-
-        Args:
-            body: the frame without its header.
-            header: names the sender.
+        """Return all messages in a body. The header supplies their sender.
 
         Raises:
             Refusal: any part of it is malformed. No other error is ever raised, whatever the bytes.

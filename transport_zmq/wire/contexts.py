@@ -1,8 +1,8 @@
-"""Frames by which members pass on the contexts of traces. No member needs them, and any may be lost.
+"""Frames that carry trace contexts between members. They are optional, and may be lost.
 
-A member that traces asks each of the others for them, with a frame that says nothing: it has no messages, no address
-and no incarnation. Only whoever was asked sends a frame of the kind `CONTEXTS`, before the entries that it is about. So
-programs that do not know this kind never get such a frame, and take the question for a greeting.
+A tracing member asks its peers for contexts with an empty frame: no messages, no address, no incarnation. Only a peer
+that was asked sends `CONTEXTS` frames, each ahead of the entries that it describes. Releases that do not know this kind
+therefore never receive one, and treat the request as a greeting.
 
 The body is a sequence of rows of equal size, big-endian:
 
@@ -48,7 +48,7 @@ def frame_of(member: str, receiver: str, cluster: int, rows: Iterable[Traced]) -
 
 
 def contexts_in(body: memoryview) -> list[Traced]:
-    """Return the contexts in a body of any origin.
+    """Decode the contexts in an untrusted body.
 
     Raises:
         Refusal: it is malformed. No other error is ever raised, whatever the bytes.

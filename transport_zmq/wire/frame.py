@@ -1,18 +1,18 @@
-"""Frames: what one member sends to another at a time, a header and a body.
+"""Frames, the unit that one member sends to another: a header and a body.
 
     magic    4 bytes   b"QUOR"
     version  1 byte    of everything after it
     kind     1 byte    of the body
     cluster  8 bytes   id of the sender's cluster, 0 while it does not know it
     incarnation 8      of the sender's storage, 0 for none
-    lengths  3 x 2     of the three texts that follow, in bytes
+    lengths  3 x 2     of the three strings that follow, in bytes
     sender             id of the member that sends it
     receiver           id of the member that it is meant for
-    address            where the sender can be reached, empty if it does not say; from version 3 on followed by a blank
+    address            where the sender can be reached, empty if not advertised; from version 3 on followed by a space
                        and its client address, `host:port`, or `:port` if the host is the same
 
-All numbers are big-endian. The receiver is named because addresses are reused: a vote for another member must not count
-here. With the address, a member can answer one that is not in its configuration yet.
+All numbers are big-endian. The receiver is named because addresses are reused: a vote meant for another member must not
+count here. The address lets a member answer a sender that is not in its configuration yet.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from transport_zmq.refusal import CLUSTER, FRAME_KIND, NOT_OURS, RECEIVER, TRUNC
 from .versions import CLIENT_ADDRESSES, OLDEST, SENT_FROM
 
 MAGIC = b"QUOR"
-PEER = 1  # the kind of frame that has messages of the core
+PEER = 1  # the kind of frame that carries Raft messages
 
 _HEAD = struct.Struct(">4sBBQQHHH")
 _LENGTHS = struct.Struct(">HHH")
@@ -38,13 +38,7 @@ KEPT_HEADERS = 64  # the maximum number of members
 
 
 class Header(NamedTuple):
-    """The header of a frame.
-
-    Attributes:
-        kind: of the body.
-        cluster, incarnation, sender, receiver, address: see above.
-        client_address: of the sender; empty if it does not say.
-    """
+    """A frame's header; the module docstring describes the fields."""
 
     kind: int
     cluster: int
@@ -73,15 +67,13 @@ class Header(NamedTuple):
         return head + sender + receiver + address
 
     def check(self, kind: int, receiver: str, cluster: int) -> None:
-        """Check that a frame is meant for this member.
+        """Check that a frame is of this `kind`, and addressed to this member and cluster.
 
         Args:
-            kind: the only kind that is accepted.
-            receiver: the id of this member.
-            cluster: of this member; 0 while it does not know it, and then accepts any.
+            cluster: this member's cluster id; 0 accepts any, while the id is unknown.
 
         Raises:
-            Refusal: the frame is meant for another.
+            Refusal: the kind, receiver or cluster does not match.
         """
         if self.kind != kind:
             raise Refusal(FRAME_KIND, f"{self.kind}; this port reads only {kind}")
@@ -92,7 +84,7 @@ class Header(NamedTuple):
 
 
 def split(frame: bytes) -> tuple[Header, memoryview]:
-    """Return the header and the body of a frame of any origin.
+    """Split an untrusted frame into header and body.
 
     Raises:
         Refusal: the header is malformed. No other error is ever raised, whatever the bytes.
@@ -108,7 +100,7 @@ def split(frame: bytes) -> tuple[Header, memoryview]:
 
 @lru_cache(maxsize=KEPT_HEADERS)
 def _header(head: bytes) -> Header:
-    """Return the header in these bytes; frequent headers are decoded once."""
+    """Decode a header. The cache saves decoding the same one for every frame."""
     _, version, kind, cluster, incarnation, *lengths = _HEAD.unpack_from(head)
     if version not in SENT_FROM:
         raise Refusal(VERSION, f"{version}; this release reads versions up to {max(SENT_FROM)}")

@@ -1,4 +1,4 @@
-"""Packs the messages of one turn into as few frames as possible, with a limit on the size of each."""
+"""Packs a batch of messages into as few frames as the size limit allows."""
 
 from __future__ import annotations
 
@@ -18,11 +18,10 @@ class Framer:
     """Builds the frames of one member.
 
     Args:
-        member: its id.
         address: where others reach it, for the header; empty if unknown.
 
     Attributes:
-        version: of the frames that it builds.
+        version: the wire version of the frames that it builds.
         client_address: the client address of the member, for the header; may be set before the first frame.
     """
 
@@ -51,7 +50,7 @@ class Framer:
         return self._header(receiver, cluster, incarnation) + END
 
     def forget(self) -> None:
-        """End the turn. Until then, an append that goes to several peers is encoded once."""
+        """End the batch. Within a batch, an append that goes to several peers is encoded once."""
         self._packer.forget()
 
     def frames(self, receiver: str, messages: list[Message]) -> Iterator[bytes]:

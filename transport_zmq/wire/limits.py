@@ -10,9 +10,9 @@ from .rows import BATCH_ITEMS as BATCH_ITEMS
 from .rows import FULL_BYTES, OVERHEAD_BYTES
 from .rows import FULL_ITEMS as FULL_ITEMS
 
-MIN_ITEMS = 65_536  # other members may send more than this one while their settings are changed one by one
+MIN_ITEMS = 65_536  # peers may send more than this member does while settings are being rolled out
 
-REQUEST_VALUES = 8  # the cost of a request besides its query, in values of equal cost
+REQUEST_VALUES = 8  # a request's overhead beyond its query, as an equivalent number of values
 
 
 @dataclass(frozen=True)
@@ -22,7 +22,7 @@ class Limits:
     Attributes:
         frame_bytes: maximum size of a frame that is sent or accepted.
         frame_items: maximum number of messages and entries in a frame.
-        queue_bytes: maximum size of what waits to be sent on one channel to one peer; a single frame may exceed it.
+        queue_bytes: maximum size of the send queue of one channel to one peer; a single frame may exceed it.
         connections: maximum number of incoming connections; each member uses two.
     """
 
@@ -54,12 +54,12 @@ class ClientLimits:
         requests: maximum number of pending requests of one client.
         request_bytes: maximum size of the pending requests of one client; a single request may exceed it.
         all_requests, all_request_bytes: the same for all clients together, without exception.
-        answer_bytes: when this many bytes of answers wait for one client to read them, it is sent errors instead of
-            results; after as many bytes of errors it is sent nothing.
-        all_answer_bytes: when this many bytes are held for clients that do not read, the connections of those that have
-            read nothing for longest are closed.
-        watches: maximum number of requests of one client that wait for a change; they count as requests too.
-        all_watches: the same for all clients together. Each looks at every change, so this limits time as well.
+        answer_bytes: once this many bytes of answers are queued for one client, it gets errors instead of results;
+            after as many bytes of errors it gets nothing.
+        all_answer_bytes: once this many bytes are held for clients that are not reading, those that have been stalled
+            longest are disconnected.
+        watches: maximum number of watches of one client; they count as requests too.
+        all_watches: the same for all clients together. Every watch examines every change, so this also limits CPU time.
         clients: maximum number of clients with pending requests or answers.
         connections: maximum number of connected clients.
     """

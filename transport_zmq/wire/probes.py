@@ -1,8 +1,8 @@
-"""Frames by which a member proves that it is at an address (contract M11). Any of them may be lost.
+"""Probes, by which a member proves that it is at an address before others rely on it (contract M11).
 
-A *probe* has no messages and no address, and a random number in place of the incarnation. Releases that do not know
-probes ignore it. Only the sender of a probe gets an *answer*, so those releases never have to read one. The body of an
-answer is a sequence of headers: that of the probe, then one in the name of each member whose address is passed on.
+A *probe* has no messages and no address, and a nonce in place of the incarnation. Releases that predate probes ignore
+it. Only the sender of a probe gets an *answer*, so those releases never have to read one. An answer's body is a
+sequence of headers: the probe's, then one for each member whose address is passed on. Both kinds of frame may be lost.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def answer(header: Header, probe: Header, proven: Proven) -> bytes:
 
 
 def read_answer(body: memoryview) -> tuple[int, Proven]:
-    """Return the nonce and the proven addresses in a body of any origin; raise `Refusal` if it is malformed."""
+    """Return the nonce and the proven addresses in an untrusted body; raise `Refusal` if it is malformed."""
     rows: list[Header] = []
     while body or not rows:
         if len(rows) > MAX_PEERS:

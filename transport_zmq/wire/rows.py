@@ -10,33 +10,32 @@ import msgpack
 
 END = b"\xc0"  # nil
 MAX_ARRAY_LENGTH = 16  # no message has more fields
-KEPT_BYTES = 64 * 1024  # a longer body gets an unpacker of its own, so that its memory is freed afterwards
+KEPT_BYTES = 64 * 1024  # a longer body gets its own unpacker, so that its memory is freed afterwards
 
-OVERHEAD_BYTES = 64 * 1024  # more than the header and msgpack add to the largest payload
-FULL_BYTES = 1024 * 1024  # a frame that reaches this size is sent, and the next one started
+OVERHEAD_BYTES = 64 * 1024  # upper bound on what the header and msgpack add to the largest payload
+FULL_BYTES = 1024 * 1024  # a frame is sent when it reaches this size
 FULL_ITEMS = 4096  # the same for messages and entries
 BATCH_ITEMS = 256  # requests or answers per frame: the receiver starts while the rest is still being encoded
 
-FEW_ARRAYS = 8192  # take little memory, even if each is of `MAX_ARRAY_LENGTH`
+FEW_ARRAYS = 8192  # this many arrays take little memory, even at `MAX_ARRAY_LENGTH`
 
-_NO_ARRAYS = bytes(set(range(256)) - {*range(0x90, 0xA0), 0xDC, 0xDD})  # the bytes that begin no array
+_NO_ARRAYS = bytes(set(range(256)) - {*range(0x90, 0xA0), 0xDC, 0xDD})  # bytes that cannot start an array
 
 
 def may_nest(body: memoryview) -> bool:
-    """Return whether a body is long, and so many of its bytes may begin an array that arrays could be nested in it."""
+    """Return whether a body is long and has enough array-header bytes to hide many nested arrays."""
     return len(body) > KEPT_BYTES and len(bytes(body).translate(None, _NO_ARRAYS)) > FEW_ARRAYS
 
 
 def long_rows(body: memoryview, unpacker: msgpack.Unpacker) -> Iterator[tuple[Any, ...] | None]:
     """Yield the rows of a long body that `may_nest`, and None for its end.
 
-    msgpack decodes an array with everything nested in it before anyone can check it, which takes half a second for a
-    body of maximum size. Here each field is decoded by itself and cannot be an array. For valid rows this takes four
-    times as long.
+    msgpack decodes an array with everything nested in it before it can be checked, which takes half a second for a body
+    of maximum size. Here each field is decoded separately and cannot be an array. Valid rows take four times as long.
 
     Args:
-        body: has been fed to the unpacker.
-        unpacker: accepts no arrays, and stands at the beginning of the body.
+        body: already fed to the unpacker.
+        unpacker: accepts no arrays, and is positioned at the start of the body.
 
     Raises:
         ValueError, msgpack.exceptions.UnpackException: the body is malformed.
@@ -47,5 +46,5 @@ def long_rows(body: memoryview, unpacker: msgpack.Unpacker) -> Iterator[tuple[An
         length = read_length()
         if length > MAX_ARRAY_LENGTH:
             raise ValueError("a row is too long")
-        yield tuple(islice(unpacker, length))  # shorter if the body ends before
+        yield tuple(islice(unpacker, length))  # shorter if the body is truncated
     yield unpacker.unpack()

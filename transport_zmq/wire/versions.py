@@ -1,11 +1,11 @@
-"""Wire versions between members. Every program reads all versions up to its own, and sends one that all members read.
+"""Wire versions between members. A release reads all versions up to its own, and sends one that all members read.
 
-Members are upgraded one by one, so they run different programs for a while. Two members cannot agree on a version
-between themselves: a frame may be in flight when its receiver is restarted with the earlier program. So the version
-depends on the feature level in force (contract M10), which all members support for good.
+During a rolling upgrade, members run different releases. Two members cannot negotiate a version between themselves,
+because a frame may be in flight while its receiver restarts with the older release. So the version follows the active
+feature level, which every member supports from then on (contract M10).
 
-To add a version, enter it here with the feature level from which on it is sent. `frame.split` and `codec` then learn it
-from the header, and continue to read the earlier ones.
+To add a version, enter it here with the first feature level at which it is sent. `frame.split` and `codec` read the
+version from the header, and must keep reading the earlier ones.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ CLIENT_ADDRESSES = 3
 """The first version whose header has the client address of the sender."""
 
 SENT_FROM = {OLDEST: BASE_LEVEL, 2: NOT_MEMBER_LEVEL, CLIENT_ADDRESSES: 3, 4: MACHINE_LEVEL}
-"""By version: the feature level from which on it is sent. Both only ever increase."""
+"""By version: the first feature level at which it is sent. Both only ever increase."""
 
 
 @cache
