@@ -74,7 +74,7 @@ MOVED = {
         "walk"
     ),
     ("transport_sim", "quorate.cli"): "commands=sim",
-    ("transport_sim", "transport_sim"): "heirs=neighbour stage=scenario trial=user_test",
+    ("transport_sim", "transport_sim"): "forks=workers heirs=neighbour stage=scenario trial=user_test",
     ("transport_sim", "transport_sim.checks"): (
         "ages audit chains committed conditions cost durability health invariants levels liveness "
         "mandates=membership_requests parts quorums session_model situations spotter=coverage standing=removals "
@@ -98,7 +98,8 @@ MOVED = {
     (
         "transport_sim.explore",
         "transport_sim.explore",
-    ): "crew=worker_pool lanes=symmetry_hash pasts=initial_states together=cross_member_checks",
+    ): "crew=shares lanes=symmetry_hash pasts=initial_states together=cross_member_checks worker_pool=shares",
+    ("transport_sim.hash_seeds", "transport_sim.hash_seeds"): "succession=process",
     ("transport_sim.histories", "transport_sim.histories"): "prospects=pruning",
     ("transport_sim.traces", "transport_sim.replay"): "replaying shrinking",
     ("transport_sim.workloads", "transport_sim.workloads"): "asker=product_client",

@@ -1,239 +1,278 @@
-"""Worker processes that run tasks. Every task gets an answer, even if its process hangs or dies.
+"""Worker processes. Every task gets an answer, even if its process hangs or dies, and no worker outlives its parent.
 
-Each process has its own pipe and shares no lock with the others. A process that hangs or dies is detected and replaced
-while the others keep working.
+Unlike the pools of the standard library, workers share no lock, so one can be killed while the others keep working.
+They never import `__main__`, which would run a user's script a second time.
 """
 
 from __future__ import annotations
 
 import math
-import multiprocessing
 import os
 import signal
+import subprocess
+import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+import traceback
+import warnings
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
-from multiprocessing import resource_tracker
+from itertools import islice
 from multiprocessing.connection import Connection, wait
-from time import monotonic
-from typing import Any, Generic, TypeVar
+from time import monotonic, sleep
+from typing import Any, Generic, NoReturn, Self, TypeVar
 
 Task = TypeVar("Task")
 Answer = TypeVar("Answer")
 
-MOST_AHEAD = 1_000
-"""How many tasks may start after one that is still unanswered, so that a hanging task does not block the others."""
+MAX_AHEAD = 1_000  # tasks that may start while an earlier one is unanswered
+START_TIMEOUT_S = 60
+CAN_FORK = sys.platform != "darwin"  # the system libraries of macOS do not survive a fork
 
-LONGEST_START_S = 60
-"""Seconds that a process may take to start; the time limit of its first task begins after that."""
-
-_ENDINGS = (signal.SIGINT, signal.SIGTERM)
-_SPAWN = multiprocessing.get_context("spawn")  # new processes inherit no threads or locks
+_PENDING: Any = object()
 
 
 class TimeIsUpError(Exception):
-    """The time limit for all tasks together has passed."""
+    """The deadline for a series of tasks has passed."""
 
 
 @dataclass(frozen=True)
 class NoAnswer:
-    """The answer for a task that produced none.
-
-    Attributes:
-        why: the reason.
-        hangs: whether the task took too long; otherwise its process ended.
-    """
+    """Stands in for the answer of a task that timed out (`hangs`) or whose process died."""
 
     why: str
     hangs: bool
 
 
-class Workers(Generic[Task, Answer]):
-    """Processes that call a function with tasks. Use it as a context manager: its end kills the processes.
+class Worker(Generic[Task, Answer]):
+    """A process that calls `function` with each task. An exception ends the process.
 
     Args:
-        function: called with each task; must be defined at the top level of a module and raise nothing.
-        jobs: number of processes, 1 or more.
-        longest_s: time limit of a task, in seconds.
+        function: must be picklable, unless `fork` is set.
+        fork: copy this process instead of starting a new interpreter.
+        quiet: discard the output of the process.
+        hash_seed: the PYTHONHASHSEED of a new interpreter.
     """
 
-    def __init__(self, function: Callable[[Task], Answer], jobs: int, longest_s: float = math.inf) -> None:
-        self.longest_s = longest_s
+    def __init__(
+        self, function: Callable[[Task], Answer], fork: bool = False, quiet: bool = False, hash_seed: int | None = None
+    ) -> None:
+        self.deadline = monotonic() + START_TIMEOUT_S
+        self._timeout_s: float = START_TIMEOUT_S
+        self._pending = 1  # the process reports its start, so that start-up does not count against the first task
+        tasks, self._tasks = _pipe()
+        self.pipe, answers = _pipe()
+        with tasks, answers:
+            if fork:
+                parent = os.getpid()
+                self._process: _Fork | subprocess.Popen[bytes] = _Fork(
+                    lambda: _serve(tasks.fileno(), answers.fileno(), parent, quiet, function)
+                )
+                return
+            program = (
+                f"import sys; sys.path[:] = {list(map(str, sys.path))!r}; from {__name__} import _serve; "
+                f"_serve(0, {answers.fileno()}, {os.getpid()}, {quiet})"
+            )
+            self._process = subprocess.Popen(
+                [sys.executable, *["-O"] * sys.flags.optimize, "-c", program],
+                stdin=tasks.fileno(),
+                stderr=subprocess.DEVNULL if quiet else None,
+                pass_fds=[answers.fileno()],
+                env=None if hash_seed is None else {**os.environ, "PYTHONHASHSEED": str(hash_seed)},
+                process_group=0,  # Ctrl-C signals the terminal's whole group, and only the parent should react
+            )
+        self._send(function)
+
+    def submit(self, task: Task, timeout_s: float = math.inf) -> None:
+        """Send a task. Answers to earlier tasks that were not collected are discarded."""
+        self.deadline = monotonic() + timeout_s + (START_TIMEOUT_S if self._pending else 0)
+        self._timeout_s = timeout_s
+        self._pending += 1
+        self._send(task)
+
+    def result(self) -> Answer | NoAnswer:
+        """Wait for the answer to the latest task. After a `NoAnswer`, the worker can only be killed."""
+        while (answer := self.poll()) is _PENDING:
+            _wait([self])
+        return answer
+
+    def poll(self) -> Answer | NoAnswer:
+        """Like `result`, but return `_PENDING` instead of waiting."""
+        answer: Answer
+        while self.pipe.poll():
+            try:
+                answer = self.pipe.recv()
+            except (EOFError, OSError):
+                return NoAnswer(f"the worker process exited with code {self._process.wait()}", hangs=False)
+            self._pending -= 1
+            if not self._pending:
+                return answer
+            self.deadline = monotonic() + self._timeout_s
+        if monotonic() >= self.deadline:
+            return NoAnswer(f"no answer within {self._timeout_s:g} s", hangs=True)
+        answer = _PENDING
+        return answer
+
+    def kill(self) -> None:
+        """Kill the process and reap it."""
+        self._process.kill()
+        self._process.wait()
+        self._tasks.close()
+        self.pipe.close()
+
+    def _send(self, message: object) -> None:
+        with suppress(OSError):  # the process died, which `poll` reports
+            self._tasks.send(message)
+
+
+class Workers(Generic[Task, Answer]):
+    """A pool of up to `jobs` workers that replaces those that hang or die. Use it as a context manager.
+
+    With `fork`, each task runs in a fresh fork: it sees the current state of this process, closures included, and
+    cannot change it. Where forking is unsafe, such tasks run in this process.
+    """
+
+    def __init__(
+        self, function: Callable[[Task], Answer], jobs: int, timeout_s: float = math.inf, fork: bool = False
+    ) -> None:
+        self.timeout_s = timeout_s
         self._function = function
         self._jobs = jobs
-        self._series = 0
-        self._workers: list[_Worker] = []
+        self._fork = fork
+        self._idle: list[Worker[Any, Any]] = []
+        self._busy: dict[Worker[Any, Any], int | None] = {}  # the index of each one's task; None if it was abandoned
 
-    def __enter__(self) -> Workers[Task, Answer]:
-        try:
-            for _ in range(self._jobs):
-                self._workers.append(_Worker(self._function))
-        except BaseException:
-            self.__exit__()
-            raise
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for worker in self._workers:
-            worker.end()
-        self._workers.clear()
+        for worker in (*self._idle, *self._busy):
+            worker.kill()
+        self._idle, self._busy = [], {}
 
     def answers(self, tasks: Iterable[Task], until: float = math.inf) -> Iterator[Answer | NoAnswer]:
-        """Yield the answers in the order of the tasks, as they arrive.
-
-        A caller that stops iterating loses only the running tasks; the next call starts with new ones.
-
-        Args:
-            tasks: the tasks, possibly endless.
-            until: deadline for all of them, on the clock of `monotonic`.
+        """Yield the answers in the order of the tasks, which may be endless. A new call abandons the previous one.
 
         Raises:
-            TimeIsUpError: the deadline has passed.
+            TimeIsUpError: `monotonic()` has reached `until`.
         """
-        self._series += 1
-        left = iter(tasks)
-        found: dict[int, Answer | NoAnswer] = {}
-        taken = given = 0
-        is_more = True
-        while is_more or given < taken:
-            for worker in self._workers:
-                if worker.task is None and taken - given < MOST_AHEAD and is_more:
-                    task = next(left, None)
-                    is_more = task is not None
-                    if task is not None:
-                        worker.give((self._series, taken), task, self.longest_s)
-                        taken += 1
-            if given in found:
-                yield found.pop(given)
-                given += 1
-            elif any(worker.task is not None for worker in self._workers):
-                found.update(self._next_answers(until))
-
-    def _next_answers(self, until: float) -> Iterator[tuple[int, Answer | NoAnswer]]:
-        """Wait for the next event, and yield the answers that it brought, with the numbers of their tasks."""
-        busy = [worker for worker in self._workers if worker.task is not None]
-        earliest = min(until, *(worker.until for worker in busy))
-        ready = wait([worker.pipe for worker in busy], None if earliest == math.inf else max(0, earliest - monotonic()))
-        for place, worker in enumerate(self._workers):
-            if worker.task is None:
-                continue
-            series, number = worker.task
-            if worker.pipe in ready:
-                answer = worker.take()
-                if answer is _STARTED:
-                    worker.until = monotonic() + self.longest_s
-                    continue
-            elif monotonic() >= worker.until:
-                answer = NoAnswer(f"no answer within {self.longest_s:g} s", hangs=True)
-            else:
-                continue
-            if isinstance(answer, NoAnswer):
-                worker.end()
-                self._workers[place] = _Worker(self._function)
-            if series == self._series:
-                yield number, answer
-        if monotonic() >= until:
-            raise TimeIsUpError
-
-
-_STARTED = object()
-
-
-class _Worker:
-    """One process.
-
-    Attributes:
-        task: the current task, or None.
-        until: the deadline of the task.
-        pipe: receives its answer.
-    """
-
-    def __init__(self, function: Callable[[Any], Any]) -> None:
-        self.task: tuple[int, int] | None = None
-        self.until = math.inf
-        self._has_started = False
-        self.pipe, theirs = _SPAWN.Pipe()
-        self._process = _SPAWN.Process(target=_serve, args=(theirs, function), daemon=True)
-        with theirs, _signals_held_back():
-            self._process.start()
-
-    def give(self, name: tuple[int, int], task: object, longest_s: float) -> None:
-        """Send it a task."""
-        self.task = name
-        self.until = monotonic() + longest_s + (0 if self._has_started else LONGEST_START_S)
-        with suppress(OSError):  # it died; the next look at the pipe shows that
-            self.pipe.send(task)
-
-    def take(self) -> Any:
-        """Return the answer that is ready, the reason why there is none, or once `_STARTED`."""
-        try:
-            answer: object = self.pipe.recv()
-        except (EOFError, OSError):
-            self._process.join()
-            return NoAnswer(f"its process ended with exit code {self._process.exitcode}", hangs=False)
-        if not self._has_started:
-            self._has_started = True
-            return _STARTED
-        self.task = None
-        return answer
-
-    def end(self) -> None:
-        """Kill it; it holds nothing worth saving."""
-        self._process.kill()
-        self._process.join()
-        self.pipe.close()
-
-
-def _serve(pipe: Connection, function: Callable[[Any], Any]) -> None:
-    _prepare()
-    with suppress(OSError):
-        pipe.send(None)  # reports that it has started
-    while True:
-        try:
-            task = pipe.recv()
-        except (EOFError, OSError):  # the parent has closed the pipe
+        if self._fork and not CAN_FORK:
+            for task in tasks:
+                _check_deadline(until)
+                yield self._function(task)
             return
-        answer = function(task)
-        with suppress(OSError):
-            pipe.send(answer)
+        if self._fork:
+            self.__exit__()  # a new fork is cheaper than waiting for an abandoned task
+        self._busy = dict.fromkeys(self._busy)
+        remaining = iter(tasks)
+        done: dict[int | None, Answer | NoAnswer] = {}
+        started = yielded = 0
+        while True:
+            capacity = min(self._jobs - len(self._busy), MAX_AHEAD - (started - yielded))
+            for task in islice(remaining, capacity):
+                self._start(task, started)
+                started += 1
+            if yielded in done:
+                yield done.pop(yielded)
+                yielded += 1
+            elif capacity and yielded == started:
+                return
+            else:
+                done.update(self._collect(until))
+                _check_deadline(until)
+
+    def _start(self, task: Task, index: int) -> None:
+        worker: Worker[Any, Any]
+        if self._fork:
+            worker = Worker(lambda _: _catching(self._function, task), fork=True, quiet=True)
+        else:
+            worker = self._idle.pop() if self._idle else Worker(self._function)
+        self._busy[worker] = index
+        worker.submit(None if self._fork else task, self.timeout_s)
+
+    def _collect(self, until: float) -> Iterator[tuple[int | None, Answer | NoAnswer]]:
+        _wait(self._busy, until)
+        for worker in list(self._busy):
+            answer = worker.poll()
+            if answer is _PENDING:
+                continue
+            if self._fork or isinstance(answer, NoAnswer):
+                worker.kill()
+            else:
+                self._idle.append(worker)
+            yield self._busy.pop(worker), answer
 
 
-def _prepare() -> None:
-    """Ignore signals to the process group, above all Ctrl-C: the parent handles them. Exit when the parent is gone."""
-    os.setpgrp()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # discards one that is already pending
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, _ENDINGS)
-    parent = multiprocessing.parent_process()
-    assert parent is not None  # this code runs only in child processes
+class _Fork:
+    """A forked process, with the two methods of `Popen` that `Worker` needs."""
 
-    def follow() -> None:
-        wait([parent.sentinel])
+    def __init__(self, main: Callable[[], NoReturn]) -> None:
+        self._code: int | None = None
+        # Python warns that locks of other threads stay held in a fork. A simulation takes none of them.
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            self._pid = os.fork()
+        if not self._pid:
+            main()
+
+    def kill(self) -> None:
+        if self._code is None:
+            os.kill(self._pid, signal.SIGKILL)
+
+    def wait(self) -> int:
+        if self._code is None:
+            self._code = os.waitstatus_to_exitcode(os.waitpid(self._pid, 0)[1])
+        return self._code
+
+
+def _pipe() -> tuple[Connection, Connection]:
+    reader, writer = os.pipe()
+    return Connection(reader, writable=False), Connection(writer, readable=False)
+
+
+def _wait(workers: Collection[Worker[Any, Any]], until: float = math.inf) -> None:
+    timeout_s = min(until, *(worker.deadline for worker in workers)) - monotonic()
+    wait([worker.pipe for worker in workers], None if timeout_s == math.inf else max(0, timeout_s))
+
+
+def _check_deadline(until: float) -> None:
+    if monotonic() >= until:
+        raise TimeIsUpError
+
+
+def _catching(function: Callable[[Task], Answer], task: Task) -> Answer | NoAnswer:
+    try:
+        return function(task)
+    except Exception as error:
+        return NoAnswer(f"{type(error).__name__}: {error}", hangs=False)
+
+
+def _serve(tasks_fd: int, answers_fd: int, parent: int, quiet: bool, function: Any = None) -> NoReturn:
+    """Run a worker. It leaves by `os._exit`, so that a fork never runs the cleanup of its parent."""
+    try:
+        signal.signal(signal.SIGINT, signal.SIG_IGN)
+        tasks, answers = Connection(os.dup(tasks_fd)), Connection(answers_fd)
+        null = os.open(os.devnull, os.O_RDWR)
+        for stream in range(3 if quiet else 1):
+            os.dup2(null, stream)
+        threading.Thread(target=_exit_with, args=(parent,), daemon=True).start()
+        answer = None
+        while True:
+            try:
+                function = function or tasks.recv()
+                answers.send(answer)
+                task = tasks.recv()
+            except (EOFError, OSError):  # the parent has closed the pipes
+                os._exit(0)
+            answer = function(task)
+    except BaseException:
+        if not quiet:
+            traceback.print_exc()
+    finally:
         os._exit(1)
 
-    threading.Thread(target=follow, daemon=True).start()
 
-
-@contextmanager
-def _signals_held_back() -> Iterator[None]:
-    """Delay signals that would end this process until the new child is complete.
-
-    The child inherits the blocked signals until `_prepare`. In the parent, blocking is not enough: another thread may
-    take a signal and pass it on to the main thread.
-    """
-    # It unblocks these signals when it starts, so start it first.
-    resource_tracker.ensure_running()
-    if threading.current_thread() is not threading.main_thread():
-        yield  # Python runs signal handlers only in the main thread
-        return
-    caught: list[int] = []
-    handlers = [(number, signal.signal(number, lambda number, _: caught.append(number))) for number in _ENDINGS]
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, _ENDINGS)
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
-        for number, handler in handlers:
-            signal.signal(number, signal.SIG_DFL if handler is None else handler)
-    for one in caught:
-        signal.raise_signal(one)
+def _exit_with(parent: int) -> None:
+    """Exit once the parent is gone: if it was killed, nobody else would stop a task that hangs."""
+    while os.getppid() == parent:
+        sleep(0.2)
+    os._exit(1)

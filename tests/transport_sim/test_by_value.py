@@ -11,6 +11,7 @@ import typing
 from collections import namedtuple
 from pathlib import Path
 
+import cloudpickle
 import pytest
 
 from transport_sim.hash_seeds.by_value import dumps
@@ -122,7 +123,18 @@ def _use(add, read, climb, local, constant):
     return add(3), read(), climb(4), local().extra, constant()
 
 
-@pytest.mark.parametrize("function", [use_dataclass, use_tuples, use_inheritance, use_closures()])
+class Outer:
+    @dataclasses.dataclass
+    class Inner:
+        size: int
+
+
+def use_introspection():
+    missing = [field.default is dataclasses.MISSING for field in dataclasses.fields(Job)]
+    return missing, hasattr(Job("a"), "__dict__"), repr(Outer.Inner(1)), list(Outer.Inner.__annotations__)
+
+
+@pytest.mark.parametrize("function", [use_dataclass, use_tuples, use_inheritance, use_closures(), use_introspection])
 @pytest.mark.system
 def test_another_process_gets_the_same(function):
     ran = subprocess.run(
@@ -134,6 +146,18 @@ def test_another_process_gets_the_same(function):
         check=False,
     )
     assert ran.stdout.decode().strip() == repr(function()), ran.stderr.decode()
+
+
+def test_annotation_may_name_what_only_type_checkers_import():
+    annotation = "Absent" if sys.version_info >= (3, 14) else "'Absent'"  # evaluated lazily since 3.14
+    names = {"__name__": "__main__"}
+    exec(f"def double(number: {annotation}, *, factor=2): return factor * number", names)
+    assert pickle.loads(dumps(names["double"]))(4) == 8
+
+
+def test_dumps_leaves_the_registry_of_cloudpickle_unchanged():
+    dumps(Job)
+    assert cloudpickle.list_registry_pickle_by_value() == set()
 
 
 def test_what_can_be_imported_is_sent_by_name():

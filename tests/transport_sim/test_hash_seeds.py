@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from transport_sim import Simulation
-from transport_sim.hash_seeds.succession import PROCESSES
+from transport_sim.hash_seeds.process import PROCESSES
 from transport_sim.result import NotVaried
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -185,10 +185,10 @@ def test_a_process_that_began_in_another_environment_is_no_violation(monkeypatch
 
 def test_a_process_that_dies_is_replaced():
     simulation = Simulation(1, 3, seconds=2, machine=Queue, clients=[work])
-    PROCESSES.process._process.kill()
-    PROCESSES.process._process.wait()
+    PROCESSES.process._worker._process.kill()
+    PROCESSES.process._worker._process.wait()
     result = simulation.run()
-    assert "the second process has died" in result.unchecked
+    assert "the worker process exited with code -9" in result.unchecked
     assert violations(Queue, range(1)) == []
 
 

@@ -1,17 +1,17 @@
 """Failing runs of users' machines are reduced to what is needed, and told in words."""
 
+import math
 import os
 import time
 
 import pytest
 
 from transport_sim import Simulation, shrink
-from transport_sim.forks import Forks
 from transport_sim.replay.replaying import Recipe
 from transport_sim.replay.shrinking import NothingToShrink, Shrunk
 from transport_sim.replay.users_runs import SmallRun
 from transport_sim.traces.story import LONGEST, story
-from transport_sim.workers import NoAnswer, TimeIsUpError
+from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
 
 class Locks:
@@ -126,6 +126,11 @@ def test_a_long_story_shows_its_end():
 # Forks
 
 
+def forked(function, tasks, timeout_s=math.inf, until=math.inf):
+    with Workers(function, 2, timeout_s, fork=True) as forks:
+        return list(forks.answers(tasks, until))
+
+
 @pytest.mark.system
 def test_forks_answer_in_order_and_change_nothing_here():
     seen = []
@@ -135,7 +140,7 @@ def test_forks_answer_in_order_and_change_nothing_here():
         time.sleep(0.05 if number == 0 else 0)
         return number * 2, len(seen)
 
-    assert list(Forks(work, 2).answers(range(5))) == [(0, 1), (2, 1), (4, 1), (6, 1), (8, 1)]
+    assert forked(work, range(5)) == [(0, 1), (2, 1), (4, 1), (6, 1), (8, 1)]
     assert seen == []
 
 
@@ -150,19 +155,19 @@ def test_every_task_of_a_fork_gets_an_answer():
             raise ValueError("no")
         return task
 
-    answers = list(Forks(work, 2, longest_s=1).answers(["hangs", "dies", "raises", "works"]))
+    answers = forked(work, ["hangs", "dies", "raises", "works"], timeout_s=1)
     assert answers == [
         NoAnswer("no answer within 1 s", hangs=True),
-        NoAnswer("its process has died", hangs=False),
+        NoAnswer("the worker process exited with code 3", hangs=False),
         NoAnswer("ValueError: no", hangs=False),
         "works",
     ]
     with pytest.raises(TimeIsUpError):
-        list(Forks(work, 2).answers(["hangs"], time.monotonic() + 0.1))
+        forked(work, ["hangs"], until=time.monotonic() + 0.1)
 
 
 def test_without_forks_this_process_does_the_work(monkeypatch):
-    monkeypatch.setattr("transport_sim.forks.CAN_FORK", False)
+    monkeypatch.setattr("transport_sim.workers.CAN_FORK", False)
     here = []
-    assert list(Forks(lambda task: here.append(task) or task, 2).answers([1, 2])) == [1, 2]
+    assert forked(lambda task: here.append(task) or task, [1, 2]) == [1, 2]
     assert here == [1, 2]

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.patience import Patience
-from transport_sim.workers import MOST_AHEAD, NoAnswer, TimeIsUpError, Workers
+from transport_sim.workers import MAX_AHEAD, NoAnswer, TimeIsUpError, Workers
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -54,11 +54,11 @@ def test_tasks_without_an_end_are_taken_as_they_are_needed():
     with Workers(work, 2) as workers:
         answers = workers.answers(tasks())
         assert [next(answers) for _ in range(5)] == [0, 1, 2, 3, 4]
-    assert len(taken) <= 5 + MOST_AHEAD
+    assert len(taken) <= 5 + MAX_AHEAD
 
 
 def test_one_that_hangs_is_given_up_and_the_others_go_on_meanwhile():
-    with Workers(work, 2, longest_s=1.5) as workers:
+    with Workers(work, 2, timeout_s=1.5) as workers:
         warm_up(workers)
         answers = workers.answers([("spin", 0)] + [("time", 0)] * 5)
         assert next(answers) == NoAnswer("no answer within 1.5 s", hangs=True)
@@ -70,7 +70,7 @@ def test_one_that_hangs_is_given_up_and_the_others_go_on_meanwhile():
 def test_one_that_dies_is_replaced_and_only_its_task_is_lost(jobs):
     with Workers(work, jobs) as workers:
         answers = list(workers.answers([("say", 1), ("die", signal.SIGKILL), ("say", 2), ("say", 3)]))
-    assert answers == [1, NoAnswer("its process ended with exit code -9", hangs=False), 2, 3]
+    assert answers == [1, NoAnswer("the worker process exited with code -9", hangs=False), 2, 3]
 
 
 def test_one_that_dies_while_it_has_nothing_to_do_is_replaced():
@@ -85,7 +85,7 @@ def test_one_that_dies_while_it_has_nothing_to_do_is_replaced():
 def test_an_error_is_told_by_the_process_and_counts_as_its_end(capfd):
     with Workers(work, 1) as workers:
         assert list(workers.answers([("raise", "oh no"), ("say", 2)])) == [
-            NoAnswer("its process ended with exit code 1", hangs=False),
+            NoAnswer("the worker process exited with code 1", hangs=False),
             2,
         ]
     assert "oh no" in capfd.readouterr().err
@@ -100,7 +100,7 @@ def test_who_stops_listening_goes_on_with_other_tasks():
 
 
 def test_one_that_still_hangs_from_before_is_given_up_too():
-    with Workers(work, 1, longest_s=0.5) as workers:
+    with Workers(work, 1, timeout_s=0.5) as workers:
         warm_up(workers)
         with pytest.raises(TimeIsUpError):
             list(workers.answers([("spin", 0)], until=time.monotonic() + 0.1))

@@ -24,6 +24,7 @@ SEED = "7"
 STOPS_WITHIN_S = 30
 NAMES = [
     "click",
+    "cloudpickle",
     "gevent",
     "greenlet",
     "loguru",

@@ -195,25 +195,20 @@ class Partition:
             waiting=self._waiting,
         )
 
-    def load(self, data: bytes) -> None:
-        """Restore a saved share.
-
-        Raises:
-            ValueError: this version of the core computes other outcomes.
-        """
+    def load(self, data: bytes) -> bool:
+        """Restore a saved share; return False if this version of the core computes different transitions."""
         header, arrays = unpacked(data)
         self._space.first_worlds()
         try:
             self._learn(arrays["worked_out"], header["remembered"])
         except KeyError:
-            raise ValueError("this version of the core behaves differently from the one that created it") from None
+            return False
         self.transitions, self._next = header["transitions"], header["next"]
         for digest in arrays["visited"]:
             self._visited.add(digest)
         self._parents, self._actions = arrays["parents"], arrays["actions"]
         self._level, self._found, self._waiting = arrays["level"], arrays["found"], arrays["waiting"]
-        if not self._knows(self._level) or not self._knows(self._found):
-            raise ValueError("this version of the core behaves differently from the one that created it")
+        return self._knows(self._level) and self._knows(self._found)
 
     def _knows(self, worlds: array[int]) -> bool:
         hashes, at = self._space.hashes, 0

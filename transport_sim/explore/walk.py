@@ -14,8 +14,8 @@ from typing import Any
 from . import checkpoint
 from .bounds import Bounds
 from .partition import NOWHERE
+from .shares import Shares
 from .wire import packed, unpacked
-from .worker_pool import WorkerPool
 
 ROUND = 3000  # number of worlds that each process expands before all exchange their results
 SAVE_EVERY_S = 60.0
@@ -117,7 +117,7 @@ class Walk:
         """
         progress = self.progress
         began = saved = time.monotonic()
-        with WorkerPool(self.bounds, self.symmetric, self.jobs) as pool, _without_collecting():
+        with Shares(self.bounds, self.symmetric, self.jobs) as pool, _without_collecting():
             self._begin(pool)
             before_s = progress.seconds
             while not (self._is_over() or self._reached(limits, began)):
@@ -140,22 +140,21 @@ class Walk:
         late = limits.seconds is not None and time.monotonic() - began >= limits.seconds
         return late or limits.stopped()
 
-    def _begin(self, pool: WorkerPool) -> None:
+    def _begin(self, pool: Shares) -> None:
         kept = checkpoint.read(self._file) if self._file is not None and self._file.exists() else None
         self._for_all = [(array("Q"), []) for _ in range(self.jobs)]
         if kept is None:
-            pool.ask("begin", [b""] * self.jobs)
+            pool.call_all("begin")
         else:
             checkpoint.check(kept, self.bounds, self.jobs, self.symmetric)
-            for answer in pool.ask("load", kept.shares):
-                problem = unpacked(answer)[0].get("problem")
-                if problem is not None:
-                    raise checkpoint.Unusable(self._file, problem)
+            if not all(pool.call_all("load", kept.shares)):
+                problem = "this version of the core behaves differently from the one that created it"
+                raise checkpoint.Unusable(self._file, problem)
             self.progress.depth = kept.depth
             self.progress.seconds = kept.seconds
         self._round(pool, 0, 0)
 
-    def _round(self, pool: WorkerPool, most: int, limit: int | None, advance: bool = False) -> None:
+    def _round(self, pool: Shares, most: int, limit: int | None, advance: bool = False) -> None:
         """Let every share expand some worlds, and distribute the results."""
         requests = []
         quotas = self._quotas(limit)
@@ -171,7 +170,7 @@ class Walk:
         self._for_all = []
         self._for_share = [array("Q") for _ in range(self.jobs)]
         self._replies = []
-        for answer in pool.ask("round", requests):
+        for answer in pool.call_all("round", requests):
             reply, arrays = unpacked(answer)
             self._replies.append(reply)
             self._for_all.append((arrays["worked_out"], reply["remembered"]))
@@ -179,7 +178,7 @@ class Walk:
                 self._for_share[share].extend(arrays[f"to_{share}"])
         self._sum_up(pool, limit)
 
-    def _sum_up(self, pool: WorkerPool, limit: int | None) -> None:
+    def _sum_up(self, pool: Shares, limit: int | None) -> None:
         progress, replies = self.progress, self._replies
         progress.states = sum(reply["states"] for reply in replies)
         progress.transitions = sum(reply["transitions"] for reply in replies)
@@ -207,7 +206,7 @@ class Walk:
         neediest = work.index(max(work))
         return [left if share == neediest else 0 for share in range(self.jobs)]
 
-    def _violations(self, pool: WorkerPool, broken: list[dict[str, Any]]) -> list[Violation]:
+    def _violations(self, pool: Shares, broken: list[dict[str, Any]]) -> list[Violation]:
         """Return the first violation of each promise, sorted by number."""
         first: dict[str, dict[str, Any]] = {}
         for one in broken:
@@ -217,18 +216,18 @@ class Walk:
             for promise in sorted(first)
         ]
 
-    def _path_to(self, pool: WorkerPool, record: int, broken: dict[str, Any]) -> tuple[int, ...]:
+    def _path_to(self, pool: Shares, record: int, broken: dict[str, Any]) -> tuple[int, ...]:
         path = [broken["action"]]
         while record != NOWHERE:
             number, share = divmod(record, self.jobs)
-            record, action = pool.ask_one(share, "came_from", number.to_bytes(8, "little"))["came_from"]
+            record, action = pool.call(share, "came_from", number)
             path.append(action)
         return tuple(reversed(path))
 
-    def _save(self, pool: WorkerPool) -> None:
+    def _save(self, pool: Shares) -> None:
         assert self._file is not None
         self._round(pool, 0, 0)  # delivers everything in transit
-        shares = pool.ask("saved", [b""] * self.jobs)
+        shares = pool.call_all("saved")
         kept = checkpoint.Kept(
             self.bounds, self.jobs, self.symmetric, self.progress.depth, self.progress.seconds, shares
         )

@@ -7,19 +7,14 @@ machine depends on something that only this process has, such as a name that a t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from .by_value import dumps
-from .journal import Journal, places
-from .process import ReplayFailed, SecondProcess, ended
-from .succession import HASH_SEEDS, PROCESSES
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+from .journal import Journal, origins
+from .process import HASH_SEEDS, PROCESSES, ReplayFailed, SecondProcess
 
 
 @dataclass(frozen=True)
@@ -50,6 +45,8 @@ class Comparison:
     """
 
     def __init__(self, make: Callable[[], Any]) -> None:
+        from .by_value import dumps  # only runs with a user's machine need cloudpickle
+
         self.problem = ""
         self._name = f"{getattr(make, '__module__', '')}.{getattr(make, '__qualname__', '')}"
         self._machine = b""
@@ -76,27 +73,27 @@ class Comparison:
         if self.problem:
             return None
         with self._noting_problems():
-            looks = journal.looks(states)
-            expected = journal.digests(looks)
+            probes = journal.probes(states)
+            expected = journal.digests(probes)
             process = PROCESSES.current(self._name)
-            if process.digests(self._machine, journal.steps, list(looks)) != expected:
-                PROCESSES.end()  # its environment may be out of date
-                with ended(SecondProcess(process.hash_seed)) as anew:
-                    return self._explained(anew, expected, journal, list(looks))
+            if process.digests(self._machine, journal.steps, list(probes)) != expected:
+                PROCESSES.close()  # its environment may be out of date
+                with closing(SecondProcess(process.hash_seed)) as anew:
+                    return self._explained(anew, expected, journal, list(probes))
         return None
 
     def _explained(
-        self, one: SecondProcess, expected: list[bytes], journal: Journal, looks: list[int]
+        self, one: SecondProcess, expected: list[bytes], journal: Journal, probes: list[int]
     ) -> Difference | None:
         """Find a second process that differs from this one, if this one differs from what was expected."""
-        found = one.digests(self._machine, journal.steps, looks)
+        found = one.digests(self._machine, journal.steps, probes)
         if found == expected:
             return None
         for hash_seed in HASH_SEEDS:
-            with ended(SecondProcess(hash_seed)) as other:
-                theirs = other.digests(self._machine, journal.steps, looks)
+            with closing(SecondProcess(hash_seed)) as other:
+                theirs = other.digests(self._machine, journal.steps, probes)
                 if theirs != found:
-                    return self._first(one, other, journal, looks, _parting(found, theirs))
+                    return self._first(one, other, journal, probes, _parting(found, theirs))
         self.problem = _excused[self._machine] = (
             "the machine behaves otherwise in a second process, whatever the hash seed, so it uses something that only "
             "this process has, such as a name that a test has replaced; pass second_process=False"
@@ -104,17 +101,17 @@ class Comparison:
         return None
 
     def _first(
-        self, one: SecondProcess, other: SecondProcess, journal: Journal, looks: list[int], parting: int
+        self, one: SecondProcess, other: SecondProcess, journal: Journal, probes: list[int], parting: int
     ) -> Difference:
-        """Find the first step after which two processes differ; `parting` is the number of the outcome that does."""
-        step, is_state = places(journal.steps, looks)[parting]
+        """Find the first step after which two processes differ; `parting` is the number of the output that does."""
+        step, is_state = origins(journal.steps, probes)[parting]
         steps = journal.steps[: step + 1]
         if is_state:
-            before = max([look for look in looks if look < step], default=-1)
-            looks = list(range(before + 1, step + 1))
-            parting = _parting(*[process.digests(self._machine, steps, looks) for process in (one, other)])
-            step, is_state = places(steps, looks)[parting]
-        told = [process.outcome(self._machine, steps, looks, parting)[1] for process in (one, other)]
+            before = max([probe for probe in probes if probe < step], default=-1)
+            probes = list(range(before + 1, step + 1))
+            parting = _parting(*[process.digests(self._machine, steps, probes) for process in (one, other)])
+            step, is_state = origins(steps, probes)[parting]
+        told = [process.output(self._machine, steps, probes, parting) for process in (one, other)]
         return Difference(step, is_state, (one.hash_seed, other.hash_seed), (told[0], told[1]))
 
     @contextmanager
@@ -123,14 +120,14 @@ class Comparison:
             yield
         except ReplayFailed as failure:
             self.problem = str(failure)
-            PROCESSES.end()
+            PROCESSES.close()
         except BaseException:  # such as an interrupt: an answer may be under way, which nobody must take for another
-            PROCESSES.end()
+            PROCESSES.close()
             raise
 
 
 def _parting(one: Sequence[bytes], other: Sequence[bytes]) -> int:
-    """Return the number of the first outcome that differs; the last one if none does, as after a chance event."""
+    """Return the number of the first output that differs; the last one if none does, as after a chance event."""
     pairs = enumerate(zip_longest(one, other))
     return next((number for number, (mine, theirs) in pairs if mine != theirs), len(one) - 1)
 

@@ -27,26 +27,26 @@ class Journal:
         self.steps.append((method, argument))
         self._positions.append(position)
 
-    def looks(self, states: Mapping[int, bytes]) -> dict[int, bytes]:
+    def probes(self, states: Mapping[int, bytes]) -> dict[int, bytes]:
         """Return by the number of the step the digests of snapshots, which are given by the machine's position."""
         found = {bisect_right(self._positions, position) - 1: state for position, state in sorted(states.items())}
         found.pop(-1, None)  # before the first step
         return found
 
-    def digests(self, looks: Mapping[int, bytes]) -> list[bytes]:
-        """Return the digest of every outcome, in the order of `replay.outcomes`."""
+    def digests(self, probes: Mapping[int, bytes]) -> list[bytes]:
+        """Return the digest of every output, in the order of `replay.outputs`."""
         return [
-            looks[number] if is_state else digest(self._results[number])
-            for number, is_state in places(self.steps, looks)
+            probes[number] if is_state else digest(self._results[number])
+            for number, is_state in origins(self.steps, probes)
         ]
 
 
-def places(steps: Sequence[Step], looks: Collection[int]) -> list[tuple[int, bool]]:
-    """Return for each outcome of `replay.outcomes` the number of its step, and whether it is a snapshot."""
+def origins(steps: Sequence[Step], probes: Collection[int]) -> list[tuple[int, bool]]:
+    """Return for each output of `replay.outputs` the number of its step, and whether it is a snapshot."""
     found = []
     for number, (method, _) in enumerate(steps):
         if method == APPLY:
             found.append((number, False))
-        if number in looks:
+        if number in probes:
             found.append((number, True))
     return found

@@ -7,11 +7,10 @@ Input", IEEE TSE 2002): it removes ever smaller parts, as long as the same promi
 
 from __future__ import annotations
 
-import math
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from time import monotonic
-from typing import Any, Protocol
+from typing import Any
 
 from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
@@ -73,19 +72,6 @@ class Shrunk:
     complete: bool
 
 
-class Runner(Protocol):
-    """Runs candidates, in other processes.
-
-    Attributes:
-        longest_s: time limit of a run, in seconds.
-    """
-
-    longest_s: float
-
-    def answers(self, tasks: Iterable[Recipe], until: float = math.inf) -> Iterator[Outcome | NoAnswer]:
-        """See `Workers.answers`."""
-
-
 class _Search:
     """The search for a smaller run: the smallest failing run so far, and the time limit.
 
@@ -100,7 +86,7 @@ class _Search:
         self,
         recipe: Recipe,
         outcome: Outcome,
-        workers: Runner,
+        workers: Workers[Recipe, Outcome],
         until: float,
         progress: Callable[[int, int], None],
     ) -> None:
@@ -210,15 +196,17 @@ def shrink(recipe: Recipe, jobs: int, seconds: float, progress: Callable[[int, i
         return search(recipe, workers, seconds, progress)
 
 
-def search(recipe: Recipe, runner: Runner, seconds: float, progress: Callable[[int, int], None]) -> Shrunk:
+def search(
+    recipe: Recipe, runner: Workers[Recipe, Outcome], seconds: float, progress: Callable[[int, int], None]
+) -> Shrunk:
     """Find a smaller run, see `shrink`; `runner` runs the candidates."""
     begin = monotonic()
-    first = next(iter(runner.answers([recipe])))
+    first = next(runner.answers([recipe]))
     if isinstance(first, NoAnswer):
         raise NothingToShrink(f"seed {recipe.seed} cannot be repeated: {first.why}")
     if first.broken is None:
         raise NothingToShrink(f"seed {recipe.seed} breaks no promise, so there is nothing to shrink")
-    runner.longest_s = max(LONGEST_RUN_S, LONGER * (monotonic() - begin))
+    runner.timeout_s = max(LONGEST_RUN_S, LONGER * (monotonic() - begin))
     search = _Search(recipe, first, runner, monotonic() + seconds, progress)
     try:
         search.shrink()

@@ -8,14 +8,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from transport_sim.cluster import place_of
-from transport_sim.forks import Forks
 from transport_sim.hash_seed_check import PLACE
 from transport_sim.result import Result
 from transport_sim.simulation import Simulation
 from transport_sim.traces.recording import Line
 from transport_sim.traces.story import story
 from transport_sim.user_test import UserTest
-from transport_sim.workers import NoAnswer
+from transport_sim.workers import NoAnswer, Workers
 
 from .replaying import Recipe
 from .shrinking import LONGEST_FIRST_RUN_S, NothingToShrink, Outcome, Shrunk, search
@@ -99,13 +98,14 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
         NothingToShrink: the run does not fail.
     """
     recipe = UsersRecipe(**simulation.settings)
-    forks = Forks(_run, jobs or os.cpu_count() or 1, LONGEST_FIRST_RUN_S)
-    first = next(forks.answers([recipe]))
-    if not isinstance(first, NoAnswer) and first.broken is not None:
-        # Otherwise each of the many runs would start a second process in vain.
-        recipe = replace(recipe, second_process=first.broken[1] == PLACE)
-    found = search(recipe, forks, seconds, lambda runs, left: None)
-    told = next(Forks(_tell, 1).answers([found.after]))
+    with Workers(_run, jobs or os.cpu_count() or 1, LONGEST_FIRST_RUN_S, fork=True) as forks:
+        first = next(forks.answers([recipe]))
+        if not isinstance(first, NoAnswer) and first.broken is not None:
+            # Otherwise each of the many runs would start a second process in vain.
+            recipe = replace(recipe, second_process=first.broken[1] == PLACE)
+        found = search(recipe, forks, seconds, lambda runs, left: None)
+    with Workers(_tell, 1, fork=True) as fork:
+        told = next(fork.answers([found.after]))
     if isinstance(told, NoAnswer):
         raise NothingToShrink(f"the smallest run cannot be repeated: {told.why}")
     message, lines, replay = told

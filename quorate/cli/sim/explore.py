@@ -115,8 +115,8 @@ def command(
     from transport_sim.explore import checkpoint as checkpoints
     from transport_sim.explore import trace
     from transport_sim.explore.bounds import Bounds
+    from transport_sim.explore.shares import ShareFailed
     from transport_sim.explore.walk import Limits, Walk
-    from transport_sim.explore.worker_pool import ShareFailed
 
     ended_by: list[int] = []
     trace_file = output or Path("violation.ndjson")
