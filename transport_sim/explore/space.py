@@ -30,7 +30,7 @@ _CRASHES = COUNTED.index("crashes")
 
 
 @dataclass(slots=True)
-class Outcome:
+class Transition:
     """The outcome of an input for a member.
 
     Attributes:
@@ -67,7 +67,7 @@ class MemberPart:
     is_up: bool
     inputs: list[tuple[int, int]]
     logs: tuple[int, int]
-    outcomes: dict[int, Outcome] = field(default_factory=dict)
+    outcomes: dict[int, Transition] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -173,7 +173,7 @@ class Space:
 
     # Outcomes
 
-    def outcome(self, number: int, code: int) -> Outcome:
+    def outcome(self, number: int, code: int) -> Transition:
         """Return the outcome of an input for a member."""
         part = self.members[number]
         outcome = part.outcomes.get(code)
@@ -181,16 +181,16 @@ class Space:
             outcome = part.outcomes[code] = self._work_out(number, part.member, code)
         return outcome
 
-    def _work_out(self, number: int, member: Member, code: int) -> Outcome:
+    def _work_out(self, number: int, member: Member, code: int) -> Transition:
         message = self.messages[code][1] if code >= SMALLEST_MESSAGE else None
         try:
             turn = take_turn(member, self.ids, self._config, code, message)
             promises.check(turn)
         except Exception as error:
-            return Outcome(leads_on=True, broken=as_broken(member.id, error))
+            return Transition(leads_on=True, broken=as_broken(member.id, error))
         node = turn.after.node
         if node is not None and node.term > self._last_term:
-            return Outcome()
+            return Transition()
         known = len(self.hashes)
         after = self.add_member(turn.after)
         sent = tuple([self.add_message(receiver, message) for receiver, message in turn.sent])
@@ -199,7 +199,7 @@ class Space:
         given = self.hashes[after] + sum([self.hashes[one] for one in sent])
         taken = self.hashes[number] + (0 if message is None else self.hashes[code])
         noted = turn if turn.won is not None or turn.committed is not None else None
-        return Outcome(
+        return Transition(
             after,
             sent,
             self.symmetry.difference(given, taken),

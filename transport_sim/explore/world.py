@@ -13,7 +13,7 @@ from transport_sim.world.checker_state import InvariantError
 
 from . import cross_member_checks
 from .bounds import COUNTED
-from .space import COMMANDS, UNCOUNTED, Outcome, Space
+from .space import COMMANDS, UNCOUNTED, Space, Transition
 from .turn import COMMAND
 
 World: TypeAlias = tuple[int, ...]
@@ -133,7 +133,7 @@ class Worlds:
             last = message
         return moves
 
-    def _note(self, after: World, past: int, number: int, code: int, outcome: Outcome) -> tuple[int, int]:
+    def _note(self, after: World, past: int, number: int, code: int, outcome: Transition) -> tuple[int, int]:
         """Record elections and commits, and perform the checks that compare members.
 
         Returns:

@@ -19,7 +19,7 @@ DIVE = 16  # configurations per step for the depth-first search; see docs/adr/00
 
 
 @dataclass(frozen=True)
-class Outcome:
+class SearchResult:
     """The result of a search.
 
     Attributes:
@@ -63,7 +63,7 @@ class Search:
         self._count = len(problem.known)
         self._stuck_at: Step | None = None
 
-    def run(self) -> Outcome:
+    def run(self) -> SearchResult:
         """Search for an order.
 
         Raises:
@@ -71,10 +71,10 @@ class Search:
         """
         self._stuck_at = self._moves.hopeless()
         if self._stuck_at is not None:
-            return Outcome(None, self._stuck_at)
+            return SearchResult(None, self._stuck_at)
         return self._dive() or self._sweep()
 
-    def _dive(self) -> Outcome | None:
+    def _dive(self) -> SearchResult | None:
         """Always take the most urgent step, and backtrack if that fails; return None if it takes long.
 
         Most histories are linearizable in many ways, so this finds one without visiting most others.
@@ -88,13 +88,13 @@ class Search:
                 path.pop()
             elif seen.admit(configuration):
                 if configuration.count == self._count:
-                    return Outcome(configuration.order(), None)
+                    return SearchResult(configuration.order(), None)
                 if self._budget.spent >= most:
                     return None
                 path.append(self._look(configuration))
-        return Outcome(None, self._stuck_at)
+        return SearchResult(None, self._stuck_at)
 
-    def _sweep(self) -> Outcome:
+    def _sweep(self) -> SearchResult:
         """Visit all configurations, those with fewer steps first.
 
         So all paths to a configuration are known when it is visited, and only those with the fewest unknown steps
@@ -109,8 +109,8 @@ class Search:
                     for following in self._look(configuration):
                         waiting[following.count].admit(following)
         for alike in waiting[self._count].alike.values():
-            return Outcome(alike[0].order(), None)
-        return Outcome(None, self._stuck_at)
+            return SearchResult(alike[0].order(), None)
+        return SearchResult(None, self._stuck_at)
 
     def _look(self, configuration: Configuration) -> Iterator[Configuration]:
         self._budget.spend()

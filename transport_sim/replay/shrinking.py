@@ -32,7 +32,7 @@ class NothingToShrink(Exception):
 
 
 @dataclass(frozen=True)
-class Outcome:
+class Trial:
     """The result of a run.
 
     Attributes:
@@ -76,7 +76,7 @@ class _Search:
     """The search for a smaller run: the smallest failing run so far, and the time limit.
 
     Args:
-        recipe, outcome: the original run and its result.
+        recipe, trial: the original run and its result.
         workers: the processes that run the candidates.
         until: deadline on the clock of `monotonic`.
         progress: called with the number of runs so far and of remaining decisions.
@@ -85,13 +85,13 @@ class _Search:
     def __init__(
         self,
         recipe: Recipe,
-        outcome: Outcome,
-        workers: Workers[Recipe, Outcome],
+        trial: Trial,
+        workers: Workers[Recipe, Trial],
         until: float,
         progress: Callable[[int, int], None],
     ) -> None:
         self.recipe = recipe
-        self.outcome = outcome
+        self.trial = trial
         self.runs = 1
         self._workers = workers
         self._until = until
@@ -118,17 +118,17 @@ class _Search:
             candidates: the candidates, smallest first.
             are_others: whether they may take a completely different course; then larger ones are skipped, too.
         """
-        for place, outcome in enumerate(self._workers.answers(candidates, self._until)):
+        for place, trial in enumerate(self._workers.answers(candidates, self._until)):
             self.runs += 1
             if (
-                isinstance(outcome, Outcome)
-                and outcome.broken == self.outcome.broken
-                and not (are_others and _is_larger(outcome, self.outcome))
+                isinstance(trial, Trial)
+                and trial.broken == self.trial.broken
+                and not (are_others and _is_larger(trial, self.trial))
             ):
-                self.recipe, self.outcome = candidates[place], outcome
-                self._progress(self.runs, len(self.outcome.keys))
+                self.recipe, self.trial = candidates[place], trial
+                self._progress(self.runs, len(self.trial.keys))
                 return place
-            self._progress(self.runs, len(self.outcome.keys))
+            self._progress(self.runs, len(self.trial.keys))
         return None
 
     def _takes(self, **changes: Any) -> bool:
@@ -153,8 +153,8 @@ class _Search:
 
     def _leave_out_kinds(self) -> None:
         """Remove all decisions of one kind at a time. Unlike in a run without that kind, the others stay the same."""
-        for kind in sorted({_kind(key) for key in self.outcome.keys}):
-            self._takes(only=tuple(key for key in self.outcome.keys if _kind(key) != kind))
+        for kind in sorted({_kind(key) for key in self.trial.keys}):
+            self._takes(only=tuple(key for key in self.trial.keys if _kind(key) != kind))
 
     def _minimize(self) -> None:
         """Remove parts of the decisions, halving the size whenever no part of the current size can be removed.
@@ -162,7 +162,7 @@ class _Search:
         After a success, the search continues behind the removed part, because the parts before it were just found
         necessary. It ends when every single decision was tested since the last success.
         """
-        keys = list(self.outcome.keys)
+        keys = list(self.trial.keys)
         size = len(keys)
         while keys:
             begins = range(0, len(keys), size)
@@ -170,7 +170,7 @@ class _Search:
             taken = self._take_first([replace(self.recipe, only=tuple(rest)) for rest in rests])
             if taken is not None:
                 # Decisions that the smaller run no longer reaches are unnecessary.
-                reached = set(self.outcome.keys)
+                reached = set(self.trial.keys)
                 later_first = keys[begins[taken] + size :] + keys[: begins[taken]]
                 keys = [key for key in later_first if key in reached]
                 size = min(size, max(len(keys), 1))
@@ -197,7 +197,7 @@ def shrink(recipe: Recipe, jobs: int, seconds: float, progress: Callable[[int, i
 
 
 def search(
-    recipe: Recipe, runner: Workers[Recipe, Outcome], seconds: float, progress: Callable[[int, int], None]
+    recipe: Recipe, runner: Workers[Recipe, Trial], seconds: float, progress: Callable[[int, int], None]
 ) -> Shrunk:
     """Find a smaller run, see `shrink`; `runner` runs the candidates."""
     begin = monotonic()
@@ -216,19 +216,19 @@ def search(
     return Shrunk(
         promise=first.broken[0],
         before=recipe,
-        after=replace(search.recipe, only=tuple(sorted(search.outcome.keys))),
+        after=replace(search.recipe, only=tuple(sorted(search.trial.keys))),
         events_before=first.events,
-        events_after=search.outcome.events,
+        events_after=search.trial.events,
         decisions_before=len(first.keys),
-        decisions_after=len(search.outcome.keys),
+        decisions_after=len(search.trial.keys),
         kinds_before=len({_kind(key) for key in first.keys}),
-        kinds_after=len({_kind(key) for key in search.outcome.keys}),
+        kinds_after=len({_kind(key) for key in search.trial.keys}),
         runs=search.runs,
         complete=complete,
     )
 
 
-def _is_larger(one: Outcome, other: Outcome) -> bool:
+def _is_larger(one: Trial, other: Trial) -> bool:
     return len(one.keys) > len(other.keys) or one.events > other.events
 
 
@@ -236,9 +236,9 @@ def _kind(key: str) -> str:
     return key.split(" ", 1)[0]
 
 
-def _run(recipe: Recipe) -> Outcome:
+def _run(recipe: Recipe) -> Trial:
     simulation = recipe.simulation()
     result = simulation.run()
     violation = result.violation
     broken = None if violation is None else (violation.invariant, violation.place)
-    return Outcome(broken, result.events, tuple(simulation.decisions))
+    return Trial(broken, result.events, tuple(simulation.decisions))

@@ -17,7 +17,7 @@ from transport_sim.user_test import UserTest
 from transport_sim.workers import NoAnswer, Workers
 
 from .replaying import Recipe
-from .shrinking import LONGEST_FIRST_RUN_S, NothingToShrink, Outcome, Shrunk, search
+from .shrinking import LONGEST_FIRST_RUN_S, NothingToShrink, Shrunk, Trial, search
 
 SHRINKING_S = 60.0
 
@@ -112,10 +112,10 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
     return SmallRun(found, message, tuple(lines), replay)
 
 
-def _run(recipe: Recipe) -> Outcome:
+def _run(recipe: Recipe) -> Trial:
     simulation = recipe.simulation()
     result = simulation.run()
-    return Outcome(_broken(result), result.events, tuple(simulation.decisions))
+    return Trial(_broken(result), result.events, tuple(simulation.decisions))
 
 
 def _broken(result: Result) -> tuple[str, str | None] | None:
