@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, NoReturn, cast
+from typing import Any, NoReturn, cast
 
 from actors.storage.policy import ALWAYS, SyncPolicy
 from actors.supervision.leadership import Leadership
@@ -29,6 +29,7 @@ from transport_sim.checks.liveness import Liveness
 from transport_sim.checks.removals import Removals
 from transport_sim.checks.session_model import SessionModel
 from transport_sim.checks.situations import Situations
+from transport_sim.traces.recording import Line, Recorder
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
@@ -39,9 +40,6 @@ from transport_sim.world.places import Places
 from transport_sim.world.programs import Programs
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
-
-if TYPE_CHECKING:
-    from transport_sim.traces.recording import Recorder
 
 
 @dataclass
@@ -226,6 +224,15 @@ class Cluster:
         """Return the running leader of the highest term, or None."""
         leaders = [host for host in self.hosts if host.actor is not None and isinstance(host.node.role, Leader)]
         return max(leaders, key=lambda host: host.node.term, default=None)
+
+    def start_trace(self, sink: Callable[[Line], None]) -> Recorder:
+        """Pass every event from now on to `sink`, as a line of a trace."""
+        recorder = Recorder(
+            sink, lambda: self.scheduler.now_us, self.setting.application.in_words, self.checker.committed
+        )
+        self.trace = self.world.trace = self.network.trace = recorder
+        self.rng.decision_log.watch = recorder.decided
+        return recorder
 
     def record(self, *what: object) -> None:
         """Add an event to the digest."""

@@ -25,7 +25,7 @@ from transport_sim.faults.replacement import Replacement
 from transport_sim.faults.rolling import RollingRestart
 from transport_sim.faults.targeted_faults import TargetedFaults
 from transport_sim.faults.turnover import Turnover
-from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line, Recorder
+from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
 from transport_sim.workloads.caller import Caller
 from transport_sim.workloads.processes import ClientProcess, Process, start_processes
 from transport_sim.workloads.product_client import ProductClient
@@ -209,7 +209,7 @@ class Simulation:
         cluster.storage_failed = self._injector.storage_failed
         if trace is not None:
             trace(self._header(only))
-            recorder = Recorder(cluster, trace)
+            recorder = cluster.start_trace(trace)
             if meter is not None:
                 meter.install_recorder(recorder)
 

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sized
+from typing import Any, Protocol
 
 from raft.entries import Entry
 from raft.membership import Configuration
 from raft.messages import Message
+from raft.node import Node
+from raft.ready import Write
 from raft.snapshot import Snapshot
-
-if TYPE_CHECKING:
-    from raft.ready import Write
-    from transport_sim.cluster import Cluster
-    from transport_sim.world.host import Host
 
 Line = dict[str, Any]
 """One line of a trace, as a JSON object."""
@@ -61,47 +58,59 @@ STATE = (
 """The recorded parts of a node's state."""
 
 
+class Host(Protocol):
+    """What the recorder needs of a simulated host."""
+
+    id: str
+    node: Node
+
+
 class Recorder:
     """Writes the events of a cluster as lines of a trace.
 
     Args:
-        cluster: the cluster.
         sink: called with every line.
+        now_us: returns the virtual time.
+        in_words: returns the client and the text of a proposal, if they are known.
+        committed: grows by one item for each committed entry, starting with index 0.
     """
 
-    def __init__(self, cluster: Cluster, sink: Callable[[Line], None]) -> None:
-        self._scheduler = cluster.scheduler
-        self._in_words = cluster.setting.application.in_words
-        self._committed = cluster.checker.committed
+    def __init__(
+        self,
+        sink: Callable[[Line], None],
+        now_us: Callable[[], int],
+        in_words: Callable[[object], tuple[str, str] | None],
+        committed: Sized,
+    ) -> None:
+        self._now_us = now_us
+        self._in_words = in_words
+        self._committed = committed
         self._sink = sink
         self._states: dict[str, Line] = {}
         self._configurations: dict[str, Configuration] = {}
         self._snapshots: dict[str, Snapshot | None] = {}
         self._commits = 0
         self._asked = 0
-        cluster.trace = self
-        cluster.world.trace = self
-        cluster.network.trace = self
-        cluster.rng.decision_log.watch = self._decided
 
     def record(self, event: str, **fields: object) -> None:
         """Record an event with its fields."""
-        line = {"at": self._scheduler.now_us, "event": event}
+        line = {"at": self._now_us(), "event": event}
         for name, value in fields.items():
             line[name] = _as_json(value)
         self._sink(line)
 
-    def _decided(self, kind: str, key: str) -> None:
+    def decided(self, kind: str, key: str) -> None:
+        """Record a decision of the simulator."""
         self.record("decision", kind=kind, key=key)
         if kind in MARKED_FAULTS:
             self.record("fault", fault=kind, key=key)
 
     # Hosts
 
-    def started(self, host: Host) -> None:
+    def started(self, host: Host, incarnation: int) -> None:
         """Record the start of a node."""
         state = self._states[host.id] = _state(host)
-        self.record("start", node=host.id, **state, incarnation=f"{host.disk.incarnation:x}")
+        self.record("start", node=host.id, **state, incarnation=f"{incarnation:x}")
         self._snapshots[host.id] = host.node.snapshots.newest
         self._configurations.pop(host.id, None)
         self._follow_configuration(host)

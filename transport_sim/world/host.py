@@ -233,7 +233,7 @@ class Host:
         world.audit.started(self)
         world.coverage.started(self)
         if world.trace is not None:
-            world.trace.started(self)
+            world.trace.started(self, self.disk.incarnation)
         may_wait = (lambda message: False) if world.boards else partial(can_defer, self.node)
         self.actor = SimActor(behaviour, world.scheduler, may_wait, self._turn_delay, self._turn_ended, self._failed)
         self.disk.space.begin()
