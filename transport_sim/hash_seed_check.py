@@ -72,4 +72,4 @@ def _parting(one: bytes, other: bytes) -> str:
     at = first_difference(one, other)
     begin = max(0, at - AROUND)
     shown = [snapshot[begin : at + AROUND] for snapshot in (one, other)]
-    return f"part at byte {at}: {shown[0]!r} and {shown[1]!r}"
+    return f"differ at byte {at}: {shown[0]!r} and {shown[1]!r}"

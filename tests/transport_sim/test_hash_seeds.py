@@ -96,7 +96,7 @@ def test_a_right_machine_passes():
     ("machine", "told"),
     [
         (TakesAny, "take(), returns b'work"),
-        (SavesAny, "the snapshots part at byte "),
+        (SavesAny, "the snapshots differ at byte "),
         (Shards, "command 1, add(work"),
         (FixedOrder, "command 1, add(work"),
     ],
@@ -151,7 +151,7 @@ def test_a_machine_that_cannot_be_sent_is_named_and_runs_all_the_same():
     result = Simulation(1, 3, seconds=2, machine=Locked, clients=[work]).run()
     assert result.violation is None
     assert "cannot be sent to a second process (TypeError: cannot pickle '_thread.lock' object)" in result.unchecked
-    with pytest.warns(NotVaried, match="define it in a module of its own, or pass second_process=False"):
+    with pytest.warns(NotVaried, match="define it in an importable module, or pass second_process=False"):
         result.check()
 
 
@@ -166,7 +166,7 @@ def test_what_a_test_has_replaced_is_no_violation(monkeypatch):
     monkeypatch.setattr(kv, "DONE", "replaced")
     results = [Simulation(seed, 3, seconds=2, machine=Versioned, clients=[work]).run() for seed in range(2)]
     assert [result.violation for result in results] == [None, None]
-    assert all("such as a name that a test has replaced" in result.unchecked for result in results)
+    assert all("such as a name that a test has patched" in result.unchecked for result in results)
 
 
 def test_a_process_that_began_in_another_environment_is_no_violation(monkeypatch):

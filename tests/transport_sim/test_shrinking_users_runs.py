@@ -89,7 +89,9 @@ def test_a_long_replay_is_shown_without_its_keys():
     shrunk = Shrunk("client", run, run, 9, 9, 500, 400, 1, 1, 7, complete=True)
     replay = f"Simulation(1, 3, clients=[work], only={[f'call work1 {number}' for number in range(400)]}).run()"
     text = str(SmallRun(shrunk, "it fails", (), replay))
-    assert text.endswith("replay: Simulation(1, 3, clients=[work], only=[…]).run(), in full in the attribute `replay`")
+    assert text.endswith(
+        "replay: Simulation(1, 3, clients=[work], only=[…]).run(), abridged; see the `replay` attribute"
+    )
 
 
 @pytest.mark.system

@@ -101,13 +101,13 @@ def test_a_lock_of_somebody_else_keeps_its_content(tmp_path):
 @pytest.mark.parametrize(
     ("plan", "first_seed", "told"),
     [
-        (Plan(5, PLAN.faults, PLAN.seconds), None, "nodes 3 there, 5 here"),
-        (Plan(3, ("drop",), PLAN.seconds), None, 'faults ["drop", "crash"] there, ["drop"] here'),
-        (Plan(3, PLAN.faults, 2), None, "seconds 0.5 there, 2.0 here"),
-        (PLAN, 5, "first_seed 0 there, 5 here"),
-        (replace(PLAN, climate="calm"), None, 'climate null there, "calm" here'),
-        (replace(PLAN, storage="real"), None, 'storage null there, "real" here'),
-        (Plan(5, PLAN.faults, 2), None, "nodes 3 there, 5 here; seconds 0.5 there, 2.0 here"),
+        (Plan(5, PLAN.faults, PLAN.seconds), None, "nodes was 3, is now 5"),
+        (Plan(3, ("drop",), PLAN.seconds), None, 'faults was ["drop", "crash"], is now ["drop"]'),
+        (Plan(3, PLAN.faults, 2), None, "seconds was 0.5, is now 2.0"),
+        (PLAN, 5, "first_seed was 0, is now 5"),
+        (replace(PLAN, climate="calm"), None, 'climate was null, is now "calm"'),
+        (replace(PLAN, storage="real"), None, 'storage was null, is now "real"'),
+        (Plan(5, PLAN.faults, 2), None, "nodes was 3, is now 5; seconds was 0.5, is now 2.0"),
     ],
 )
 def test_other_settings_are_refused(tmp_path, plan, first_seed, told):
@@ -116,13 +116,16 @@ def test_other_settings_are_refused(tmp_path, plan, first_seed, told):
         with pytest.raises(OtherSettings) as caught:
             journal.load(plan, first_seed)
     assert told in str(caught.value)
-    assert "Use the same settings to continue it, or name another directory" in str(caught.value)
+    assert "Use the same settings to resume it, or choose another directory" in str(caught.value)
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "7", "{}", '{"soak":"quorate","version":1}', "\xff", "[" * 100_000])
 def test_what_is_no_state_is_refused(tmp_path, text):
     (tmp_path / "state.json").write_bytes(text.encode("latin-1"))
-    with Journal(tmp_path) as journal, pytest.raises(UnreadableState, match="move it away, or name another directory"):
+    with (
+        Journal(tmp_path) as journal,
+        pytest.raises(UnreadableState, match="move it away, or choose another directory"),
+    ):
         journal.load(PLAN, None)
 
 
@@ -145,7 +148,7 @@ def test_a_state_that_cannot_be_written_leaves_the_one_before(tmp_path):
         journal.save(before)
         try:
             resource.setrlimit(resource.RLIMIT_FSIZE, (100, hard))
-            with pytest.raises(UnusableDirectory, match="File too large; name another directory, or free space"):
+            with pytest.raises(UnusableDirectory, match="File too large; choose another directory, or free space"):
                 journal.save(Progress(PLAN, 0, 4))
         finally:
             resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
@@ -265,7 +268,7 @@ def test_a_run_that_never_ends_is_reported_and_the_soak_goes_on(tmp_path):
     assert told["events"] > 0
     for hang in told["violations"]:
         assert (hang["promise"], hang["message"]) == ("hangs", "no answer within 1 s")
-        assert (hang["trace"], hang["note"]) == (None, "a run without an answer has no trace")
+        assert (hang["trace"], hang["note"]) == (None, "no trace: the run hung or its process died")
         assert f"seed {hang['seed']} hangs" in ran.stderr
         assert json.loads((directory / f"seed-{hang['seed']}.json").read_text()) == hang
 
@@ -321,7 +324,7 @@ def test_when_the_time_is_over_and_nothing_broke_it_is_exit_code_0(tmp_path):
         (["--faults", "gremlins"], "unknown fault 'gremlins'"),
         (["--state", "FILE"], "is a file"),
         (["--state", "FILE/soak"], "cannot be used: Not a directory"),
-        (["--state", "OTHER", "--nodes", "5"], "nodes 3 there, 5 here"),
+        (["--state", "OTHER", "--nodes", "5"], "nodes was 3, is now 5"),
     ],
 )
 def test_wrong_usage_is_exit_code_2(tmp_path, arguments, complaint):

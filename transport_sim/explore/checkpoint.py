@@ -120,4 +120,4 @@ def check(kept: Kept, bounds: Bounds, jobs: int, symmetric: bool) -> None:
     if kept.jobs != jobs:
         raise Unusable(kept.file, f"it was created with --jobs {kept.jobs}, not {jobs}")
     if kept.symmetric != symmetric:
-        raise Unusable(kept.file, "it was created with another treatment of symmetry")
+        raise Unusable(kept.file, "it was created with a different setting for symmetry reduction")

@@ -54,8 +54,8 @@ class Comparison:
             self._machine = dumps(make)
         except Exception as error:  # whatever the objects in it raise
             self.problem = (
-                f"the machine cannot be sent to a second process ({type(error).__name__}: {error}); define it in a "
-                "module of its own, or pass second_process=False"
+                f"the machine cannot be sent to a second process ({type(error).__name__}: {error}); define it in "
+                "an importable module, or pass second_process=False"
             )
             return
         self.problem = _excused.get(self._machine, "")
@@ -95,8 +95,8 @@ class Comparison:
                 if theirs != found:
                     return self._first(one, other, journal, probes, _parting(found, theirs))
         self.problem = _excused[self._machine] = (
-            "the machine behaves otherwise in a second process, whatever the hash seed, so it uses something that only "
-            "this process has, such as a name that a test has replaced; pass second_process=False"
+            "the machine behaves differently in a second process under every hash seed, so it depends on state that "
+            "only this process has, such as a name that a test has patched; pass second_process=False"
         )
         return None
 

@@ -35,7 +35,10 @@ class Replayer:
         try:
             self._make, self._problem = pickle.loads(machine), ""
         except BaseException as error:  # a module may even exit when it is imported
-            self._make, self._problem = None, f"a second process cannot import it: {type(error).__name__}: {error}"
+            self._make, self._problem = (
+                None,
+                f"a second process cannot load the machine: {type(error).__name__}: {error}",
+            )
         self._start_s = self._start_s or time.process_time()
 
     def _digests(self, steps: list[Step], probes: Collection[int]) -> list[bytes]:

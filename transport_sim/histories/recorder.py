@@ -19,7 +19,7 @@ class AlreadyOver(PortableError, RuntimeError):
     def __init__(self, operation: Operation) -> None:
         super().__init__(
             f"the {operation.op} of {operation.key!r} by process {operation.process} that began at {operation.start} "
-            "is already over; end or discard each operation only once"
+            "has already ended; end or discard each operation only once"
         )
 
 

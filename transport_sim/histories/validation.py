@@ -51,7 +51,7 @@ class UnknownModel(PortableError, ValueError):
     """There is no such model."""
 
     def __init__(self, model: object) -> None:
-        super().__init__(f"there is no model {model!r}; it must be one of {', '.join(MODELS)}")
+        super().__init__(f"unknown model {model!r}; use one of {', '.join(MODELS)}")
 
 
 class InvalidHistory(PortableError, ValueError):
@@ -110,7 +110,7 @@ def validate_operation(operation: Operation, model: str) -> None:
         raise InvalidHistory(line, field, problem, bound)
 
     if type(operation.process) is not int or not 0 <= operation.process <= MAX_PROCESS:
-        refuse("process", f"{_shown(operation.process)} is not a process", f"an integer from 0 to {MAX_PROCESS}")
+        refuse("process", f"{_shown(operation.process)} is not a process id", f"an integer from 0 to {MAX_PROCESS}")
     if operation.op not in MODELS[model]:
         ops = ", ".join(MODELS[model])
         refuse("op", f"model {model} has no {_shown(operation.op)}", f"one of {ops}; or use another --model")
@@ -199,7 +199,7 @@ def _must_be_null(operation: Operation, field: str) -> None:
     value = getattr(operation, field)
     if value is not None:
         raise InvalidHistory(
-            operation.line, field, f"a {operation.op} has none, but it is {_shown(value)}", "omit the field"
+            operation.line, field, f"expected null for a {operation.op}, got {_shown(value)}", "omit the field"
         )
 
 
@@ -211,7 +211,7 @@ def _check_processes(operations: Iterable[Operation]) -> None:
             raise InvalidHistory(
                 operation.line,
                 "start",
-                f"process {operation.process} begins it at {operation.start}, during its operation of line "
+                f"process {operation.process} starts this operation at {operation.start}, during its operation on line "
                 f"{before.line}, which ends at {before.end}",
                 "a process executes one operation at a time; use a different number for each client",
             )

@@ -57,10 +57,10 @@ class Recipe:
                 file, 1, f"{_shown(fields['machine'])} is a user's state machine; repeat the test that recorded it"
             )
         checks = (
-            ("seed", _is_count(fields.get("seed"), 0), "a whole number from 0"),
-            ("nodes", _is_count(fields.get("nodes"), 1, 9), "a whole number from 1 to 9"),
-            ("faults", _are_among(fields.get("faults"), KINDS), f"a list of some of {', '.join(KINDS)}"),
-            ("seconds", _is_seconds(fields.get("seconds")), "a number above 0, 600 at most"),
+            ("seed", _is_count(fields.get("seed"), 0), "a non-negative integer"),
+            ("nodes", _is_count(fields.get("nodes"), 1, 9), "an integer from 1 to 9"),
+            ("faults", _are_among(fields.get("faults"), KINDS), f"a list of values from {', '.join(KINDS)}"),
+            ("seconds", _is_seconds(fields.get("seconds")), "a number above 0 and at most 600"),
             ("climate", _are_among([fields.get("climate")], tuple(CLIMATES)), f"one of {', '.join(CLIMATES)}"),
             ("sync", _is_policy(fields.get("sync")), "always, never, or interval(ms)"),
             ("storage", _are_among([storage], STORAGES), f"one of {', '.join(STORAGES)}"),

@@ -77,8 +77,8 @@ class SmallRun:
         )
         replay = self.replay
         if len(replay) > LONGEST_REPLAY:
-            replay = f"{replay.partition('only=[')[0]}only=[…]).run(), in full in the attribute `replay`"
-        unfinished = "" if self.shrunk.complete else "\nTime was up: a longer search may find less."
+            replay = f"{replay.partition('only=[')[0]}only=[…]).run(), abridged; see the `replay` attribute"
+        unfinished = "" if self.shrunk.complete else "\nThe search timed out; a longer one may find a smaller run."
         return "\n".join([f"{size}:", *self.story, self.message, f"replay: {replay}"]) + unfinished
 
 

@@ -147,7 +147,7 @@ class Journal:
         except OSError as error:
             self._lock.close()
             raise UnusableDirectory(
-                f"{self.directory}: in use by another soak; wait, or name another directory"
+                f"{self.directory}: in use by another soak; wait, or choose another directory"
             ) from error
         return self
 
@@ -177,17 +177,17 @@ class Journal:
         try:
             found = json.loads(text)
             if found["soak"] != "quorate" or found["version"] != VERSION:
-                raise _unreadable(path, f"version {found['version']!r}; this program reads version {VERSION}")
+                raise _unreadable(path, f"version {found['version']!r}; this release reads version {VERSION}")
             settings = found["settings"]
             wanted = _settings(plan, settings["first_seed"] if first_seed is None else first_seed)
             others = [
-                f"{name} {json.dumps(settings[name])} there, {json.dumps(wanted[name])} here"
+                f"{name} was {json.dumps(settings[name])}, is now {json.dumps(wanted[name])}"
                 for name in wanted
                 if settings[name] != wanted[name]
             ]
             if others:
-                message = f"{self.directory} belongs to a soak with other settings: {'; '.join(others)}"
-                raise OtherSettings(f"{message}. Use the same settings to continue it, or name another directory")
+                message = f"{self.directory} belongs to a soak with different settings: {'; '.join(others)}"
+                raise OtherSettings(f"{message}. Use the same settings to resume it, or choose another directory")
             return _progress(plan, found)
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
             raise _unreadable(path, f"{type(error).__name__}: {error}") from error
@@ -219,7 +219,9 @@ class Journal:
 
     def _unusable(self, error: OSError) -> UnusableDirectory:
         problem = error.strerror or str(error)
-        return UnusableDirectory(f"{self.directory}: cannot be used: {problem}; name another directory, or free space")
+        return UnusableDirectory(
+            f"{self.directory}: cannot be used: {problem}; choose another directory, or free space"
+        )
 
 
 def run_command(seed: int, plan: Plan) -> str:
@@ -281,4 +283,4 @@ def _of(kind: type[T], value: object) -> T:
 
 
 def _unreadable(path: Path, problem: str) -> UnreadableState:
-    return UnreadableState(f"{path}: not the state of a soak: {problem}; move it away, or name another directory")
+    return UnreadableState(f"{path}: not a valid soak state file: {problem}; move it away, or choose another directory")

@@ -97,7 +97,7 @@ def _kept(result: Result, plan: Plan, journal: Journal, longest_run_s: float) ->
             answer = next(workers.answers([(result, plan, path)]))
         recording = _Recording(False, answer.why) if isinstance(answer, NoAnswer) else answer
     else:
-        recording = _Recording(False, "a run without an answer has no trace")
+        recording = _Recording(False, "no trace: the run hung or its process died")
     trace = path.name if recording.is_whole else None
     failure = Failure(result.violation, run_command(result.seed, plan), trace, recording.note)
     journal.save_failure(failure)

@@ -116,7 +116,7 @@ class Trace:
         now = count = 0
         while (event := self._next()) is not None:
             if self.end is not None:
-                self._fail("there is a line after the event 'end'; remove it and everything behind it")
+                self._fail("there is a line after the event 'end'; remove it and all later lines")
             at: Any = event.get("at")
             if not is_number(at):
                 self._fail(f"'at' is {_shown(at)}; it must be an integer from 0 to 2^53 - 1, in microseconds")
@@ -149,8 +149,8 @@ class Trace:
             raise NoTrace(self._name, 1, problem)
         version = fields.get("version")
         if version != VERSION or isinstance(version, bool):
-            problem = f"the format has version {_shown(version)}; this program reads version {VERSION}"
-            raise NoTrace(self._name, 1, f"{problem}; use the program that recorded it, or record it again")
+            problem = f"the format has version {_shown(version)}; this release reads version {VERSION}"
+            raise NoTrace(self._name, 1, f"{problem}; use the release that recorded it, or record it again")
         if fields.get("kind") not in KINDS:
             self._fail(f"'kind' is {_shown(fields.get('kind'))}; it must be one of {', '.join(KINDS)}")
         members = fields.get("members")
@@ -327,5 +327,5 @@ _FIELDS: dict[str, tuple[_Check, ...]] = {
     "propose": _names("node"),
     "fault": _names("fault"),
     "cut": _check("links", _is_links, "a list of pairs of ids"),
-    "violation": (*_names("promise"), *_check("message", lambda value: isinstance(value, str), "a text")),
+    "violation": (*_names("promise"), *_check("message", lambda value: isinstance(value, str), "a string")),
 }

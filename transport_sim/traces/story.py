@@ -76,18 +76,18 @@ def _in_words(line: Line, healed: bool) -> str:
         return f"a message from {node} to {line['to']} arrives twice"
     if event == "cut":
         links = ", ".join([f"{sender} to {receiver}" for sender, receiver in line["links"]])
-        return f"nothing passes from {links}" if links else "all links work again"
+        return f"links down: {links}" if links else "all links are restored"
     if event == "decision" and line["kind"] not in _TOLD_BY_EVENTS and not healed:
         return f"fault: {line['key']}"
     texts = {
         "crash": f"{node} crashes",
-        "start": f"{node} starts again" if line["at"] else "",
+        "start": f"{node} restarts" if line["at"] else "",
         "pause": f"{node} pauses",
         "clock": f"the clock of {node} jumps {line.get('direction')}",
-        "power-loss": f"{node} loses what it had not synced",
-        "change": f"the operator asks {node} for other members: {line.get('subject')}",
-        "transfer": f"the operator asks {node} to hand over",
+        "power-loss": f"{node} loses its unsynced writes",
+        "change": f"the operator asks {node} to change the membership: {line.get('subject')}",
+        "transfer": f"the operator asks {node} to transfer leadership",
         "snapshot": f"{node} has {line.get('how')} a snapshot",
-        "heal": "the faults are over",
+        "heal": "fault injection stops",
     }
     return texts.get(str(event), "")

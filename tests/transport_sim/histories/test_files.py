@@ -90,9 +90,9 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         (without(CAS, "expected"), "expected", "it is missing"),
         (without(CAS, "value"), "value", "it is missing"),
         ({**PUT, "vlaue": 1}, "vlaue", "unknown field; the fields are process"),
-        ({**PUT, "process": "3"}, "process", "'3' is not a process"),
-        ({**PUT, "process": -1}, "process", "-1 is not a process; an integer from 0"),
-        ({**PUT, "process": True}, "process", "True is not a process"),
+        ({**PUT, "process": "3"}, "process", "'3' is not a process id"),
+        ({**PUT, "process": -1}, "process", "-1 is not a process id; an integer from 0"),
+        ({**PUT, "process": True}, "process", "True is not a process id"),
         ({**PUT, "op": "add"}, "op", "model kv has no 'add'; one of get, put, append, cas, delete"),
         ({**PUT, "op": ["put"]}, "op", "model kv has no"),
         ({**PUT, "key": 7}, "key", "7 is not a valid key; a string"),
@@ -105,10 +105,10 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         ({**PUT, "end": "never"}, "end", "'never' is not a time; .* or null if there was no answer"),
         ({**PUT, "value": None}, "value", 'a put of null; null means "absent"'),
         ({**PUT, "value": 5}, "value", "5 is not a string; .* --model register"),
-        ({**PUT, "expected": "a"}, "expected", "a put has none"),
-        ({**PUT, "result": "a"}, "result", "a put has none, but it is 'a'"),
+        ({**PUT, "expected": "a"}, "expected", "expected null for a put"),
+        ({**PUT, "result": "a"}, "result", "expected null for a put, got 'a'"),
         ({**PUT, "end": None, "result": True}, "result", "there is a result without an end"),
-        ({**GET, "value": "a"}, "value", "a get has none"),
+        ({**GET, "value": "a"}, "value", "expected null for a get"),
         ({**GET, "result": 5}, "result", "5 is not a string"),
         ({**CAS, "result": None}, "result", "None is not a result of cas; true or false"),
         ({**CAS, "result": 1}, "result", "1 is not a result of cas"),
@@ -159,7 +159,7 @@ def test_each_model_has_its_values(tmp_path, model, fields, field, text):
 
 
 def test_a_process_does_one_thing_at_a_time(tmp_path):
-    with pytest.raises(InvalidHistory, match="during its operation of line 1, which ends at 1.5") as caught:
+    with pytest.raises(InvalidHistory, match="during its operation on line 1, which ends at 1.5") as caught:
         read(tmp_path, PUT, {**GET, "key": "y", "start": 1.4})
 
     assert (caught.value.line, caught.value.field) == (2, "start")
@@ -195,7 +195,7 @@ def test_what_is_handed_over_is_checked_too():
         check([Operation(0, "add", "x", 1)], "kv")
     with pytest.raises(InvalidHistory, match="a set is not a JSON value"):
         check([Operation(0, "put", "x", {1})], "register")
-    with pytest.raises(UnknownModel, match="there is no model 'stack'; it must be one of register, kv, list, counter"):
+    with pytest.raises(UnknownModel, match="unknown model 'stack'; use one of register, kv, list, counter"):
         check([], "stack")
     with pytest.raises(UnknownModel):
         read_history("nowhere", "stack")

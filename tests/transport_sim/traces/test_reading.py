@@ -120,7 +120,7 @@ def test_nothing_follows_the_end(read):
 BAD_HEADERS = {
     "an empty file": ("", NoTrace, "is this the right file"),
     "another file": ('{"name":"package"}', NoTrace, "is this the right file"),
-    "a newer version": (HEADER.replace('"version":1', '"version":2'), NoTrace, "this program reads version 1"),
+    "a newer version": (HEADER.replace('"version":1', '"version":2'), NoTrace, "this release reads version 1"),
     "true for a version": (HEADER.replace('"version":1', '"version":true'), NoTrace, "reads version 1"),
     "an unknown kind": (HEADER.replace('"run"', '"dream"'), MalformedTrace, "one of run, explore"),
     "no members": (HEADER.replace('"members"', '"people"'), MalformedTrace, "a list of 1 to 100 members"),
