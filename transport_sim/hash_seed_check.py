@@ -1,6 +1,6 @@
-"""Checks that a user's machine does not depend on the hash seed of its process, and tells where it does.
+"""Checks that a user's machine does not depend on the hash seed, and reports where it does.
 
-All replicas of a run live in one process, in which equal sets have equal orders. The members of a real cluster do not.
+All replicas of a run share one process, in which equal sets iterate in the same order. In a real cluster they do not.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class HashSeedCheck:
 
     Args:
         application: the machine under test; its commands are recorded from now on.
-        make: creates the machine; of several versions, the last one, which has the behaviour of all.
+        make: creates the machine; given several versions, the last is used, since it implements all of them.
     """
 
     def __init__(self, application: Application, make: Callable[[], Any] | Sequence[Callable[[], Any]]) -> None:
@@ -45,9 +45,9 @@ class HashSeedCheck:
         """
         difference = self._comparison.difference(self._journal, self._application.states)
         if difference is not None:
-            raise InvariantError("machine", self._told(difference), place=PLACE)
+            raise InvariantError("machine", self._message(difference), place=PLACE)
 
-    def _told(self, difference: Difference) -> str:
+    def _message(self, difference: Difference) -> str:
         steps = self._journal.steps[: difference.step + 1]
         method, argument = steps[-1]
         number = sum(method == APPLY for method, _ in steps)
@@ -55,20 +55,19 @@ class HashSeedCheck:
         if method == APPLY:
             step = f"command {number}, {self._application.text_of(argument)},"
         if difference.is_state:
-            parted = f"after {step} the snapshots {_parting(*difference.told)}"
+            detail = f"after {step} the snapshots {_first_mismatch(*difference.outputs)}"
         else:
             example = self._application.example
-            one, other = differing(argument, (example, example), difference.told)
-            parted = f"{step} returns {one} and {other}"
+            one, other = differing(argument, (example, example), difference.outputs)
+            detail = f"{step} returns {one} and {other}"
         return (
             f"{self._application.name} is not deterministic: the same commands give different results with "
-            f"PYTHONHASHSEED={difference.hash_seeds[0]} and {difference.hash_seeds[1]}: {parted}. The usual cause is "
+            f"PYTHONHASHSEED={difference.hash_seeds[0]} and {difference.hash_seeds[1]}: {detail}. The usual cause is "
             "the order of a set, or `hash`: sort the set, or use a dict, which keeps its order"
         )
 
 
-def _parting(one: bytes, other: bytes) -> str:
-    """Say where two snapshots part."""
+def _first_mismatch(one: bytes, other: bytes) -> str:
     at = first_difference(one, other)
     begin = max(0, at - AROUND)
     shown = [snapshot[begin : at + AROUND] for snapshot in (one, other)]

@@ -10,7 +10,7 @@ from transport_sim import Simulation, shrink
 from transport_sim.replay.replaying import Recipe
 from transport_sim.replay.shrinking import NothingToShrink, Shrunk
 from transport_sim.replay.users_runs import SmallRun
-from transport_sim.traces.story import LONGEST, story
+from transport_sim.traces.story import MAX_LINES, story
 from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
 
@@ -118,11 +118,11 @@ def test_clients_that_ask_again_at_once_do_not_keep_a_run_from_ending():
 
 
 def test_a_long_story_shows_its_end():
-    lines = [{"at": number, "event": "crash", "node": "n1"} for number in range(LONGEST + 5)]
+    lines = [{"at": number, "event": "crash", "node": "n1"} for number in range(MAX_LINES + 5)]
     told = story([{"trace": "quorate"}, *lines, {"at": 99, "event": "violation"}, {"at": 99, "event": "heal"}])
     assert told[0] == "(5 earlier events)"
     assert told[-1].split() == ["0.000", "s", "n1", "crashes"]
-    assert len(told) == LONGEST + 1
+    assert len(told) == MAX_LINES + 1
 
 
 # Forks

@@ -207,7 +207,7 @@ def run(folder, *arguments):
 def ends_after(folder, failures):
     """Let soaks with these sources end after so many failures, whatever the time."""
     module = folder / "transport_sim" / "soaking" / "soak.py"
-    source, count = re.subn(r"MOST_FAILURES = \d+", f"MOST_FAILURES = {failures}", module.read_text())
+    source, count = re.subn(r"MAX_FAILURES = \d+", f"MAX_FAILURES = {failures}", module.read_text())
     assert count == 1
     module.write_text(source)
 

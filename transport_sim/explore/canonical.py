@@ -4,9 +4,8 @@ All fields of a node matter, with the exceptions below. Each exception makes mor
 why the node's behaviour cannot depend on the difference:
 
 - *Times* are relative to the node's current time: the core only compares them with it and with each other.
-- *Numbers of writes* are relative to the last finished one, and all finished ones are equal: the core only asks whether
-a
-  write is finished, and which one is next.
+- *Numbers of writes* are relative to the last finished one, and all finished ones are equal: the core only asks
+  whether a write is finished, and which one is next.
 - *Omitted* fields are either never used in an exploration, or follow from the others.
 
 A new field of the core is included unchanged until it is listed here. This may distinguish equivalent states, but never
@@ -48,12 +47,12 @@ LEFT_OUT: dict[type, frozenset[str]] = {
         {
             "now",  # times are relative to it
             "tracer",  # has no listener
-            "dropped",  # a counter for people
+            "dropped",  # only a statistic
             "extensions",  # there are none
             "reads",  # there are no reads
             "eligibility",  # leases are off, so there are no promises
             "identity",  # there are no incarnations
-            "features",  # all run the same program
+            "features",  # all members run the same version
             "back_off",  # all priorities are equal
         }
     ),
@@ -63,12 +62,12 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "taken_bytes",  # disks are never full
         }
     ),
-    # The round matters only for quiescent leaders, which do not occur, and for proving losses. Nobody hands over.
+    # The round matters only for quiescent leaders, which do not occur, and for proving losses. There are no transfers.
     Follower: frozenset({"_round", "pre_vote", "_deadline_ms"}),
     Leader: frozenset(
         {
             "_followers",  # always the other members
-            "_stuck",  # a report for people
+            "_stuck",  # only for diagnostics
             "_stamp_ms",  # log time, see above
             "witness_mode",  # there are no witnesses
             "reconfiguration",  # there are no membership changes
@@ -78,13 +77,13 @@ LEFT_OUT: dict[type, frozenset[str]] = {
     Candidate: frozenset({"_incarnations"}),  # there are none
     Progress: frozenset(
         {
-            "advanced_ms",  # a report for people, and for witnesses
+            "advanced_ms",  # only for diagnostics and witnesses
             "heard_since_ms",  # all priorities are equal
             "standstill_ms",
             "restored_ms",  # nothing is restored
             "_echoes_since",
             "promised_until_ms",  # leases are off
-            "feature_level",  # all run the same program
+            "feature_level",  # all members run the same version
             "matched_round",  # proves losses, but no disk loses anything
             "trusted_round",
             "has_lost",
@@ -126,12 +125,7 @@ def message_value(receiver: str, message: Message, names: Names) -> object:
 
 
 def node_value(node: Node, names: Names) -> object:
-    """Return a running node as a value.
-
-    Args:
-        node: the node, at the end of a turn.
-        names: the new name of each member.
-    """
+    """Return a running node as a value, with its members renamed. The node must be between turns."""
     return _Encoder(node, names).encode(node)
 
 

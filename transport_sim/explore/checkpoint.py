@@ -1,8 +1,7 @@
-"""Saves an exploration in a file, so that it can continue after an interruption.
+"""Saves an exploration to a file, so that it can be resumed.
 
-The file holds the digests of the visited worlds and the worlds that are still in the queue. Of the parts of worlds it
-holds
-only how they were reached: the core recomputes them when the file is read.
+The file holds the digests of the visited worlds, and the worlds that are still queued. For the parts of worlds it
+stores only how they were reached: the core recomputes them on load.
 """
 
 from __future__ import annotations
@@ -22,12 +21,7 @@ _DIGEST_BYTES = 16
 
 
 class Unusable(PortableError):
-    """A file does not hold an exploration that can be resumed.
-
-    Attributes:
-        file: the file.
-        problem: the reason.
-    """
+    """A file does not hold an exploration that can be resumed."""
 
     def __init__(self, file: Path | None, problem: str) -> None:
         super().__init__(f"{file} cannot be resumed: {problem}")
@@ -36,7 +30,7 @@ class Unusable(PortableError):
 
 
 @dataclass(frozen=True)
-class Kept:
+class Checkpoint:
     """A saved exploration.
 
     Attributes:
@@ -55,21 +49,21 @@ class Kept:
     file: Path | None = None
 
 
-def write(file: Path, kept: Kept) -> None:
+def write(file: Path, checkpoint: Checkpoint) -> None:
     """Write an exploration to a file, replacing it atomically.
 
     Raises:
         OSError: the file cannot be written; the previous one is unchanged.
     """
     header = {
-        "bounds": kept.bounds.as_object(),
-        "jobs": kept.jobs,
-        "symmetric": kept.symmetric,
-        "depth": kept.depth,
-        "seconds": round(kept.seconds, 3),
-        "shares": [len(share) for share in kept.shares],
+        "bounds": checkpoint.bounds.as_object(),
+        "jobs": checkpoint.jobs,
+        "symmetric": checkpoint.symmetric,
+        "depth": checkpoint.depth,
+        "seconds": round(checkpoint.seconds, 3),
+        "shares": [len(share) for share in checkpoint.shares],
     }
-    parts = [_MAGIC, json.dumps(header).encode() + b"\n", *kept.shares]
+    parts = [_MAGIC, json.dumps(header).encode() + b"\n", *checkpoint.shares]
     digest = blake2b(digest_size=_DIGEST_BYTES)
     with replacing(file) as stream:
         for part in parts:
@@ -78,7 +72,7 @@ def write(file: Path, kept: Kept) -> None:
         stream.buffer.write(digest.digest())
 
 
-def read(file: Path) -> Kept:
+def read(file: Path) -> Checkpoint:
     """Read a saved exploration.
 
     Raises:
@@ -103,21 +97,21 @@ def read(file: Path) -> Kept:
     for length in header["shares"]:
         shares.append(body[at : at + length])
         at += length
-    return Kept(bounds, header["jobs"], header["symmetric"], header["depth"], header["seconds"], shares, file)
+    return Checkpoint(bounds, header["jobs"], header["symmetric"], header["depth"], header["seconds"], shares, file)
 
 
-def check(kept: Kept, bounds: Bounds, jobs: int, symmetric: bool) -> None:
+def check(checkpoint: Checkpoint, bounds: Bounds, jobs: int, symmetric: bool) -> None:
     """Check that a saved exploration has the requested settings.
 
     Raises:
         Unusable: the bounds or the number of processes differ.
     """
-    for name, there in kept.bounds.as_object().items():
+    for name, there in checkpoint.bounds.as_object().items():
         wanted = bounds.as_object()[name]
         if there != wanted:
             option = "--" + name.replace("_", "-")
-            raise Unusable(kept.file, f"it was created with {option} {there}, not {wanted}")
-    if kept.jobs != jobs:
-        raise Unusable(kept.file, f"it was created with --jobs {kept.jobs}, not {jobs}")
-    if kept.symmetric != symmetric:
-        raise Unusable(kept.file, "it was created with a different setting for symmetry reduction")
+            raise Unusable(checkpoint.file, f"it was created with {option} {there}, not {wanted}")
+    if checkpoint.jobs != jobs:
+        raise Unusable(checkpoint.file, f"it was created with --jobs {checkpoint.jobs}, not {jobs}")
+    if checkpoint.symmetric != symmetric:
+        raise Unusable(checkpoint.file, "it was created with a different setting for symmetry reduction")

@@ -45,11 +45,11 @@ def _clone(value: Any, copies: _Copies) -> Any:
         return value
     way = _WAYS.get(kind)
     if way is None:
-        way = _WAYS[kind] = _way(kind)
+        way = _WAYS[kind] = _cloner(kind)
     return way(value, copies)
 
 
-def _way(kind: type) -> Callable[[Any, _Copies], Any]:
+def _cloner(kind: type) -> Callable[[Any, _Copies], Any]:
     names = field_names(kind)
     if names is None:
         return _by_dict

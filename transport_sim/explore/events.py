@@ -15,16 +15,12 @@ from .world import DUPLICATE, LOSE, World
 
 
 class EventWriter:
-    """Converts the steps of one path to events: JSON objects without the time.
-
-    Args:
-        space: the parts of worlds.
-    """
+    """Converts the steps of one path to events: JSON objects without the time."""
 
     def __init__(self, space: Space) -> None:
         self._space = space
         self._sent = 0
-        self._on_their_way: dict[int, list[int]] = {}  # by message: its ids in the trace while it is in the network
+        self._in_flight: dict[int, list[int]] = {}  # by message: its ids in the trace while it is in the network
 
     def beginning(self, world: World) -> list[dict[str, Any]]:
         """Return the start events of the members in a world."""
@@ -33,13 +29,13 @@ class EventWriter:
             told += _start(self._space.members[number].member)
         return told
 
-    def tell(self, step: Step) -> list[dict[str, Any]]:
+    def of_step(self, step: Step) -> list[dict[str, Any]]:
         """Return the events of a step."""
         space = self._space
         id = space.ids[step.position]
         if step.action >= LOSE and step.message is not None:
             sender = space.messages[step.message][1].sender
-            number = self._on_their_way[step.message].pop(0)
+            number = self._in_flight[step.message].pop(0)
             return [{"event": "drop", "node": sender, "to": id, "id": number, "why": "loss"}]
         member = space.members[step.before[step.position]].member
         assert step.code is not None
@@ -57,11 +53,10 @@ class EventWriter:
         return told
 
     def _cause(self, step: Step, id: str, member: Member) -> list[dict[str, Any]]:
-        """Return the events for the input of the member."""
         code = step.code or 0
         if step.message is not None:
             sender = self._space.messages[step.message][1].sender
-            numbers = self._on_their_way[step.message]
+            numbers = self._in_flight[step.message]
             if step.action >= DUPLICATE:
                 return [
                     {"event": "duplicate", "node": sender, "to": id, "id": numbers[0]},
@@ -81,7 +76,6 @@ class EventWriter:
         return []
 
     def _effects(self, step: Step, id: str, turn: Turn) -> list[dict[str, Any]]:
-        """Return the events for the member's actions."""
         told = []
         if step.code == START:
             told += _start(turn.after)
@@ -91,7 +85,7 @@ class EventWriter:
                 told.append({"event": "state", "node": id, **changed})
         for receiver, message in turn.sent:
             self._sent += 1
-            self._on_their_way.setdefault(self._space.add_message(receiver, message), []).append(self._sent)
+            self._in_flight.setdefault(self._space.add_message(receiver, message), []).append(self._sent)
             shown = {"type": type(message).__name__, **_fields(message)}
             told.append({"event": "send", "node": id, "to": receiver, "id": self._sent, "message": shown})
         if turn.committed is not None:

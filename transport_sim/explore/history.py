@@ -18,13 +18,7 @@ from .turn import Turn
 
 @dataclass(frozen=True)
 class Elected:
-    """An elected leader.
-
-    Attributes:
-        term: its term.
-        leader: its id.
-        log: its log at the election.
-    """
+    """An elected leader, with its log at the time of the election."""
 
     term: int
     leader: str

@@ -117,9 +117,7 @@ class Member:
         self.disk = disk
         self.drawn = drawn
         if node is not None:
-            node.log.writes.slowest_ms = (
-                0  # or a member would let rivals go first; the worlds in which it does not are more
-            )
+            node.log.writes.slowest_ms = 0  # never defer to rivals, which allows more worlds
         self.stored = items(disk.entries)
         self.log = self.stored if node is None else items(node.log._entries)
         self.moments = [] if node is None else _moments(node)
@@ -136,14 +134,7 @@ class Member:
 
 
 def started(id: str, members: tuple[str, ...], config: Config, disk: Disk, drawn: int) -> Member:
-    """Return a member whose node was just started from its disk. Its clock starts at 0.
-
-    Args:
-        id: the id of the member.
-        members: the ids of all members.
-        config: the config of every node.
-        disk: its disk, without pending writes.
-        drawn: see `Draws`.
+    """Return a member whose node has just started from a disk without pending writes. Its clock starts at 0.
 
     Raises:
         RaftError: the node rejects the content of the disk.
@@ -157,13 +148,12 @@ def started(id: str, members: tuple[str, ...], config: Config, disk: Disk, drawn
 
 
 def _moments(node: Node) -> list[tuple[str, int]]:
-    """Return the next times that make a difference without any other event, each with its counter, if any.
+    """Return the next times at which a timer changes the node's behaviour, each with its counter, if any.
 
-    Clocks may run at any speed between turns: a node only sees which of its times have passed. These are its deadline;
-    for a follower also the end of stickiness before that; for a leader also the time from which it helps other
-    candidates, because it has heard no quorum for an election timeout, and the time at which it therefore steps down.
-    Times at which a leader's
-    own disk would count as stalled are omitted: see docs/adr/0016.
+    Clocks may run at any speed between turns: a node only sees which of its timers have expired. Every node has its
+    deadline. A follower also has the end of leader stickiness. A leader also has the time from which it votes for
+    others, because it has not heard from a quorum for an election timeout, and the time at which it steps down. The
+    timer for a stalled local disk is omitted: see docs/adr/0016.
     """
     now, role, timeout_ms = node.now, node.role, node.config.election_timeout_ms
     deadline = role.deadline

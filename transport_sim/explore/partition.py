@@ -49,7 +49,7 @@ class Partition:
         self._sent = array("Q", bytes(8 * _CACHE))
         self._outboxes = [array("Q") for _ in range(shares)]
         self._broken: list[dict[str, Any]] = []
-        self._told = [0, 0]  # how many of the space's outcomes and histories the others know
+        self._published = [0, 0]  # how many of the space's transitions and histories the others know
         self.transitions = 0
 
     def begin(self) -> None:
@@ -78,10 +78,10 @@ class Partition:
     def round(self, request: bytes) -> bytes:
         """Take the worlds that others have found, and expand some worlds of this level.
 
-        The request contains the number of worlds to expand (`most`), the number of worlds that may be visited (`quota`;
-        others wait), and whether the level is complete (`advance`). It also contains the outcomes computed by other
-        processes, and the worlds that they found for this share. The reply contains the progress, and the same data for
-        the others.
+        The request contains the number of worlds to expand (`count`), the number of worlds that may be visited
+        (`quota`; others wait), and whether the level is complete (`advance`). It also contains the transitions computed
+        by other processes, and the worlds that they found for this share. The reply contains the progress, and the same
+        data for the others.
         """
         header, arrays = unpacked(request)
         self._learn(arrays["worked_out"], header["remembered"])
@@ -91,10 +91,10 @@ class Partition:
         given, self._waiting = self._waiting, array("Q")
         given.extend(arrays["worlds"])
         quota = self._take(given, quota)
-        self._go_on(header["most"], quota)
+        self._expand(header["count"], quota)
         outboxes, self._outboxes = self._outboxes, [array("Q") for _ in range(self._shares)]
         broken, self._broken = self._broken, []
-        worked_out, remembered = self._news()
+        worked_out, remembered = self._unpublished()
         reply = {
             "states": len(self._visited),
             "transitions": self.transitions,
@@ -112,17 +112,17 @@ class Partition:
     def _learn(self, worked_out: array[int], remembered: list[Any]) -> None:
         space = self._space
         for position in range(0, len(worked_out), 2):
-            space.outcome(worked_out[position], worked_out[position + 1])
+            space.transition(worked_out[position], worked_out[position + 1])
         for history in remembered:
             space.add_history(History.of_object(history))
-        self._told = [len(space.worked_out), len(space.remembered)]
+        self._published = [len(space.worked_out), len(space.remembered)]
 
-    def _news(self) -> tuple[array[int], list[Any]]:
-        """Return the outcomes and histories of this space that the others do not know yet."""
+    def _unpublished(self) -> tuple[array[int], list[Any]]:
+        """Return the transitions and histories of this space that the others do not know yet."""
         space = self._space
-        pairs = space.worked_out[self._told[0] :]
-        histories = space.remembered[self._told[1] :]
-        self._told = [len(space.worked_out), len(space.remembered)]
+        pairs = space.worked_out[self._published[0] :]
+        histories = space.remembered[self._published[1] :]
+        self._published = [len(space.worked_out), len(space.remembered)]
         worked_out = array("Q", [number for pair in pairs for number in pair])
         return worked_out, [space.histories[number].history.as_object() for number in histories]
 
@@ -141,15 +141,15 @@ class Partition:
             at = end
         return quota
 
-    def _go_on(self, most: int, quota: int) -> None:
+    def _expand(self, count: int, quota: int) -> None:
         """Take every possible step from some worlds of this level."""
         level, at = self._level, 0
         index, shares, visited, sent = self._index, self._shares, self._visited, self._sent
-        while most and at < len(level) and not (quota == 0 and self._waiting):
+        while count and at < len(level) and not (quota == 0 and self._waiting):
             end = at + 1 + level[at]
             world = tuple(level[at + 1 : end])
             at = end
-            most -= 1
+            count -= 1
             parent = self._next * shares + index
             self._next += 1
             steps, broken = self._worlds.next_of(world)
@@ -181,7 +181,7 @@ class Partition:
         return self._parents[record], self._actions[record]
 
     def saved(self) -> bytes:
-        """Return the state of this share; no worlds may be in transit between shares."""
+        """Return the state of this share; no worlds may be in flight between shares."""
         worked_out = array("Q", [number for pair in self._space.worked_out for number in pair])
         remembered = [self._space.histories[number].history.as_object() for number in self._space.remembered]
         return packed(

@@ -17,12 +17,11 @@ _ON_MESSAGES = {DELIVER: "deliver", DUPLICATE: "duplicate", LOSE: "lose"}
 _INPUTS = ((COMMAND, "propose", "command"), (CRASH, "crash", "kept"), (START, "start", ""), (DURABLE, "durable", ""))
 
 
-class Astray(PortableError):
+class InvalidPath(PortableError):
     """A path cannot be followed: it is malformed, or the core behaves differently now.
 
     Attributes:
         step: the number of the step, starting with 1; 0 for the initial world.
-        problem: the reason.
     """
 
     def __init__(self, step: int, problem: str) -> None:
@@ -55,14 +54,7 @@ class Step:
 
 
 class Paths:
-    """Follows paths.
-
-    Args:
-        space: the parts of worlds.
-
-    Attributes:
-        space: as above.
-    """
+    """Follows paths through a `Space`."""
 
     def __init__(self, space: Space) -> None:
         self.space = space
@@ -82,7 +74,7 @@ class Paths:
         """Yield the steps of a path in JSON form, until one breaks a promise.
 
         Raises:
-            Astray: a step is not possible.
+            InvalidPath: a step is not possible.
         """
         world = self.beginning(path)
         for number, said in enumerate(path[1:], 1):
@@ -90,7 +82,7 @@ class Paths:
                 if step.said == said:
                     break
             else:
-                raise Astray(number, f"there is no step {said!r}")
+                raise InvalidPath(number, f"there is no step {said!r}")
             yield step
             if step.after is None:
                 return
@@ -100,13 +92,13 @@ class Paths:
         """Return the initial world of a path in JSON form.
 
         Raises:
-            Astray: there is no such world.
+            InvalidPath: there is no such world.
         """
         first = path[0] if path else None
         number = first.get("past") if isinstance(first, Mapping) else None
         worlds = self.space.first_worlds()
         if type(number) is not int or not 0 <= number < len(worlds):
-            raise Astray(0, f"{first!r} is not one of the {len(worlds)} initial states")
+            raise InvalidPath(0, f"{first!r} is not one of the {len(worlds)} initial states")
         return worlds[number]
 
     def said(self, path: Sequence[int]) -> list[dict[str, Any]]:

@@ -1,7 +1,7 @@
 """The parts of worlds, each stored once and identified by a 64-bit number.
 
-The real core computes the outcome of a member and an input only once; all other worlds with the same member and input
-reuse it.
+The real core computes the transition for a member and an input only once; all other worlds with the same member and
+input reuse it.
 
 Renaming the members changes nothing but the names. Therefore every part has one hash for each way to rename the
 members, its *symmetry hash*; the first one, with the original names, is its number.
@@ -31,13 +31,13 @@ _CRASHES = COUNTED.index("crashes")
 
 @dataclass(slots=True)
 class Transition:
-    """The outcome of an input for a member.
+    """What one input does to one member.
 
     Attributes:
         member: the number of the resulting member.
         sent: the numbers of the sent messages.
         change: the change of the world's symmetry hash.
-        leads_on: whether it leads to another world: not if nothing has changed, or if the new world is out of bounds.
+        changes_world: False if nothing changed, or if the new world is out of bounds.
         turn: the turn, if it has an election or a commit to record, or None.
         compare: whether its log or its disk has changed, and must be compared with the others.
         broken: the broken promise, or None.
@@ -46,7 +46,7 @@ class Transition:
     member: int = 0
     sent: tuple[int, ...] = ()
     change: int = 0
-    leads_on: bool = False
+    changes_world: bool = False
     turn: Turn | None = None
     compare: bool = False
     broken: InvariantError | None = None
@@ -59,7 +59,7 @@ class MemberPart:
     Attributes:
         is_up: whether its node is running.
         inputs: its possible inputs except messages, each with its counter.
-        outcomes: the outcomes computed so far, by input.
+        transitions: the transitions computed so far, by input.
         logs: identifiers of its log and of the log on its disk; equal logs have equal ones.
     """
 
@@ -67,7 +67,7 @@ class MemberPart:
     is_up: bool
     inputs: list[tuple[int, int]]
     logs: tuple[int, int]
-    outcomes: dict[int, Transition] = field(default_factory=dict)
+    transitions: dict[int, Transition] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -98,8 +98,8 @@ class Space:
         hashes: the symmetry hash of every part, by its number.
         members, histories: the parts, by number.
         messages: by number, the position of the receiver and the message.
-        worked_out: the members and inputs whose outcomes have new parts, in order; another process needs them to have
-            the same parts.
+        worked_out: the members and inputs whose transitions have new parts, in order; another process needs them to
+            have the same parts.
         remembered: the numbers of all histories, in order.
         elections: the highest number of elections in one world.
         committed: the length of the longest committed log.
@@ -171,23 +171,23 @@ class Space:
     def _number(self, log: Log) -> int:
         return self._logs.setdefault(log, len(self._logs))
 
-    # Outcomes
+    # Transitions
 
-    def outcome(self, number: int, code: int) -> Transition:
-        """Return the outcome of an input for a member."""
+    def transition(self, number: int, code: int) -> Transition:
+        """Return the transition for a member and an input, computing it on first use."""
         part = self.members[number]
-        outcome = part.outcomes.get(code)
-        if outcome is None:
-            outcome = part.outcomes[code] = self._work_out(number, part.member, code)
-        return outcome
+        transition = part.transitions.get(code)
+        if transition is None:
+            transition = part.transitions[code] = self._compute(number, part.member, code)
+        return transition
 
-    def _work_out(self, number: int, member: Member, code: int) -> Transition:
+    def _compute(self, number: int, member: Member, code: int) -> Transition:
         message = self.messages[code][1] if code >= SMALLEST_MESSAGE else None
         try:
             turn = take_turn(member, self.ids, self._config, code, message)
             promises.check(turn)
         except Exception as error:
-            return Transition(leads_on=True, broken=as_broken(member.id, error))
+            return Transition(changes_world=True, broken=as_broken(member.id, error))
         node = turn.after.node
         if node is not None and node.term > self._last_term:
             return Transition()

@@ -1,9 +1,9 @@
 """Hashes that depend neither on the order of the parts nor on the names of the members.
 
-A part has one 64-bit hash for each way to rename the members. They are stored side by side in one large integer, its
-symmetry hash, so that one addition adds all of them. The symmetry hash of a world is the sum over its parts, and its
-digest is the
-smallest hash in it: worlds that differ only in names have the same hashes in another order, and so the same digest.
+A part has one 64-bit hash for each permutation of the members' names. They are packed into one large integer, its
+symmetry hash, so that one addition adds them all. The symmetry hash of a world is the sum over its parts, and its
+digest is the smallest hash in it: worlds that differ only in names have the same hashes in another order, and so the
+same digest.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from typing import Any
 
 from .bounds import ELECTION_TIMEOUT_MS, Bounds
 from .events import EventWriter
-from .path import Astray, Paths
+from .path import InvalidPath, Paths
 from .space import Space
 from .walk import Violation
 
@@ -61,14 +61,11 @@ def write(file: Path, bounds: Bounds, violation: Violation) -> None:
 
 
 def replay(header: Mapping[str, Any]) -> Replay:
-    """Replay the path of a trace with the current core.
-
-    Args:
-        header: the first line of the trace.
+    """Replay the path in a trace's header with the current core.
 
     Raises:
         InvalidBounds: the bounds in the trace are invalid.
-        Astray: the core behaves differently now.
+        InvalidPath: the core behaves differently now.
     """
     taken = 0
     for step in _paths(header).follow(_path(header)):
@@ -82,7 +79,7 @@ def events(header: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
     """Yield the events on the path of a trace; the last one is its end.
 
     Raises:
-        InvalidBounds, Astray: as for `replay`.
+        InvalidBounds, InvalidPath: as for `replay`.
     """
     paths, path = _paths(header), _path(header)
     writer = EventWriter(paths.space)
@@ -100,7 +97,7 @@ def _timed(writer: EventWriter, paths: Paths, path: list[Any]) -> Iterator[tuple
     for event in writer.beginning(paths.beginning(path)):
         yield 0, event
     for number, step in enumerate(paths.follow(path), 1):
-        for event in writer.tell(step):
+        for event in writer.of_step(step):
             yield number * _STEP_US, event
 
 
@@ -111,7 +108,7 @@ def _paths(header: Mapping[str, Any]) -> Paths:
 def _path(header: Mapping[str, Any]) -> list[Any]:
     path = header.get("path")
     if not isinstance(path, list):
-        raise Astray(0, "the trace has no path")
+        raise InvalidPath(0, "the trace has no path")
     return path
 
 

@@ -1,4 +1,4 @@
-"""One turn of a member's actor (see `raft/driver/actor.py`) with one input, on a copy of its node.
+"""A turn: one iteration of a member's actor loop (`raft/driver/actor.py`) with one input, on a copy of its node.
 
 The outcome depends only on the member and the input. So it is computed once for all worlds with this member and input.
 """
@@ -68,17 +68,9 @@ class Turn:
 def take_turn(
     member: Member, members: tuple[str, ...], config: Config, code: int, message: Message | None = None
 ) -> Turn:
-    """Return the outcome of an input.
+    """Apply one input to a member: `code` is one of the inputs above, or the number of `message`.
 
-    Args:
-        member: the member.
-        members: the ids of all members.
-        config: the config of every node.
-        code: one of the inputs above, or the number of the message.
-        message: the message to deliver, or None.
-
-    Raises:
-        Exception: any exception of the core, which would stop the node.
+    Any exception of the core, which would stop the node, is passed on.
     """
     if code == START:
         first = started(member.id, members, config, member.disk, member.drawn)

@@ -28,7 +28,6 @@ class Violation:
 
     Attributes:
         promise: the number of the promise in the contract, or "failure" if a node stopped.
-        message: the problem.
         path: a shortest path: the number of the initial world, then the actions, as numbered in `world.py`.
     """
 
@@ -88,9 +87,6 @@ class Walk:
         symmetric: whether worlds that differ only in the names of the members are equal.
         file: the file in which it is saved, or None. An existing file is resumed; it must have the same bounds and
             number of processes (see `checkpoint.check`).
-
-    Attributes:
-        progress: the progress.
     """
 
     def __init__(self, bounds: Bounds, jobs: int = 1, symmetric: bool = True, file: Path | None = None) -> None:
@@ -100,24 +96,20 @@ class Walk:
         self.progress = Progress()
         self._file = file
         self._replies: list[dict[str, Any]] = []
-        self._for_all: list[tuple[array[int], list[Any]]] = []  # the new outcomes of each share, for the others
+        self._for_all: list[tuple[array[int], list[Any]]] = []  # the new transitions of each share, for the others
         self._for_share = [array("Q") for _ in range(jobs)]
 
     def run(self, limits: Limits = Limits(), show: Callable[[Progress], None] = lambda progress: None) -> Progress:
-        """Explore until everything is visited, a promise is broken or a limit is reached.
-
-        Args:
-            limits: the limits.
-            show: called after each round.
+        """Explore until everything is visited, a promise is broken or a limit is reached; call `show` after each round.
 
         Raises:
             checkpoint.Unusable: the file cannot be resumed.
-            ShareFailed: a process has ended.
+            ShareFailed: a worker process died.
             OSError: the file cannot be written.
         """
         progress = self.progress
         began = saved = time.monotonic()
-        with Shares(self.bounds, self.symmetric, self.jobs) as pool, _without_collecting():
+        with Shares(self.bounds, self.symmetric, self.jobs) as pool, _gc_disabled():
             self._begin(pool)
             before_s = progress.seconds
             while not (self._is_over() or self._reached(limits, began)):
@@ -141,20 +133,20 @@ class Walk:
         return late or limits.stopped()
 
     def _begin(self, pool: Shares) -> None:
-        kept = checkpoint.read(self._file) if self._file is not None and self._file.exists() else None
+        restored = checkpoint.read(self._file) if self._file is not None and self._file.exists() else None
         self._for_all = [(array("Q"), []) for _ in range(self.jobs)]
-        if kept is None:
+        if restored is None:
             pool.call_all("begin")
         else:
-            checkpoint.check(kept, self.bounds, self.jobs, self.symmetric)
-            if not all(pool.call_all("load", kept.shares)):
+            checkpoint.check(restored, self.bounds, self.jobs, self.symmetric)
+            if not all(pool.call_all("load", restored.shares)):
                 problem = "this version of the core behaves differently from the one that created it"
                 raise checkpoint.Unusable(self._file, problem)
-            self.progress.depth = kept.depth
-            self.progress.seconds = kept.seconds
+            self.progress.depth = restored.depth
+            self.progress.seconds = restored.seconds
         self._round(pool, 0, 0)
 
-    def _round(self, pool: Shares, most: int, limit: int | None, advance: bool = False) -> None:
+    def _round(self, pool: Shares, count: int, limit: int | None, advance: bool = False) -> None:
         """Let every share expand some worlds, and distribute the results."""
         requests = []
         quotas = self._quotas(limit)
@@ -165,7 +157,7 @@ class Walk:
                 if other != share:
                     worked_out.extend(pairs)
                     remembered += histories
-            header = {"most": most, "quota": quotas[share], "advance": advance, "remembered": remembered}
+            header = {"count": count, "quota": quotas[share], "advance": advance, "remembered": remembered}
             requests.append(packed(header, worked_out=worked_out, worlds=self._for_share[share]))
         self._for_all = []
         self._for_share = [array("Q") for _ in range(self.jobs)]
@@ -176,22 +168,22 @@ class Walk:
             self._for_all.append((arrays["worked_out"], reply["remembered"]))
             for share in range(self.jobs):
                 self._for_share[share].extend(arrays[f"to_{share}"])
-        self._sum_up(pool, limit)
+        self._aggregate(pool, limit)
 
-    def _sum_up(self, pool: Shares, limit: int | None) -> None:
+    def _aggregate(self, pool: Shares, limit: int | None) -> None:
         progress, replies = self.progress, self._replies
         progress.states = sum(reply["states"] for reply in replies)
         progress.transitions = sum(reply["transitions"] for reply in replies)
         progress.frontier = sum(reply["frontier"] for reply in replies)
         progress.elections = max(reply["elections"] for reply in replies)
         progress.committed = max(reply["committed"] for reply in replies)
-        goes_on = any(reply["level"] or reply["waiting"] for reply in replies) or any(self._for_share)
+        has_work = any(reply["level"] or reply["waiting"] for reply in replies) or any(self._for_share)
         broken = [one for reply in replies for one in reply["broken"]]
         if broken:
             progress.violations = self._violations(pool, broken)
-        elif progress.frontier == 0 and not goes_on:
+        elif progress.frontier == 0 and not has_work:
             progress.complete = True
-        elif not goes_on:
+        elif not has_work:
             progress.depth += 1
             self._round(pool, 0, limit, advance=True)
 
@@ -226,16 +218,16 @@ class Walk:
 
     def _save(self, pool: Shares) -> None:
         assert self._file is not None
-        self._round(pool, 0, 0)  # delivers everything in transit
+        self._round(pool, 0, 0)  # delivers everything in flight
         shares = pool.call_all("saved")
-        kept = checkpoint.Kept(
+        state = checkpoint.Checkpoint(
             self.bounds, self.jobs, self.symmetric, self.progress.depth, self.progress.seconds, shares
         )
-        checkpoint.write(self._file, kept)
+        checkpoint.write(self._file, state)
 
 
 @contextmanager
-def _without_collecting() -> Iterator[None]:
+def _gc_disabled() -> Iterator[None]:
     """Disable garbage collection: the search creates no cycles, and scanning its data would take long."""
     collecting = gc.isenabled()
     gc.disable()

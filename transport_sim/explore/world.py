@@ -31,23 +31,14 @@ _DUPLICATES = COUNTED.index("duplicates")
 
 @dataclass(frozen=True)
 class Broken:
-    """A possible step that breaks a promise.
-
-    Attributes:
-        action: the action.
-        error: the broken promise.
-    """
+    """A possible step that breaks a promise."""
 
     action: int
     error: InvariantError
 
 
 class Worlds:
-    """Computes the possible steps from each world.
-
-    Args:
-        space: the parts of worlds.
-    """
+    """Computes the possible steps from each world."""
 
     def __init__(self, space: Space) -> None:
         self.space = space
@@ -76,28 +67,28 @@ class Worlds:
         broken: list[Broken] = []
         for action, position, code, past, change, rest in self._moves(world):
             number = members[position]
-            outcome = space.members[number].outcomes.get(code) or space.outcome(number, code)
-            if not outcome.leads_on:
+            transition = space.members[number].transitions.get(code) or space.transition(number, code)
+            if not transition.changes_world:
                 continue
-            after = (*members[:position], outcome.member, *members[position + 1 :])
-            total = hashes + outcome.change + change
-            if outcome.compare or outcome.broken is not None:
+            after = (*members[:position], transition.member, *members[position + 1 :])
+            total = hashes + transition.change + change
+            if transition.compare or transition.broken is not None:
                 try:
-                    past, noted = self._note(after, past, number, code, outcome)
+                    past, noted = self._note(after, past, number, code, transition)
                 except InvariantError as error:
                     broken.append(Broken(action, error))
                     continue
                 total += noted
-            net = tuple(sorted(rest + outcome.sent)) if outcome.sent else rest
+            net = tuple(sorted(rest + transition.sent)) if transition.sent else rest
             found.append((action, least(total), (*after, past, *net)))
         lose = space.counted(history)[_DROPS]
         if lose is not None:
             net = world[nodes + 1 :]
-            for place, message in enumerate(net):
-                if place == 0 or net[place - 1] != message:
+            for index, message in enumerate(net):
+                if index == 0 or net[index - 1] != message:
                     total = hashes + lose[1] + space.symmetry.difference(0, space.hashes[message])
-                    after = (*members, lose[0], *net[:place], *net[place + 1 :])
-                    found.append((LOSE + place, least(total), after))
+                    after = (*members, lose[0], *net[:index], *net[index + 1 :])
+                    found.append((LOSE + index, least(total), after))
         return found, broken
 
     def _moves(self, world: World) -> list[tuple[int, int, int, int, int, World]]:
@@ -122,31 +113,31 @@ class Worlds:
                     moves.append((position * INPUTS + code, position, code, *more, net))
         duplicate = counted[_DUPLICATES]
         last = 0
-        for place, message in enumerate(net):
+        for index, message in enumerate(net):
             position = space.messages[message][0]
             if message != last and space.members[world[position]].is_up:
-                rest = net[:place] + net[place + 1 :]
-                moves.append((DELIVER + place, position, message, history, 0, rest))
+                rest = net[:index] + net[index + 1 :]
+                moves.append((DELIVER + index, position, message, history, 0, rest))
                 if duplicate is not None:
                     change = duplicate[1] + space.hashes[message]
-                    moves.append((DUPLICATE + place, position, message, duplicate[0], change, net))
+                    moves.append((DUPLICATE + index, position, message, duplicate[0], change, net))
             last = message
         return moves
 
-    def _note(self, after: World, past: int, number: int, code: int, outcome: Transition) -> tuple[int, int]:
+    def _note(self, after: World, past: int, number: int, code: int, transition: Transition) -> tuple[int, int]:
         """Record elections and commits, and perform the checks that compare members.
 
         Returns:
             The history after the step, and the change of the symmetry hash.
         """
         space = self.space
-        if outcome.broken is not None:
-            raise outcome.broken
+        if transition.broken is not None:
+            raise transition.broken
         noted = 0
         parts = [space.members[one] for one in after]
-        if outcome.turn is not None:
-            past, noted = space.noted(past, number, code, outcome.turn)
-            committed = outcome.turn.committed
+        if transition.turn is not None:
+            past, noted = space.noted(past, number, code, transition.turn)
+            committed = transition.turn.committed
             if committed is not None:
                 cross_member_checks.check_commit(committed[0], [part.member for part in parts])
         history = space.histories[past]

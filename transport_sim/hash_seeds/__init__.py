@@ -1,1 +1,1 @@
-"""Replays the commands of a run in processes with other hash seeds, to find what depends on the order of a set."""
+"""Replays a run's commands under other hash seeds, to find machines that depend on the iteration order of sets."""

@@ -1,8 +1,8 @@
-"""Compares a machine in processes that differ only in their hash seeds.
+"""Compares a machine across processes that differ only in their hash seeds.
 
-A run is compared with one other process. If the two differ, further processes tell why: either they differ among
-themselves, and then the hash seed is the reason, or all of them differ from this process in the same way. Then the
-machine depends on something that only this process has, such as a name that a test has replaced.
+A run is first compared with one other process. If they differ, fresh processes show why. If those differ from each
+other, the hash seed is the cause. If they all agree, the machine depends on state that only this process has, such as a
+name that a test has patched.
 """
 
 from __future__ import annotations
@@ -24,25 +24,17 @@ class Difference:
     Attributes:
         step: the number of the step in the journal.
         is_state: whether snapshots differ; otherwise results do.
-        hash_seeds: the two hash seeds.
-        told: the two results or snapshots, as bytes; for an exception its text.
+        outputs: the two results or snapshots, or the text of an exception.
     """
 
     step: int
     is_state: bool
     hash_seeds: tuple[int, int]
-    told: tuple[bytes, bytes]
+    outputs: tuple[bytes, bytes]
 
 
 class Comparison:
-    """The comparison of one run.
-
-    Args:
-        make: creates the machine.
-
-    Attributes:
-        problem: why the machine cannot be compared; empty if it can.
-    """
+    """Compares one run of the machine that `make` creates. `problem` says why it cannot, and is otherwise empty."""
 
     def __init__(self, make: Callable[[], Any]) -> None:
         from .by_value import dumps  # only runs with a user's machine need cloudpickle
@@ -58,9 +50,9 @@ class Comparison:
                 "an importable module, or pass second_process=False"
             )
             return
-        self.problem = _excused.get(self._machine, "")
+        self.problem = _skipped.get(self._machine, "")
         if not self.problem:
-            with self._noting_problems():
+            with self._recording_problems():
                 PROCESSES.current(self._name).prepare(self._machine)
 
     def difference(self, journal: Journal, states: Mapping[int, bytes]) -> Difference | None:
@@ -72,20 +64,20 @@ class Comparison:
         """
         if self.problem:
             return None
-        with self._noting_problems():
+        with self._recording_problems():
             probes = journal.probes(states)
             expected = journal.digests(probes)
             process = PROCESSES.current(self._name)
             if process.digests(self._machine, journal.steps, list(probes)) != expected:
                 PROCESSES.close()  # its environment may be out of date
-                with closing(SecondProcess(process.hash_seed)) as anew:
-                    return self._explained(anew, expected, journal, list(probes))
+                with closing(SecondProcess(process.hash_seed)) as fresh:
+                    return self._explained(fresh, expected, journal, list(probes))
         return None
 
     def _explained(
         self, one: SecondProcess, expected: list[bytes], journal: Journal, probes: list[int]
     ) -> Difference | None:
-        """Find a second process that differs from this one, if this one differs from what was expected."""
+        """Look for two fresh processes that disagree, unless `one` gives the expected digests."""
         found = one.digests(self._machine, journal.steps, probes)
         if found == expected:
             return None
@@ -93,43 +85,43 @@ class Comparison:
             with closing(SecondProcess(hash_seed)) as other:
                 theirs = other.digests(self._machine, journal.steps, probes)
                 if theirs != found:
-                    return self._first(one, other, journal, probes, _parting(found, theirs))
-        self.problem = _excused[self._machine] = (
+                    return self._first(one, other, journal, probes, _first_mismatch(found, theirs))
+        self.problem = _skipped[self._machine] = (
             "the machine behaves differently in a second process under every hash seed, so it depends on state that "
             "only this process has, such as a name that a test has patched; pass second_process=False"
         )
         return None
 
     def _first(
-        self, one: SecondProcess, other: SecondProcess, journal: Journal, probes: list[int], parting: int
+        self, one: SecondProcess, other: SecondProcess, journal: Journal, probes: list[int], mismatch: int
     ) -> Difference:
-        """Find the first step after which two processes differ; `parting` is the number of the output that does."""
-        step, is_state = origins(journal.steps, probes)[parting]
+        """Find the first step after which two processes differ, given the index of the first output that does."""
+        step, is_state = origins(journal.steps, probes)[mismatch]
         steps = journal.steps[: step + 1]
         if is_state:
             before = max([probe for probe in probes if probe < step], default=-1)
             probes = list(range(before + 1, step + 1))
-            parting = _parting(*[process.digests(self._machine, steps, probes) for process in (one, other)])
-            step, is_state = origins(steps, probes)[parting]
-        told = [process.output(self._machine, steps, probes, parting) for process in (one, other)]
-        return Difference(step, is_state, (one.hash_seed, other.hash_seed), (told[0], told[1]))
+            mismatch = _first_mismatch(*[process.digests(self._machine, steps, probes) for process in (one, other)])
+            step, is_state = origins(steps, probes)[mismatch]
+        outputs = [process.output(self._machine, steps, probes, mismatch) for process in (one, other)]
+        return Difference(step, is_state, (one.hash_seed, other.hash_seed), (outputs[0], outputs[1]))
 
     @contextmanager
-    def _noting_problems(self) -> Iterator[None]:
+    def _recording_problems(self) -> Iterator[None]:
         try:
             yield
         except ReplayFailed as failure:
             self.problem = str(failure)
             PROCESSES.close()
-        except BaseException:  # such as an interrupt: an answer may be under way, which nobody must take for another
+        except BaseException:  # such as an interrupt: the process may be left in the middle of a message
             PROCESSES.close()
             raise
 
 
-def _parting(one: Sequence[bytes], other: Sequence[bytes]) -> int:
-    """Return the number of the first output that differs; the last one if none does, as after a chance event."""
+def _first_mismatch(one: Sequence[bytes], other: Sequence[bytes]) -> int:
+    """Return the index of the first differing digest, or the last index if the difference did not recur."""
     pairs = enumerate(zip_longest(one, other))
     return next((number for number, (mine, theirs) in pairs if mine != theirs), len(one) - 1)
 
 
-_excused: dict[bytes, str] = {}  # by machine, why it is not compared any more
+_skipped: dict[bytes, str] = {}  # machines that are no longer compared, with the reason

@@ -1,4 +1,4 @@
-"""What a state machine was asked during a run, step by step, and what could be seen of it."""
+"""The calls that a state machine received during a run, and their results."""
 
 from __future__ import annotations
 
@@ -9,11 +9,7 @@ from .replay import APPLY, Step, digest
 
 
 class Journal:
-    """The steps of the machine that the checks of a run use: each committed entry once, in order.
-
-    Attributes:
-        steps: the steps.
-    """
+    """The steps of the checker's reference machine: each committed entry once, in order."""
 
     def __init__(self) -> None:
         self.steps: list[Step] = []
@@ -28,7 +24,7 @@ class Journal:
         self._positions.append(position)
 
     def probes(self, states: Mapping[int, bytes]) -> dict[int, bytes]:
-        """Return by the number of the step the digests of snapshots, which are given by the machine's position."""
+        """Map snapshot digests that are keyed by the machine's position to the indexes of their steps."""
         found = {bisect_right(self._positions, position) - 1: state for position, state in sorted(states.items())}
         found.pop(-1, None)  # before the first step
         return found
@@ -42,7 +38,7 @@ class Journal:
 
 
 def origins(steps: Sequence[Step], probes: Collection[int]) -> list[tuple[int, bool]]:
-    """Return for each output of `replay.outputs` the number of its step, and whether it is a snapshot."""
+    """Return, for each of `replay.outputs`, the index of its step and whether it is a snapshot."""
     found = []
     for number, (method, _) in enumerate(steps):
         if method == APPLY:

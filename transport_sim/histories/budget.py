@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 
-CLOCK_EVERY = 256  # configurations between two looks at the clock: a few milliseconds
+CLOCK_EVERY = 256  # configurations between clock checks: a few milliseconds
 
 
 class OutOfBudget(Exception):
@@ -13,15 +13,7 @@ class OutOfBudget(Exception):
 
 
 class Budget:
-    """Limits for the number of configurations and the time.
-
-    Args:
-        configurations: maximum number of configurations.
-        deadline: when to stop, on the clock of `time.monotonic`.
-
-    Attributes:
-        spent: number of configurations so far.
-    """
+    """Limits the number of configurations and the time; `deadline` is a value of `time.monotonic`."""
 
     def __init__(self, configurations: float = math.inf, deadline: float = math.inf) -> None:
         self.spent = 0

@@ -19,8 +19,8 @@ from .search import Search
 from .validation import validate
 
 FIRST_TRY = 20_000  # configurations for each of several keys before any key gets more: about a second
-LOCATING = 50_000  # configurations for locating the first inexplicable answer, which takes about two more searches,
-LOCATING_TIMES = 3  # plus this multiple of those that the verdict took
+LOCATING = 50_000  # configurations for locating the first non-linearizable response: about two more searches
+LOCATING_TIMES = 3  # that budget also grows by this multiple of the configurations that the verdict took
 
 
 @dataclass(frozen=True)
@@ -28,7 +28,6 @@ class KeyVerdict:
     """The verdict on one key.
 
     Attributes:
-        key: the key.
         operations: number of its operations.
         linearizable: whether they are linearizable; None if undecided.
         configurations: number of configurations in the last search.
@@ -128,8 +127,8 @@ def check(operations: Sequence[Operation], model: str, seconds: float = 60.0, al
         budget = Budget(FIRST_TRY if len(by_key) > 1 else math.inf, deadline)
         verdicts[key] = _check_key(key, by_key[key], model, allowance_s, budget)
     hard = [key for key in sorted(by_key) if verdicts[key].linearizable is None]
-    for place, key in enumerate(hard):
-        share = (deadline - time.monotonic()) / (len(hard) - place)
+    for index, key in enumerate(hard):
+        share = (deadline - time.monotonic()) / (len(hard) - index)
         if share > 0:
             budget = Budget(deadline=time.monotonic() + share)
             verdicts[key] = _check_key(key, by_key[key], model, allowance_s, budget)

@@ -32,7 +32,7 @@ class Core:
         deadline: when to stop, on the clock of `time.monotonic`.
 
     Attributes:
-        is_minimal: after `find`, whether no further operation can be weakened; False also if a try took too long.
+        is_minimal: after `find`, whether no further operation can be weakened; False also if an attempt timed out.
     """
 
     def __init__(self, operations: Sequence[Operation], model: str, allowance_s: float, deadline: float) -> None:
@@ -44,9 +44,9 @@ class Core:
         self._left = ALL_TRIES
 
     def find(self, answers: Sequence[Operation]) -> list[Operation]:
-        """Return operations that contradict each other regardless of all others, in the order of their starts.
+        """Return operations that contradict each other regardless of all others, sorted by start time.
 
-        Without time for a try, these are all answered operations.
+        If there is no time left to search, all answered operations are returned.
 
         Args:
             answers: the answered operations in the order of their ends. The last one is part of every contradiction:
@@ -55,7 +55,7 @@ class Core:
         culprit = answers[-1]
         reads = [each for each in answers[:-1] if each.op == GET]
         writes = [each for each in answers[:-1] if each.op != GET]
-        # Reads first: without most of them little needs explaining, and a try with weakened writes is cheaper.
+        # Reads first: without most of them little needs explaining, and a search with weakened writes is cheaper.
         reads = self._shrunk(reads, [*writes, culprit])
         writes = self._shrunk(writes, [*reads, culprit])
         return sorted([*reads, *writes, culprit], key=lambda each: (each.start, each.line))
@@ -72,13 +72,13 @@ class Core:
         part = part[-size:]
         size = len(part)
         while size:
-            place = 0
-            while place < len(part):
-                fewer = part[:place] + part[place + size :]
+            index = 0
+            while index < len(part):
+                fewer = part[:index] + part[index + size :]
                 if self._is_contradiction([*fewer, *rest]):
                     part = fewer
                 else:
-                    place += size
+                    index += size
             size = 0 if size == 1 else (min(size, len(part)) + 1) // 2
         return part
 

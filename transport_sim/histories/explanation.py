@@ -22,10 +22,9 @@ class Explanation:
     """The reason why the operations of one key are not linearizable.
 
     Attributes:
-        operation: the first inexplicable operation in the order of answers: everything answered before can be
-            explained.
+        operation: the first operation, in response order, that cannot be linearized.
         prefix: a valid order of the operations that were answered before.
-        core: operations that contradict each other regardless of all others, in the order of their starts.
+        core: operations that contradict each other regardless of all others, sorted by start time.
         is_minimal: whether the core is known to be minimal; False if the search took too long. If even the search for
             `operation` took too long, the core is empty, `operation` is close to the contradiction, and `prefix` covers
             only the part that was found to be consistent.
@@ -73,22 +72,22 @@ class Explainer:
         """Return the best explanation within the limits.
 
         Args:
-            budget: limit of the search for the first inexplicable answer.
+            budget: limit of the search for the first response that cannot be linearized.
             deadline: when to stop the search for a core, on the clock of `time.monotonic`.
         """
-        place = self._answers.index(self._stuck_at) + 1
+        hint = self._answers.index(self._stuck_at) + 1
         good, bad = 0, len(self._answers)  # numbers of answers with which the history is linearizable, and is not
         prefix: list[Operation] = []
         try:
             while bad - good > 1:
-                middle = next((guess for guess in (place, place - 1) if good < guess < bad), (good + bad) // 2)
+                middle = next((guess for guess in (hint, hint - 1) if good < guess < bad), (good + bad) // 2)
                 order = self._order(self._until(middle), budget)
                 if order is None:
                     bad = middle
                 else:
                     good, prefix = middle, order
         except OutOfBudget:
-            near = self._stuck_at if good < place <= bad else self._answers[bad - 1]
+            near = self._stuck_at if good < hint <= bad else self._answers[bad - 1]
             return Explanation(near, prefix, [], False)
         core = Core(self._until(bad), self._model, self._allowance_s, deadline)
         found = core.find(self._answers[:bad])

@@ -22,11 +22,7 @@ _FIELDS = (*_NEEDED, "value", "expected", "result", "consistency", "age")
 
 
 def read_history(path: Path | str, model: str) -> list[Operation]:
-    """Return the operations in a file, in the order of its lines; empty lines are skipped.
-
-    Args:
-        path: the file.
-        model: one of `MODELS`.
+    """Return the operations in a file, in order, skipping blank lines. `model` is one of `MODELS`.
 
     Raises:
         UnknownModel: there is no such model.

@@ -31,8 +31,8 @@ def problem_of(operations: Iterable[Operation], model: str, allowance_s: float =
         model: one of `MODELS`.
         allowance_s: seconds by which a stale read may exceed its age: the travel time of a heartbeat.
     """
-    telling = [each for each in operations if each.end is not None or each.op != GET]  # drops reads without an answer
-    problem = _MODELS[model](telling)
+    informative = [each for each in operations if each.end is not None or each.op != GET]
+    problem = _MODELS[model](informative)
     for step in problem.known:
         operation = step.operation
         if operation.is_stale:
@@ -62,9 +62,8 @@ def _split(
     """Return the known and the unknown steps that matter.
 
     Unknown steps that lead to `UNSEEN` can be removed from every solution; for those that extend, `shows` decides. No
-    read
-    finds their state, so the steps after them work as well without them: they are blind, or extend the state further.
-    This does not hold if some step requires any state except a possible one.
+    read finds their state, so the later steps work just as well without them: they are blind, or extend the state
+    further. This does not hold if some step requires any state except a possible one.
     """
     known = [step for step in steps if step.operation.end is not None]
     unknown = [step for step in steps if step.operation.end is None]
@@ -106,14 +105,14 @@ def _step(operation: Operation, state: Callable[[Any], State]) -> Step:
     return Step(operation, _is(state(operation.expected)), SET, state(operation.value))
 
 
-def _told(operations: Iterable[Operation]) -> list[Any]:
+def _distinguished(operations: Iterable[Operation]) -> list[Any]:
     """Return the values that some operation distinguishes from all others."""
     values = [each.expected if each.op == CAS else each.result for each in operations if each.op in (GET, CAS)]
     return [value for value in values if value is not None]
 
 
 def _register(operations: Sequence[Operation]) -> Problem:
-    told = {frozen(value) for value in _told(operations)}
+    told = {frozen(value) for value in _distinguished(operations)}
 
     def state(value: Any) -> State:
         whole = frozen(value)
@@ -147,7 +146,7 @@ def _by_cas(unknown: Sequence[Step]) -> Callable[[State, frozenset[State]], bool
 def _kv(operations: Sequence[Operation]) -> Problem:
     if all(each.op in (GET, APPEND) for each in operations):
         return _growing(operations, lambda value: value, lambda value: value)
-    words = Words(_told(operations))
+    words = Words(_distinguished(operations))
 
     def state(value: Any) -> State:
         return ABSENT if value is None else words.state(value)

@@ -4,21 +4,18 @@ A configuration is the set of steps taken so far, and the resulting state. The n
 first answer among all steps that are not taken (Wing and Gong 1993). There are many such orders, and most need not be
 tried. Each shortcut removes only solutions that imply another one that remains:
 
-1. *Reads at once.* A step that keeps the state and accepts it is taken as soon as possible: nothing later depends on
-it,
-   and everything that must come before it has come.
+1. *Reads at once.* A step that keeps the state and accepts it is taken as soon as possible: nothing later depends
+   on it, and everything that must precede it has been taken.
 2. *Equal steps in order.* Of steps that find and do the same, the one with the earliest end goes first: two of them in
    the other order could be swapped.
 3. *Unknown steps only where needed.* An unknown step has no end, so it can be moved later, up to the first step that
    depends on it; if none does, it can be removed. So unknown steps are taken only in a chain right before a known step
    that would otherwise be impossible or leave another state. Among equal ones, the one that began first goes first. A
-   number for each kind then tells which of them were taken.
-4. *Fewer are better.* Of two configurations with the same steps and the same state, the one that has used at least as
-many
-   unknown steps of each kind is dropped.
+   count for each kind then identifies which of them were taken.
+4. *Fewer are better.* Of two configurations with the same steps and the same state, the one that has used at least
+   as many unknown steps of each kind is dropped.
 5. *Unseen writes together.* If no step requires any state except one, a write that nobody sees can be taken right
-before
-   the write that replaces it. So all such writes that are possible are taken together with the next blind write.
+   before the write that replaces it. So all such writes that are possible are taken together with the next blind write.
 6. *Last chances.* A state that some step still needs is not left if nothing can restore it (`pruning`).
 """
 
@@ -81,15 +78,7 @@ class Configuration:
 
 
 class Moves:
-    """The possible moves of one problem.
-
-    Args:
-        problem: the problem.
-        budget: limit of the search; unknown steps count, too.
-
-    Attributes:
-        steps: all known steps, sorted by their calls; indexes refer to this list.
-    """
+    """The possible moves of one problem. Indexes refer to `steps`: the known steps, sorted by call time."""
 
     def __init__(self, problem: Problem, budget: Budget) -> None:
         self.steps = sorted(problem.known, key=lambda step: (step.call, step.end, step.operation.line))

@@ -22,12 +22,7 @@ NEVER = -math.inf
 
 
 class Pruning:
-    """The states that known steps need and leave. This base class never prunes.
-
-    Args:
-        known: all known steps, in the order of their indexes.
-        unknown: the unknown steps.
-    """
+    """Tracks the states that known steps need and produce. This base class never prunes."""
 
     def __init__(self, known: Sequence[Step], unknown: UnknownSteps) -> None:
         self._known = known
@@ -131,13 +126,7 @@ def _total(state: State) -> int:
 
 
 class WordPruning(Pruning):
-    """For strings that are set and extended: a word returns if a prefix of it is set, or appended to an absent key.
-
-    Args:
-        known: see `Pruning`.
-        unknown: likewise.
-        words: the words that were seen.
-    """
+    """For strings that are set and extended: a word returns if a prefix of it is set, or appended to an absent key."""
 
     LOOKED_AT = 8  # number of words to check at each move; the first to become impossible are among them
 

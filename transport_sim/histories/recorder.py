@@ -29,7 +29,7 @@ class Pending:
     def __init__(self, recorder: Recorder, operation: Operation) -> None:
         self._recorder = recorder
         self._operation = operation
-        self._over = False
+        self._ended = False
 
     def end(self, result: Any = None, *, age: float | None = None) -> None:
         """Record the answer, which arrived just now.
@@ -40,24 +40,24 @@ class Pending:
 
         Raises:
             InvalidHistory: the result is not valid in the model.
-            AlreadyOver: the operation is already over.
+            AlreadyOver: the operation has already ended.
         """
         self._check()
         self._recorder.note(replace(self._operation, result=result, end=self._recorder.clock(), age=age))
-        self._over = True
+        self._ended = True
 
     def discard(self) -> None:
         """Remove an operation that certainly had no effect, because it was refused.
 
         Raises:
-            AlreadyOver: the operation is already over.
+            AlreadyOver: the operation has already ended.
         """
         self._check()
-        self._recorder.strike_out(self._operation)
-        self._over = True
+        self._recorder.remove(self._operation)
+        self._ended = True
 
     def _check(self) -> None:
-        if self._over:
+        if self._ended:
             raise AlreadyOver(self._operation)
 
 
@@ -68,9 +68,6 @@ class Recorder:
         clock: returns the time in seconds.
         model: the model of the operations, one of `MODELS`.
 
-    Attributes:
-        clock: as above.
-
     Raises:
         UnknownModel: there is no such model.
     """
@@ -79,12 +76,12 @@ class Recorder:
         check_model(model)
         self.clock = clock
         self._model = model
-        self._record: dict[int, Operation] = {}  # by number, in the order of their starts
+        self._record: dict[int, Operation] = {}  # by number, sorted by start time
         self._begun = 0
 
     @property
     def operations(self) -> list[Operation]:
-        """All operations so far, in the order of their starts; those without an answer are unknown."""
+        """All operations so far, sorted by start time; those without an answer are unknown."""
         return [replace(operation, line=line) for line, operation in enumerate(self._record.values(), 1)]
 
     def begin(
@@ -112,6 +109,6 @@ class Recorder:
         validate_operation(operation, self._model)
         self._record[operation.line] = operation
 
-    def strike_out(self, operation: Operation) -> None:
+    def remove(self, operation: Operation) -> None:
         """Remove an operation from the record."""
         del self._record[operation.line]

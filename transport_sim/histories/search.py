@@ -32,13 +32,13 @@ class SearchResult:
 
 
 class _Seen:
-    """The visited configurations. Among equivalent ones, only those are kept to which no other is superior."""
+    """The visited configurations. Among equivalent ones, only those that no other dominates are kept."""
 
     def __init__(self) -> None:
         self.alike: defaultdict[tuple[int, int, State], list[Configuration]] = defaultdict(list)
 
     def admit(self, configuration: Configuration) -> bool:
-        """Add a configuration; return False if an equally good one was visited before."""
+        """Add a configuration; return False if one that dominates it was visited before."""
         alike = self.alike[configuration.key]
         if any(is_no_more(other.used, configuration.used) for other in alike):
             return False
@@ -48,13 +48,7 @@ class _Seen:
 
 
 class Search:
-    """A search; call `run` once.
-
-    Args:
-        problem: the problem.
-        budget: the limits of the search.
-        dive: configurations per step for the depth-first search.
-    """
+    """A search; call `run` once. The depth-first phase may visit `dive` configurations per step."""
 
     def __init__(self, problem: Problem, budget: Budget, dive: int = DIVE) -> None:
         self._budget = budget
@@ -79,7 +73,7 @@ class Search:
 
         Most histories are linearizable in many ways, so this finds one without visiting most others.
         """
-        most = self._budget.spent + self._dive_for * self._count
+        limit = self._budget.spent + self._dive_for * self._count
         seen = _Seen()
         path: list[Iterator[Configuration]] = [iter([self._moves.beginning()])]
         while path:
@@ -89,7 +83,7 @@ class Search:
             elif seen.admit(configuration):
                 if configuration.count == self._count:
                     return SearchResult(configuration.order(), None)
-                if self._budget.spent >= most:
+                if self._budget.spent >= limit:
                     return None
                 path.append(self._look(configuration))
         return SearchResult(None, self._stuck_at)

@@ -13,9 +13,6 @@ Used: TypeAlias = tuple[int, ...]  # number of steps taken, by kind
 class UnknownSteps:
     """All unknown steps of a problem.
 
-    Args:
-        steps: the steps in any order.
-
     Attributes:
         all: the steps.
         dependent: one step of each kind that is not a blind write.

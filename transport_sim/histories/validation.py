@@ -42,7 +42,7 @@ MODELS = {
 
 MAX_OPERATIONS = 1_000_000  # they are held in memory, at about 300 bytes each
 MAX_KEY_CHARACTERS = 1024  # as in the key-value store
-MOST_SHOWN = 500  # characters of a problem in an error
+MAX_SHOWN = 500  # characters of a problem in an error
 MAX_PROCESS = 2**63 - 1
 MAX_TIME_S = 1e18  # large enough for nanoseconds since 1970, which are accepted, too
 
@@ -57,22 +57,16 @@ class UnknownModel(PortableError, ValueError):
 class InvalidHistory(PortableError, ValueError):
     """A line of a history is invalid; nothing was checked.
 
-    Args:
+    Attributes:
         line: the line number, starting with 1; 0 if the operation is not from a file.
         field: the invalid field, or "line" for the whole line.
-        problem: the problem.
-        bound: the valid values, and the way out.
-
-    Attributes:
-        line: as above.
-        field: as above.
-        bound: as above.
+        bound: the valid values, and the remedy.
     """
 
     def __init__(self, line: int, field: str, problem: str, bound: str) -> None:
         where = f"line {line}" if line else "an operation"
-        where = where if field == "line" else f"{where}, field {field[:MOST_SHOWN]!r}"
-        super().__init__(f"{where}: {problem[:MOST_SHOWN]}; {bound}")
+        where = where if field == "line" else f"{where}, field {field[:MAX_SHOWN]!r}"
+        super().__init__(f"{where}: {problem[:MAX_SHOWN]}; {bound}")
         self.line = line
         self.field = field
         self.bound = bound

@@ -21,10 +21,6 @@ class NotJson(ValueError):
 def frozen(value: Any, depth: int = 0) -> Hashable:
     """Return a hashable representation of a JSON value; equal for equal values only.
 
-    Args:
-        value: a value as returned by `json.loads`.
-        depth: its nesting depth.
-
     Raises:
         NotJson: it is not a JSON value, or has more than `MAX_DEPTH` levels.
     """

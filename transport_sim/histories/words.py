@@ -16,11 +16,7 @@ from .steps import ABSENT, UNSEEN, State
 
 
 class Words:
-    """The words that reads of one key returned.
-
-    Args:
-        seen: the words.
-    """
+    """The words that reads of one key returned."""
 
     def __init__(self, seen: Iterable[str]) -> None:
         self._seen = sorted(set(seen))
@@ -28,9 +24,9 @@ class Words:
 
     def state(self, word: str) -> State:
         """Return the state of a key that holds this word."""
-        place = bisect_left(self._seen, word)
-        if place < len(self._seen) and self._seen[place].startswith(word):
-            return (place, len(word))
+        index = bisect_left(self._seen, word)
+        if index < len(self._seen) and self._seen[index].startswith(word):
+            return (index, len(word))
         return UNSEEN
 
     def extended(self, state: State, suffix: State) -> State:
@@ -53,8 +49,8 @@ class Words:
         if state is ABSENT or state == UNSEEN:
             return None
         assert isinstance(state, tuple)
-        place, length = state
-        return self._seen[place][:length]
+        index, length = state
+        return self._seen[index][:length]
 
     def beginning_with(self, prefix: str) -> range:
         """Return the positions of the words that begin with a prefix."""
@@ -63,14 +59,14 @@ class Words:
             last += 1
         return range(first, last)
 
-    def from_prefix(self, state: State, most: int) -> Iterator[State]:
+    def from_prefix(self, state: State, limit: int) -> Iterator[State]:
         """Yield the states of the first words that begin with the value of a state, which must have one."""
         assert isinstance(state, tuple)
         prefix = self.value(state) or ""
-        for place in range(state[0], min(state[0] + most, len(self._seen))):
-            if not self._seen[place].startswith(prefix):
+        for index in range(state[0], min(state[0] + limit, len(self._seen))):
+            if not self._seen[index].startswith(prefix):
                 return
-            yield (place, len(self._seen[place]))
+            yield (index, len(self._seen[index]))
 
     def begins(self, word: State, state: State) -> bool:
         """Whether a word begins with the value of a state; False if that has no value."""

@@ -1,1 +1,1 @@
-"""Repeats recorded runs and reduces them."""
+"""Replays recorded runs and shrinks failing ones."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from actors.storage.policy import InvalidPolicy, SyncPolicy
 from transport_sim.explore import trace as exploration
 from transport_sim.explore.bounds import InvalidBounds
-from transport_sim.explore.path import Astray
+from transport_sim.explore.path import InvalidPath
 from transport_sim.faults.fault_profile import CLIMATES
 from transport_sim.faults.kinds import KINDS
 from transport_sim.simulation import Result, Simulation
@@ -19,17 +19,13 @@ from transport_sim.traces.reading import Header, MalformedTrace, Trace, TraceErr
 from transport_sim.traces.recording import SIMULATOR_VERSION, Line
 from transport_sim.world.host import MODEL, STORAGES
 
-LONGEST_NAME = 60
+MAX_NAME_LENGTH = 60
 """Maximum length of a machine's name in messages."""
 
 
 @dataclass(frozen=True)
 class Recipe:
-    """The settings that determine a run.
-
-    Attributes:
-        seed, nodes, faults, seconds, only, climate, sync, storage: see `Simulation`.
-    """
+    """The settings that determine a run; see `Simulation`."""
 
     seed: int
     nodes: int
@@ -64,7 +60,7 @@ class Recipe:
             ("climate", _are_among([fields.get("climate")], tuple(CLIMATES)), f"one of {', '.join(CLIMATES)}"),
             ("sync", _is_policy(fields.get("sync")), "always, never, or interval(ms)"),
             ("storage", _are_among([storage], STORAGES), f"one of {', '.join(STORAGES)}"),
-            ("only", only is None or _are_texts(only), "null or a list of keys"),
+            ("only", only is None or _are_strings(only), "null or a list of keys"),
         )
         for name, is_good, wanted in checks:
             if not is_good:
@@ -103,7 +99,7 @@ class Recipe:
 
 
 @dataclass(frozen=True)
-class Parting:
+class Divergence:
     """The first difference between a replay and its recording.
 
     Attributes:
@@ -125,41 +121,37 @@ class Replay:
         broken: the number of the promise that it broke, and the message; or None.
         recorded_digest: the digest at the end of the trace.
         lines: number of equal lines.
-        parting: the first difference, or None.
+        divergence: the first difference, or None.
     """
 
     digest: str
     broken: tuple[str, str] | None
     recorded_digest: str
     lines: int
-    parting: Parting | None
+    divergence: Divergence | None
 
 
 class _Comparison:
-    """Compares the lines of a run with those of a trace, up to the first difference.
-
-    Args:
-        recorded: the lines of the trace, including the header.
-    """
+    """Compares the lines of a run with those of a trace, up to the first difference."""
 
     def __init__(self, recorded: Iterator[Line]) -> None:
         self._recorded = recorded
-        self._has_parted = False
+        self._has_diverged = False
         self._problem: TraceError | None = None
         self.lines = 0
-        self.parting: Parting | None = None
+        self.divergence: Divergence | None = None
 
     def take(self, line: Line) -> None:
         """Compare the next line. It raises nothing, because an error would be attributed to the run."""
-        if self._has_parted:
+        if self._has_diverged:
             return
         recorded = self._next()
         if recorded is not None and _text(recorded) == _text(line):
             self.lines += 1
             return
-        self._has_parted = True
+        self._has_diverged = True
         if recorded is not None:  # otherwise the trace cannot be read any further
-            self.parting = Parting(self.lines + 1, recorded, json.loads(_text(line)))
+            self.divergence = Divergence(self.lines + 1, recorded, json.loads(_text(line)))
 
     def finish(self) -> None:
         """Read the rest of the trace, which contains its digest.
@@ -185,9 +177,6 @@ class _Comparison:
 def replay(path: Path) -> Replay:
     """Repeat a recorded run and compare the two.
 
-    Args:
-        path: the trace.
-
     Raises:
         TraceError: the trace cannot be read, or lacks the settings of the run.
     """
@@ -200,21 +189,17 @@ def replay(path: Path) -> Replay:
             digest, broken = result.digest, _broken(result)
         comparison.finish()
         assert trace.end is not None  # a trace without an end raises an error
-        return Replay(digest, broken, str(trace.end.get("digest")), comparison.lines, comparison.parting)
+        return Replay(digest, broken, str(trace.end.get("digest")), comparison.lines, comparison.divergence)
 
 
 def replay_recipe(recipe: Recipe) -> Replay:
-    """Run the same settings twice and compare the two.
-
-    Args:
-        recipe: the settings.
-    """
+    """Run the same settings twice and compare the two."""
     lines: list[Line] = []
     first = recipe.simulation(lines.append).run()
     comparison = _Comparison(iter(lines))
     result = recipe.simulation(comparison.take).run()
     comparison.finish()
-    return Replay(result.digest, _broken(result), first.digest, comparison.lines, comparison.parting)
+    return Replay(result.digest, _broken(result), first.digest, comparison.lines, comparison.divergence)
 
 
 def _broken(result: Result) -> tuple[str, str] | None:
@@ -232,7 +217,7 @@ def _explore(header: Header, file: str, comparison: _Comparison) -> tuple[str, t
             comparison.take(last)
             if last["event"] == "violation":
                 broken = (str(last["promise"]), str(last["message"]))
-    except (InvalidBounds, Astray) as error:
+    except (InvalidBounds, InvalidPath) as error:
         raise MalformedTrace(file, 1, f"the recorded path cannot be repeated: {error}") from error
     return str(last.get("digest", "")), broken
 
@@ -250,11 +235,11 @@ def _text(line: Line) -> str:
 
 
 def _shown(value: object) -> str:
-    return value if isinstance(value, str) and len(value) <= LONGEST_NAME else "this"
+    return value if isinstance(value, str) and len(value) <= MAX_NAME_LENGTH else "this"
 
 
-def _is_count(value: object, least: int, most: float = math.inf) -> bool:
-    return type(value) is int and least <= value <= most
+def _is_count(value: object, minimum: int, maximum: float = math.inf) -> bool:
+    return type(value) is int and minimum <= value <= maximum
 
 
 def _is_seconds(value: object) -> bool:
@@ -268,7 +253,7 @@ def _is_policy(value: object) -> bool:
         return False
 
 
-def _are_texts(value: object) -> bool:
+def _are_strings(value: object) -> bool:
     return isinstance(value, list) and all(isinstance(item, str) for item in value)
 
 

@@ -2,7 +2,7 @@
 
 Every fault and every command of a run is a decision with a key (`decision_log.py`), and a run can be restricted to some
 of them. Delta debugging finds the necessary ones (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
-Input", IEEE TSE 2002): it removes ever smaller parts, as long as the same promise is still broken.
+Input", IEEE TSE 2002): it removes smaller and smaller parts, as long as the same promise is still broken.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
 from .replaying import Recipe
 
-LONGEST_FIRST_RUN_S = 600
+FIRST_RUN_TIMEOUT_S = 600
 """Time limit for the run to be shrunk, in seconds of real time."""
 
 OTHER_SEEDS = 8
 """Number of other seeds to try with fewer members, if the same seed does not break the promise."""
 
-LONGEST_RUN_S = 10
-LONGER = 20
-"""Time limit of any other run: `LONGEST_RUN_S`, or this multiple of the first run's duration."""
+MIN_RUN_TIMEOUT_S = 10
+RUN_TIMEOUT_FACTOR = 20
+"""Later runs time out after this multiple of the first run's duration, but not before `MIN_RUN_TIMEOUT_S`."""
 
 
 class NothingToShrink(Exception):
@@ -33,11 +33,10 @@ class NothingToShrink(Exception):
 
 @dataclass(frozen=True)
 class Trial:
-    """The result of a run.
+    """The result of running one candidate.
 
     Attributes:
-        broken: the broken promise, and for an error in the code its type and place; or None.
-        events: number of events.
+        broken: the broken promise, and for an error in the code its type and source location; or None.
         keys: the decisions that took effect before the cluster was healed.
     """
 
@@ -51,7 +50,6 @@ class Shrunk:
     """The result of shrinking.
 
     Attributes:
-        promise: the broken promise.
         before, after: the original run and the smallest one found.
         events_before, events_after, decisions_before, decisions_after, kinds_before, kinds_after: the number of events
             and decisions in each, and the number of kinds of decisions.
@@ -73,14 +71,7 @@ class Shrunk:
 
 
 class _Search:
-    """The search for a smaller run: the smallest failing run so far, and the time limit.
-
-    Args:
-        recipe, trial: the original run and its result.
-        workers: the processes that run the candidates.
-        until: deadline on the clock of `monotonic`.
-        progress: called with the number of runs so far and of remaining decisions.
-    """
+    """The search for a smaller run. `recipe` and `trial` describe the smallest failing run so far."""
 
     def __init__(
         self,
@@ -104,62 +95,62 @@ class _Search:
             TimeIsUpError: the deadline has passed.
         """
         self._shrink_setting()
-        self._leave_out_kinds()
+        self._remove_kinds()
         self._minimize()
         while self._shrink_setting():  # with fewer decisions, fewer members may suffice, and vice versa
             self._minimize()
 
-    def _take_first(self, candidates: Sequence[Recipe], are_others: bool = False) -> int | None:
+    def _take_first(self, candidates: Sequence[Recipe], may_diverge: bool = False) -> int | None:
         """Continue with the first candidate that breaks the same promise; return its position, or None.
 
         Candidates without an answer are skipped: they may show another bug.
 
         Args:
             candidates: the candidates, smallest first.
-            are_others: whether they may take a completely different course; then larger ones are skipped, too.
+            may_diverge: whether they may diverge from the current run; then larger ones are skipped, too.
         """
-        for place, trial in enumerate(self._workers.answers(candidates, self._until)):
+        for index, trial in enumerate(self._workers.answers(candidates, self._until)):
             self.runs += 1
             if (
                 isinstance(trial, Trial)
                 and trial.broken == self.trial.broken
-                and not (are_others and _is_larger(trial, self.trial))
+                and not (may_diverge and _is_larger(trial, self.trial))
             ):
-                self.recipe, self.trial = candidates[place], trial
+                self.recipe, self.trial = candidates[index], trial
                 self._progress(self.runs, len(self.trial.keys))
-                return place
+                return index
             self._progress(self.runs, len(self.trial.keys))
         return None
 
     def _takes(self, **changes: Any) -> bool:
-        """Continue with changed settings if the run breaks the same promise and is not larger; return if it did."""
-        return self._take_first([replace(self.recipe, **changes)], are_others=True) is not None
+        """Adopt the changed settings if the run breaks the same promise and is no larger; return whether it did."""
+        return self._take_first([replace(self.recipe, **changes)], may_diverge=True) is not None
 
     def _shrink_setting(self) -> bool:
         """Reduce the members, the duration and the kinds of faults; return whether anything was reduced.
 
-        Most of these candidates take a completely different course, with other faults. They are still worth trying,
+        Most of these candidates diverge from the current run, with other faults. They are still worth trying,
         because one that fails, too, saves testing many single decisions.
         """
         before = self.recipe
         seeds = (before.seed, *range(OTHER_SEEDS)) if before.only is None else (before.seed,)
         smaller = [replace(before, nodes=nodes, seed=seed) for nodes in range(1, before.nodes) for seed in seeds]
-        self._take_first(smaller, are_others=True)
+        self._take_first(smaller, may_diverge=True)
         while self.recipe.seconds >= 1 and self._takes(seconds=self.recipe.seconds / 2):
             pass
         for kind in before.faults:
             self._takes(faults=tuple(other for other in self.recipe.faults if other != kind))
         return self.recipe != before
 
-    def _leave_out_kinds(self) -> None:
-        """Remove all decisions of one kind at a time. Unlike in a run without that kind, the others stay the same."""
+    def _remove_kinds(self) -> None:
+        """Try removing all decisions of each kind. Unlike disabling that fault, this keeps the other decisions."""
         for kind in sorted({_kind(key) for key in self.trial.keys}):
             self._takes(only=tuple(key for key in self.trial.keys if _kind(key) != kind))
 
     def _minimize(self) -> None:
         """Remove parts of the decisions, halving the size whenever no part of the current size can be removed.
 
-        After a success, the search continues behind the removed part, because the parts before it were just found
+        After a success, the search continues after the removed part, because the parts before it were just found
         necessary. It ends when every single decision was tested since the last success.
         """
         keys = list(self.trial.keys)
@@ -181,10 +172,10 @@ class _Search:
 
 
 def shrink(recipe: Recipe, jobs: int, seconds: float, progress: Callable[[int, int], None]) -> Shrunk:
-    """Find a smaller run that breaks the same promise, or fails with the same error at the same place.
+    """Find a smaller run that breaks the same promise, or fails with the same error at the same source location.
 
     Args:
-        recipe: the run.
+        recipe: the failing run.
         jobs: number of parallel runs; it does not affect the result unless the time runs out.
         seconds: time limit of the search, after the original run.
         progress: called with the number of runs so far and of remaining decisions.
@@ -192,7 +183,7 @@ def shrink(recipe: Recipe, jobs: int, seconds: float, progress: Callable[[int, i
     Raises:
         NothingToShrink: the run breaks no promise.
     """
-    with Workers(_run, jobs, LONGEST_FIRST_RUN_S) as workers:
+    with Workers(_run, jobs, FIRST_RUN_TIMEOUT_S) as workers:
         return search(recipe, workers, seconds, progress)
 
 
@@ -206,7 +197,7 @@ def search(
         raise NothingToShrink(f"seed {recipe.seed} cannot be repeated: {first.why}")
     if first.broken is None:
         raise NothingToShrink(f"seed {recipe.seed} breaks no promise, so there is nothing to shrink")
-    runner.timeout_s = max(LONGEST_RUN_S, LONGER * (monotonic() - begin))
+    runner.timeout_s = max(MIN_RUN_TIMEOUT_S, RUN_TIMEOUT_FACTOR * (monotonic() - begin))
     search = _Search(recipe, first, runner, monotonic() + seconds, progress)
     try:
         search.shrink()

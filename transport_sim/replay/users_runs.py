@@ -1,4 +1,4 @@
-"""Shrinks failing runs of users' state machines, and tells what is left."""
+"""Shrinks failing runs of users' state machines, and describes what remains."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from transport_sim.user_test import UserTest
 from transport_sim.workers import NoAnswer, Workers
 
 from .replaying import Recipe
-from .shrinking import LONGEST_FIRST_RUN_S, NothingToShrink, Shrunk, Trial, search
+from .shrinking import FIRST_RUN_TIMEOUT_S, NothingToShrink, Shrunk, Trial, search
 
 SHRINKING_S = 60.0
 
-LONGEST_REPLAY = 1000
-"""Length from which on the text of a small run leaves out the keys in its replay, in characters."""
+MAX_REPLAY_LENGTH = 1000
+"""A longer replay expression is printed without its keys."""
 
 
 @dataclass(frozen=True)
 class UsersRecipe(Recipe):
-    """The settings of a run with a machine or clients of a user.
+    """The settings of a run with a user's machine or clients.
 
     Attributes:
         user_test: the machine, the clients and the conditions.
@@ -55,11 +55,11 @@ class UsersRecipe(Recipe):
 
 @dataclass(frozen=True)
 class SmallRun:
-    """The smallest run found that still fails. As text, it tells the run.
+    """The smallest run found that still fails. `str()` describes it event by event.
 
     Attributes:
-        shrunk: how much smaller it is.
-        message: what it breaks.
+        shrunk: its size before and after shrinking.
+        message: the violation.
         story: what happens in it, one line for each event.
         replay: the Python expression that repeats it.
     """
@@ -76,7 +76,7 @@ class SmallRun:
             f"{self.shrunk.runs} runs, with {after.nodes} of {before.nodes} members"
         )
         replay = self.replay
-        if len(replay) > LONGEST_REPLAY:
+        if len(replay) > MAX_REPLAY_LENGTH:
             replay = f"{replay.partition('only=[')[0]}only=[…]).run(), abridged; see the `replay` attribute"
         unfinished = "" if self.shrunk.complete else "\nThe search timed out; a longer one may find a smaller run."
         return "\n".join([f"{size}:", *self.story, self.message, f"replay: {replay}"]) + unfinished
@@ -87,10 +87,10 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
 
         print(shrink(Simulation(7, machine=Account, clients=[spend, spend])))
 
-    The runs take place in forks of this process, where there are such.
+    Candidates run in forks of this process, except on macOS, where they run in this process.
 
     Args:
-        simulation: the failing run, whether it has run or not.
+        simulation: the failing run, which need not have been run yet.
         seconds: time limit of the search.
         jobs: parallel runs; one for each core when None.
 
@@ -98,17 +98,17 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
         NothingToShrink: the run does not fail.
     """
     recipe = UsersRecipe(**simulation.settings)
-    with Workers(_run, jobs or os.cpu_count() or 1, LONGEST_FIRST_RUN_S, fork=True) as forks:
+    with Workers(_run, jobs or os.cpu_count() or 1, FIRST_RUN_TIMEOUT_S, fork=True) as forks:
         first = next(forks.answers([recipe]))
         if not isinstance(first, NoAnswer) and first.broken is not None:
-            # Otherwise each of the many runs would start a second process in vain.
+            # Otherwise each of the many runs would start a second process for nothing.
             recipe = replace(recipe, second_process=first.broken[1] == PLACE)
         found = search(recipe, forks, seconds, lambda runs, left: None)
-    with Workers(_tell, 1, fork=True) as fork:
-        told = next(fork.answers([found.after]))
-    if isinstance(told, NoAnswer):
-        raise NothingToShrink(f"the smallest run cannot be repeated: {told.why}")
-    message, lines, replay = told
+    with Workers(_describe, 1, fork=True) as fork:
+        described = next(fork.answers([found.after]))
+    if isinstance(described, NoAnswer):
+        raise NothingToShrink(f"the smallest run cannot be repeated: {described.why}")
+    message, lines, replay = described
     return SmallRun(found, message, tuple(lines), replay)
 
 
@@ -127,7 +127,7 @@ def _broken(result: Result) -> tuple[str, str | None] | None:
     return violation.invariant, violation.place if cause is None else place_of(cause)
 
 
-def _tell(recipe: Recipe) -> tuple[str, list[str], str]:
+def _describe(recipe: Recipe) -> tuple[str, list[str], str]:
     lines: list[Line] = []
     result = recipe.simulation(lines.append).run()
     return "" if result.violation is None else result.violation.message, story(lines), result.replay

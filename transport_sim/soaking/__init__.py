@@ -1,1 +1,1 @@
-"""Series of runs: seeds spread over processes, for as long as wanted."""
+"""Runs many seeds in parallel, either a fixed range or until stopped."""

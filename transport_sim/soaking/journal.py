@@ -32,7 +32,7 @@ STATE = "state.json"
 
 
 class SoakError(Exception):
-    """A soak cannot continue; the message names the cause and the way out."""
+    """A soak cannot continue; the message names the cause and the remedy."""
 
 
 class UnusableDirectory(SoakError):
@@ -52,10 +52,9 @@ class Failure:
     """A run that broke a promise, or hung.
 
     Attributes:
-        violation: the broken promise.
         command: the command that repeats the run.
         trace: the name of its trace in the directory, or None.
-        note: a remark, or None: why there is no trace, or that the recorded run differs.
+        note: why there is no trace or how the recorded run differs; otherwise None.
     """
 
     violation: Violation
@@ -82,7 +81,6 @@ class Progress:
     """The progress of a soak. It is immutable, so that an interrupt sees either the old or the new one.
 
     Attributes:
-        plan: the settings of the runs.
         first_seed, next_seed: the seeds from the first up to, but not including, the next are done.
         summary: their totals; its digest combines the digests of the runs in the order of the seeds.
         failures: the failures in the order of the seeds.
@@ -139,7 +137,7 @@ class Journal:
     def __enter__(self) -> Journal:
         try:
             self.directory.mkdir(parents=True, exist_ok=True)
-            self._lock = (self.directory / ".lock").open("a")  # another program may have written it
+            self._lock = (self.directory / ".lock").open("a")  # never truncate: the file may belong to another tool
         except OSError as error:
             raise self._unusable(error) from error
         try:
@@ -155,15 +153,11 @@ class Journal:
         self._lock.close()
 
     def load(self, plan: Plan, first_seed: int | None) -> Progress:
-        """Return the saved progress, or that of a new soak.
-
-        Args:
-            plan: the settings of the runs.
-            first_seed: the first seed; None for that of the saved soak, or 0.
+        """Return the saved progress, or that of a new soak. `first_seed` defaults to the saved one, or to 0.
 
         Raises:
             UnreadableState: the file is not the state of a soak.
-            OtherSettings: it belongs to a soak with other settings.
+            OtherSettings: it belongs to a soak with different settings.
         """
         path = self.directory / STATE
         try:
@@ -272,11 +266,6 @@ def _progress(plan: Plan, found: Mapping[str, Any]) -> Progress:
 
 
 def _of(kind: type[T], value: object) -> T:
-    """Return a value after checking its type.
-
-    Raises:
-        TypeError: it has another type.
-    """
     if not isinstance(value, kind):
         raise TypeError(f"{value!r} is not of type {kind.__name__}")
     return value

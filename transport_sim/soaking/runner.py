@@ -23,12 +23,7 @@ from transport_sim.workers import NoAnswer, Workers
 
 
 class UnwritableHistory(PortableError):
-    """A history cannot be written.
-
-    Attributes:
-        path: the file.
-        problem: the system's error message.
-    """
+    """A history cannot be written to `path`; `problem` is the system's error message."""
 
     def __init__(self, path: Path, problem: str) -> None:
         super().__init__(f"{path}: cannot be written: {problem}; name another file, or free space")
@@ -38,12 +33,7 @@ class UnwritableHistory(PortableError):
 
 @dataclass(frozen=True)
 class Plan:
-    """The common settings of a series of runs; see `Simulation`.
-
-    Attributes:
-        nodes, faults, seconds, climate, storage: see `Simulation`.
-        profile: whether to measure the cost of the checks.
-    """
+    """The common settings of a series of runs; see `Simulation`. `profile` measures the cost of the checks."""
 
     nodes: int
     faults: tuple[str, ...]
@@ -73,11 +63,10 @@ class Summary(Counters):
     """The totals of a series of runs, including the sums of their counters.
 
     Attributes:
-        runs: number of runs.
         violations: the broken promises, in the order of the seeds.
         faults, situations, cost: totals over all runs; see `Result`.
         models: the models of the runs' histories, see `histories.MODELS`.
-        busy_seconds: processor time of the runs, over all processes.
+        busy_seconds: CPU time of the runs, over all processes.
         digest: the digest of a single run; of several, a digest of theirs in the order of the seeds. It does not depend
             on the number of processes.
     """
@@ -107,7 +96,7 @@ class Summary(Counters):
 
     @property
     def events_per_second(self) -> int:
-        """Events per second of one processor core, including all checks."""
+        """Events per second of one CPU core, including all checks."""
         return int(self.events / self.busy_seconds) if self.busy_seconds else 0
 
 
@@ -158,9 +147,9 @@ def _results(
 
 
 def result_of(seed: int, answer: tuple[Result, float] | NoAnswer) -> tuple[Result, float]:
-    """Return the result of a seed's run and its processor time in seconds.
+    """Return the result of a seed's run and its CPU time in seconds.
 
-    A run without an answer gets a violation and no digest, because it is unknown whether it keeps the promises.
+    A run that hung or died counts as a violation and has no digest.
     """
     if not isinstance(answer, NoAnswer):
         return answer
@@ -171,7 +160,7 @@ def run_seed(task: tuple[int, Plan, Path | None, Path | None]) -> tuple[Result, 
     """Run one simulation. The task is a seed, the settings, and the files for its trace and its history, or None.
 
     Returns:
-        The result, and the processor time in seconds.
+        The result, and the CPU time in seconds.
 
     Raises:
         UnwritableTrace: the trace cannot be written.
@@ -179,7 +168,7 @@ def run_seed(task: tuple[int, Plan, Path | None, Path | None]) -> tuple[Result, 
     """
     seed, plan, trace, history = task
     if history is not None:
-        _check_place(history)
+        _check_history_path(history)
     # Almost everything that a run allocates lives until its end, so collecting garbage earlier finds nothing.
     gc.disable()
     try:
@@ -204,7 +193,7 @@ def _save_history(path: Path, operations: Iterable[Operation]) -> None:
         raise UnwritableHistory(path, error.strerror or str(error)) from error
 
 
-def _check_place(history: Path) -> None:
+def _check_history_path(history: Path) -> None:
     """Check before the run that the history can be written, without touching an existing file."""
     if history.exists() and not history.is_file():
         return  # a device or a pipe is written directly

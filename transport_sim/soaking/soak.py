@@ -10,7 +10,7 @@ from pathlib import Path
 from time import monotonic
 
 from transport_sim.simulation import Result
-from transport_sim.traces.reading import MOST_EVENTS
+from transport_sim.traces.reading import MAX_EVENTS
 from transport_sim.traces.recording import Line
 from transport_sim.traces.writing import UnwritableTrace, trace_file
 from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
@@ -18,16 +18,16 @@ from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 from .journal import Failure, Journal, Progress, run_command
 from .runner import Plan, result_of, run_seed
 
-MOST_FAILURES = 100
-"""Number of failures after which a soak ends: such code needs no more seeds, and each failure leaves a trace."""
+MAX_FAILURES = 100
+"""A soak stops after this many failures: more would add little, and each one writes a trace."""
 
 SAVE_EVERY_S = 1.0
 """Interval at which progress is saved, in seconds of real time; a failure is saved at once."""
 
-LONGEST_RUN_S = 300.0
+RUN_TIMEOUT_S = 300.0
 """Default time limit of a run, in seconds of real time; most take about one. A longer run counts as hanging."""
 
-LONGER_RECORDING = 3
+RECORDING_TIMEOUT_FACTOR = 3
 """Time limit for the recording of a run, as a multiple of the limit for the run."""
 
 
@@ -37,10 +37,10 @@ def soak(
     jobs: int,
     first_seed: int | None = None,
     minutes: float = math.inf,
-    longest_run_s: float = LONGEST_RUN_S,
+    run_timeout_s: float = RUN_TIMEOUT_S,
     progress: Callable[[Progress], None] = lambda progress: None,
 ) -> Progress:
-    """Run seed after seed, and keep the totals and the failures in a directory.
+    """Run consecutive seeds, and keep the totals and the failures in a directory.
 
     If the directory holds an earlier soak, it is resumed. The totals depend neither on the number of interruptions nor
     on the number of processes.
@@ -51,7 +51,7 @@ def soak(
         jobs: number of processes, 1 or more.
         first_seed: the first seed; None for that of the directory, or 0.
         minutes: time limit of the soak, in real time.
-        longest_run_s: time limit of a run, in seconds of real time.
+        run_timeout_s: time limit of a run, in seconds of real time.
         progress: called at the start, after each run, and at the end with the saved progress, even after an interrupt.
 
     Returns:
@@ -67,13 +67,13 @@ def soak(
         before_s = now.elapsed_s
         progress(now)
         saved = begin
-        with Workers(run_seed, jobs, longest_run_s) as workers:
+        with Workers(run_seed, jobs, run_timeout_s) as workers:
             seeds = count(now.next_seed)
             answers = workers.answers(((seed, plan, None, None) for seed in seeds), begin + minutes * 60)
             try:
-                while len(now.failures) < MOST_FAILURES:
+                while len(now.failures) < MAX_FAILURES:
                     result, busy_seconds = result_of(now.next_seed, next(answers))
-                    failure = None if result.violation is None else _kept(result, plan, journal, longest_run_s)
+                    failure = None if result.violation is None else _save_failure(result, plan, journal, run_timeout_s)
                     now = replace(now.after(result, busy_seconds, failure), elapsed_s=before_s + monotonic() - begin)
                     if failure is not None or monotonic() - saved > SAVE_EVERY_S:
                         journal.save(now)
@@ -88,17 +88,17 @@ def soak(
     return now
 
 
-def _kept(result: Result, plan: Plan, journal: Journal, longest_run_s: float) -> Failure:
+def _save_failure(result: Result, plan: Plan, journal: Journal, run_timeout_s: float) -> Failure:
     """Record the run that broke a promise, and save its description."""
-    assert result.violation is not None  # or there is nothing to keep
+    assert result.violation is not None
     path = journal.trace(result.seed)
     if result.digest:
-        with Workers(_record, 1, LONGER_RECORDING * longest_run_s) as workers:
+        with Workers(_record, 1, RECORDING_TIMEOUT_FACTOR * run_timeout_s) as workers:
             answer = next(workers.answers([(result, plan, path)]))
         recording = _Recording(False, answer.why) if isinstance(answer, NoAnswer) else answer
     else:
         recording = _Recording(False, "no trace: the run hung or its process died")
-    trace = path.name if recording.is_whole else None
+    trace = path.name if recording.is_complete else None
     failure = Failure(result.violation, run_command(result.seed, plan), trace, recording.note)
     journal.save_failure(failure)
     return failure
@@ -106,7 +106,7 @@ def _kept(result: Result, plan: Plan, journal: Journal, longest_run_s: float) ->
 
 @dataclass(frozen=True)
 class _Recording:
-    is_whole: bool
+    is_complete: bool
     note: str | None
 
 
@@ -120,12 +120,12 @@ def _record(task: tuple[Result, Plan, Path]) -> _Recording:
             def take(line: Line) -> None:
                 nonlocal lines
                 lines += 1
-                if lines <= MOST_EVENTS:
+                if lines <= MAX_EVENTS:
                     write(line)
 
             again = plan.simulation(result.seed, take).run()
-            if lines > MOST_EVENTS:
-                raise _TooLong(f"the trace would have {lines:,} lines; the maximum is {MOST_EVENTS:,}")
+            if lines > MAX_EVENTS:
+                raise _TooLong(f"the trace would have {lines:,} lines; the maximum is {MAX_EVENTS:,}")
     except (UnwritableTrace, _TooLong) as problem:
         return _Recording(False, str(problem))
     note = None if again == result else f"not deterministic: digest {result.digest}, but {again.digest} when recorded"

@@ -58,7 +58,7 @@ Line = dict[str, Any]
 
 
 class _Member:
-    """The state of a node at the end of its last turn."""
+    """The state of a node at the end of its last batch."""
 
     def __init__(self, id: str) -> None:
         self.id = id
@@ -71,8 +71,8 @@ class _Member:
         self.learners: list[str] = []
         self.starting = False  # it has started, and its configuration may still be unknown
         self.configured: set[int] = set()  # indexes of its own configuration entries
-        self.appended: list[int] = []  # indexes that it has appended as leader in this turn
-        self.is_dirty = False  # it has done something in this turn
+        self.appended: list[int] = []  # indexes that it has appended as leader in this batch
+        self.is_dirty = False  # it has done something in this batch
 
 
 def translate(trace: Trace) -> Iterator[str]:
@@ -85,14 +85,14 @@ def translate(trace: Trace) -> Iterator[str]:
 
 
 class _Translation:
-    """A translation in progress. Consecutive lines about one node at the same time form a turn."""
+    """A translation in progress. Consecutive lines about one node at the same time form a batch."""
 
     def __init__(self, trace: Trace) -> None:
         self._trace = trace
         self._numbers = {id: str(number) for number, id in enumerate(trace.header.members, 1)}
         self._members = {id: _Member(id) for id in trace.header.members}
         self._messages: dict[int, Line] = {}
-        self._turn: tuple[str, int] | None = None
+        self._batch: tuple[str, int] | None = None
         self._out: list[Line] = []
         self._handlers: dict[str, Callable[[_Member, Event], None]] = {
             "start": self._on_start,
@@ -104,42 +104,42 @@ class _Translation:
         }
 
     def lines(self) -> Iterator[str]:
-        at = place = 0
+        at = sequence = 0
         for event in self._trace.events():
             self._take(event)
             for line in self._out:
                 # Further digits preserve the order of lines in the same microsecond.
-                place = place + 1 if event["at"] == at else 0
+                sequence = sequence + 1 if event["at"] == at else 0
                 at = event["at"]
-                yield _written(at, place, line)
+                yield _written(at, sequence, line)
             self._out.clear()
-        self._end_turn()
+        self._end_batch()
         for line in self._out:
-            place += 1
-            yield _written(at, place, line)
+            sequence += 1
+            yield _written(at, sequence, line)
 
     def _take(self, event: Event) -> None:
         handler = self._handlers.get(event["event"])
         if handler is None:
             return
         member = self._members[event["node"]]
-        turn = (member.id, event["at"])
-        if self._turn != turn or event["event"] == "deliver":
-            self._end_turn()
-            self._turn = turn
+        batch = (member.id, event["at"])
+        if self._batch != batch or event["event"] == "deliver":
+            self._end_batch()
+            self._batch = batch
         handler(member, event)
 
-    def _end_turn(self) -> None:
-        """Emit "Ready": a node passes its changes to disk and network at the end of a turn."""
-        if self._turn is None:
+    def _end_batch(self) -> None:
+        """Emit "Ready": a node passes its changes to disk and network at the end of a batch."""
+        if self._batch is None:
             return
-        member = self._members[self._turn[0]]
-        self._settle(member)
+        member = self._members[self._batch[0]]
+        self._flush(member)
         if member.is_dirty:
             self._emit("Ready", member)
         member.is_dirty = False
 
-    def _settle(self, member: _Member) -> None:
+    def _flush(self, member: _Member) -> None:
         """Emit events that had to wait for the node's configuration."""
         if member.starting:
             member.starting = False
@@ -161,7 +161,7 @@ class _Translation:
         member.configured.clear()
 
     def _on_state(self, member: _Member, event: Event) -> None:
-        self._settle(member)
+        self._flush(member)
         was, old_term = _LIBRARY_ROLES[member.role], member.term
         member.term = event.get("term", member.term)
         member.vote = event.get("vote", member.vote)
@@ -182,7 +182,7 @@ class _Translation:
         if commit != member.commit:
             member.commit = commit
             if role == "StateLeader":
-                self._settle(member)
+                self._flush(member)
                 self._emit("Commit", member)
 
     def _on_configuration(self, member: _Member, event: Event) -> None:
@@ -222,7 +222,7 @@ class _Translation:
         message = event["message"]
         if message["type"] not in _EXCHANGES or (message["type"] == "SnapshotChunk" and not message.get("last")):
             return
-        self._settle(member)
+        self._flush(member)
         exchange, _ = _EXCHANGES[message["type"]]
         msg = self._message(member.id, event["to"], message)
         self._messages[event["id"]] = {"exchange": exchange, "msg": msg}
@@ -231,7 +231,7 @@ class _Translation:
     def _on_deliver(self, member: _Member, event: Event) -> None:
         sent = self._messages.get(event["id"])
         if sent is not None:
-            self._settle(member)
+            self._flush(member)
             self._emit(f"Receive{sent['exchange']}", member, msg=sent["msg"])
 
     def _message(self, sender: str, receiver: str, message: dict[str, Any]) -> Line:
@@ -287,7 +287,7 @@ class _Translation:
             },
             "role": _LIBRARY_ROLES[member.role],
             "log": member.last_index if log is None else log,
-            "conf": [list(half) for half in member.conf],
+            "conf": [list(voters) for voters in member.conf],
         }
         self._out.append(event | more)
 
@@ -295,8 +295,8 @@ class _Translation:
         return [self._numbers[id] for id in ids or () if id in self._numbers]
 
 
-def _written(at: int, place: int, event: Line) -> str:
+def _written(at: int, sequence: int, event: Line) -> str:
     seconds, micros = divmod(at, 1_000_000)
-    time = f"{_EPOCH_S + seconds}.{micros:06d}{place:06d}"
+    time = f"{_EPOCH_S + seconds}.{micros:06d}{sequence:06d}"
     body = json.dumps(event, separators=(",", ":"))
     return f'{{"level":"debug","ts":{time},"tag":"trace","event":{body}}}\n'

@@ -1,8 +1,7 @@
-"""Draws a trace: creates one HTML file with the run and the code that displays it.
+"""Draws a trace as one self-contained HTML file.
 
-The sources of the page are in `page/`: a template, a style sheet and JavaScript modules. The page needs no network, and
-its
-content security policy forbids it: only the script and the style written here may run, whatever a trace contains.
+The sources are in `page/`: a template, a style sheet and JavaScript modules. The content security policy forbids
+network access, and allows only the script and the style written here, whatever a trace contains.
 """
 
 from __future__ import annotations
@@ -20,8 +19,10 @@ from transport_sim.whole_file import replacing
 
 from .reading import Header, opened
 
-MOST_EVENTS_DRAWN = 300_000
+MAX_EVENTS_DRAWN = 300_000
 """Maximum number of events in a page; browsers can still handle this many."""
+
+MOST_EVENTS_DRAWN = MAX_EVENTS_DRAWN  # its name in the manual of 0.1.0
 
 _FIRST_MODULE = "main.js"
 _IMPORT = re.compile(r'^import [^;]*? from "\./(?P<module>[a-z]+\.js)";\n', re.MULTILINE)
@@ -35,15 +36,11 @@ class UnwritablePage(Exception):
 def explain(trace: Path, page: Path) -> int:
     """Write the page for a trace. An existing file is replaced only if everything succeeds.
 
-    Args:
-        trace: the file of the trace.
-        page: the file to write.
-
     Returns:
         The number of events in the page.
 
     Raises:
-        TraceError: the trace cannot be read, or has more than `MOST_EVENTS_DRAWN` events.
+        TraceError: the trace cannot be read, or has more than `MAX_EVENTS_DRAWN` events.
         UnwritablePage: the page cannot be written.
     """
     try:
@@ -55,7 +52,7 @@ def explain(trace: Path, page: Path) -> int:
 
 def _write(trace: Path, out: TextIO) -> int:
     before, after = _template()
-    with opened(trace, MOST_EVENTS_DRAWN) as reader:
+    with opened(trace, MAX_EVENTS_DRAWN) as reader:
         out.write(before.replace("@TITLE@", html.escape(_title(reader.header))))
         out.write('{"header":' + _embedded(reader.header.fields) + ',"events":[')
         count = 0

@@ -1,7 +1,7 @@
 """Reads traces: newline-delimited JSON with one protocol event per line. docs/trace.md describes the format.
 
-A trace is read line by line and never held in memory as a whole. The fields on which readers rely are checked here, so
-they need no checks of their own. Unknown events and fields are allowed, because the format may get new ones.
+A trace is read line by line and never held in memory as a whole. The fields that readers rely on are validated here, so
+readers need no checks of their own. Unknown events and fields are allowed, because the format may gain new ones.
 """
 
 from __future__ import annotations
@@ -19,16 +19,18 @@ from raft.errors import PortableError
 VERSION = 1
 """The version of the format that this module reads."""
 
-LONGEST_LINE_BYTES = 4 << 20
+MAX_LINE_BYTES = 4 << 20
 """Maximum length of a line in bytes: many times that of the largest append."""
 
-MOST_EVENTS = 2_000_000
+MAX_EVENTS = 2_000_000
 """Maximum number of events in a trace: about ten minutes of a busy cluster."""
 
-MOST_MEMBERS = 100
+LONGEST_LINE_BYTES, MOST_EVENTS = MAX_LINE_BYTES, MAX_EVENTS  # their names in the manual of 0.1.0
+
+MAX_MEMBERS = 100
 """Maximum number of members in a trace, including spares."""
 
-LARGEST_NUMBER = 2**53 - 1
+MAX_NUMBER = 2**53 - 1
 """The largest index, term or time that every JSON parser represents exactly (RFC 8259, section 6)."""
 
 KINDS = ("run", "explore")
@@ -43,9 +45,8 @@ class TraceError(PortableError):
     """A trace cannot be read.
 
     Attributes:
-        file: the name of the file.
         line: the line number, starting with 1; 0 if the problem is not in one line.
-        problem: the problem and the way out.
+        problem: the cause and the remedy.
     """
 
     def __init__(self, file: str, line: int, problem: str) -> None:
@@ -68,7 +69,7 @@ class MalformedTrace(TraceError):
 
 
 class TruncatedTrace(TraceError):
-    """The trace has no end: the program that wrote it did not finish."""
+    """The trace has no end: the process that wrote it did not finish."""
 
 
 class TraceTooLarge(TraceError):
@@ -98,10 +99,10 @@ class Trace:
         end: the last line, after `events` is exhausted.
     """
 
-    def __init__(self, name: str, stream: BinaryIO, most_events: int) -> None:
+    def __init__(self, name: str, stream: BinaryIO, max_events: int) -> None:
         self._name = name
         self._stream = stream
-        self._most_events = most_events
+        self._max_events = max_events
         self._line = 0
         self.end: Event | None = None
         self.header = self._read_header()
@@ -111,7 +112,7 @@ class Trace:
         """Yield the events between the header and the end. Can be used once.
 
         Raises:
-            TraceError: as soon as an invalid line is read; the subclass tells the kind of problem.
+            TraceError: as soon as an invalid line is read; the subclass names the cause.
         """
         now = count = 0
         while (event := self._next()) is not None:
@@ -134,8 +135,8 @@ class Trace:
                 self.end = event
                 continue
             count += 1
-            if count > self._most_events:
-                message = f"more than the maximum of {self._most_events:,} events; record a shorter run"
+            if count > self._max_events:
+                message = f"more than the maximum of {self._max_events:,} events; record a shorter run"
                 raise TraceTooLarge(self._name, self._line, f"{message}, with a smaller --seconds")
             yield event
         if self.end is None:
@@ -154,8 +155,8 @@ class Trace:
         if fields.get("kind") not in KINDS:
             self._fail(f"'kind' is {_shown(fields.get('kind'))}; it must be one of {', '.join(KINDS)}")
         members = fields.get("members")
-        if not isinstance(members, list) or not 1 <= len(members) <= MOST_MEMBERS:
-            self._fail(f"'members' must be a list of 1 to {MOST_MEMBERS} members")
+        if not isinstance(members, list) or not 1 <= len(members) <= MAX_MEMBERS:
+            self._fail(f"'members' must be a list of 1 to {MAX_MEMBERS} members")
         ids = []
         for member in members:
             if not isinstance(member, dict) or not is_name(member.get("id")) or member.get("part") not in PARTS:
@@ -172,14 +173,14 @@ class Trace:
         line = b"\n"
         while line.isspace():
             try:
-                line = self._stream.readline(LONGEST_LINE_BYTES + 1)
+                line = self._stream.readline(MAX_LINE_BYTES + 1)
             except OSError as error:
                 raise _unreadable(self._name, error) from error
             if not line:
                 return None
             self._line += 1
-            if len(line) > LONGEST_LINE_BYTES:
-                problem = f"the line is longer than the maximum of {LONGEST_LINE_BYTES:,} bytes"
+            if len(line) > MAX_LINE_BYTES:
+                problem = f"the line is longer than the maximum of {MAX_LINE_BYTES:,} bytes"
                 raise TraceTooLarge(self._name, self._line, f"{problem}; propose smaller commands")
             if self._line == 1:
                 try:
@@ -187,7 +188,9 @@ class Trace:
                 except NotText as error:
                     self._fail(str(error))
         try:
-            found = json.loads(line.decode("utf-8"), object_pairs_hook=_without_twins, parse_constant=_refuse_constant)
+            found = json.loads(
+                line.decode("utf-8"), object_pairs_hook=_without_duplicates, parse_constant=_refuse_constant
+            )
         except UnicodeDecodeError as error:
             self._fail(f"byte {error.start + 1} of the line is not valid UTF-8; is the file compressed or converted?")
         except (ValueError, RecursionError) as error:
@@ -213,27 +216,23 @@ class Trace:
 
 
 @contextmanager
-def opened(path: Path, most_events: int = MOST_EVENTS) -> Iterator[Trace]:
+def opened(path: Path, max_events: int = MAX_EVENTS) -> Iterator[Trace]:
     """Open a trace and read its header. Use it as a context manager.
 
-    Args:
-        path: the file.
-        most_events: maximum number of events.
-
     Raises:
-        TraceError: the trace cannot be read; the subclass tells the kind of problem.
+        TraceError: the trace cannot be read; the subclass names the cause.
     """
     try:
         stream = path.open("rb")
     except OSError as error:
         raise _unreadable(str(path), error) from error
     with stream:
-        yield Trace(str(path), stream, most_events)
+        yield Trace(str(path), stream, max_events)
 
 
 def is_number(value: object) -> bool:
     """Whether a value is an integer from 0 to 2^53 - 1."""
-    return type(value) is int and 0 <= value <= LARGEST_NUMBER
+    return type(value) is int and 0 <= value <= MAX_NUMBER
 
 
 def is_name(value: object) -> bool:
@@ -245,7 +244,7 @@ def _unreadable(name: str, error: OSError) -> UnreadableFile:
     return UnreadableFile(name, 0, f"cannot be read: {error.strerror or error}")
 
 
-def _without_twins(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
         raise ValueError("an object has the same key twice")

@@ -40,7 +40,7 @@ MARKED_FAULTS = (
 )
 """Faults that are also recorded as events of their own, to be marked in a diagram."""
 
-LONGEST_TEXT = 60
+MAX_TEXT_LENGTH = 60
 """Maximum recorded length of a command or a result, in characters."""
 
 STATE = (
@@ -192,7 +192,7 @@ def _text(value: object) -> str | None:
     if value is None:
         return None
     text = value.decode("utf-8", "replace") if isinstance(value, bytes) else str(value)
-    return text if len(text) <= LONGEST_TEXT else text[: LONGEST_TEXT - 1] + "…"
+    return text if len(text) <= MAX_TEXT_LENGTH else text[: MAX_TEXT_LENGTH - 1] + "…"
 
 
 def _as_json(value: Any) -> Any:
@@ -209,6 +209,6 @@ def _as_json(value: Any) -> Any:
         parts = ("voters", "outgoing", "learners", "witnesses")
         return {part: list(getattr(value, part)) for part in parts}
     if isinstance(value, Message):
-        said = {field: _as_json(getattr(value, field)) for field in value.FIELDS if field != "sender"}
-        return {"type": type(value).__name__, **said}
+        fields = {field: _as_json(getattr(value, field)) for field in value.FIELDS if field != "sender"}
+        return {"type": type(value).__name__, **fields}
     return value

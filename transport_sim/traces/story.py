@@ -1,4 +1,4 @@
-"""Tells a short run in words: what clients asked and got, and which faults struck."""
+"""Describes a short run in words: the clients' requests and responses, and the faults."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from collections.abc import Iterable
 
 from .recording import Line
 
-LONGEST = 60
+MAX_LINES = 60
 """Maximum number of lines of a story."""
 
 LEFT_OUT = "it was left out to find a smaller run"
 """Part of the error that a client gets for a request that shrinking leaves out."""
 
-_TOLD_BY_EVENTS = (
+_HAVE_OWN_EVENTS = (
     *("call", "read", "wait", "command", "lull", "change", "transfer"),
     *("drop", "duplicate", "crash", "pause", "clock-jump", "power-loss"),
     *("partition", "one-way", "bridge", "ring"),
@@ -21,13 +21,9 @@ _TOLD_BY_EVENTS = (
 
 
 def story(lines: Iterable[Line]) -> list[str]:
-    """Return what happened until the violation, one line for each event, in order.
-
-    Args:
-        lines: the lines of a trace of a user's test.
-    """
-    told: list[str] = []
-    asked: dict[str, tuple[str, str]] = {}  # by client, its open request and when it was made
+    """Describe the trace of a user's test up to the violation, one line per event."""
+    rows: list[str] = []
+    asked: dict[str, tuple[str, str]] = {}  # by client, its pending request and its start time
     healed = is_cut = False
     for line in lines:
         event = line.get("event")
@@ -49,10 +45,10 @@ def story(lines: Iterable[Line]) -> list[str]:
             is_cut = bool(line["links"]) if event == "cut" else is_cut
         healed = healed or event == "heal"
         if text:
-            told.append(f"{_seconds(line):>9} s  {text}")
-    told += [f"{'':>9}    {request} (asked at {since}, not answered)" for request, since in asked.values()]
-    more = len(told) - LONGEST
-    return told if more <= 0 else [f"({more} earlier events)", *told[more:]]
+            rows.append(f"{_seconds(line):>9} s  {text}")
+    rows += [f"{'':>9}    {request} (asked at {since}, not answered)" for request, since in asked.values()]
+    more = len(rows) - MAX_LINES
+    return rows if more <= 0 else [f"({more} earlier events)", *rows[more:]]
 
 
 def _seconds(line: Line) -> str:
@@ -65,7 +61,7 @@ def _request(line: Line) -> str:
 
 
 def _in_words(line: Line, healed: bool) -> str:
-    """Return an event in words, or nothing if it only follows from others."""
+    """Describe an event; return "" if it is only a consequence of others."""
     event = line.get("event")
     node = line.get("node")
     if event == "state" and line.get("role") == "leader":
@@ -77,7 +73,7 @@ def _in_words(line: Line, healed: bool) -> str:
     if event == "cut":
         links = ", ".join([f"{sender} to {receiver}" for sender, receiver in line["links"]])
         return f"links down: {links}" if links else "all links are restored"
-    if event == "decision" and line["kind"] not in _TOLD_BY_EVENTS and not healed:
+    if event == "decision" and line["kind"] not in _HAVE_OWN_EVENTS and not healed:
         return f"fault: {line['key']}"
     texts = {
         "crash": f"{node} crashes",

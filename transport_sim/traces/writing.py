@@ -16,12 +16,7 @@ from .recording import Line
 
 
 class UnwritableTrace(PortableError):
-    """A trace cannot be written.
-
-    Attributes:
-        path: the file.
-        problem: the system's error message.
-    """
+    """A trace cannot be written to `path`; `problem` is the system's error message."""
 
     def __init__(self, path: Path, problem: str) -> None:
         super().__init__(f"{path}: cannot be written: {problem}; name another file, or free space")
@@ -31,13 +26,9 @@ class UnwritableTrace(PortableError):
 
 @contextmanager
 def trace_file(path: Path) -> Iterator[Callable[[Line], None]]:
-    """Write a trace: yield a function that takes its lines, and give the file its name at the end.
+    """Yield a function that writes one line of a trace. On exit, `path` is replaced atomically.
 
-    The function raises nothing, because it is called during a run, to which an error would be attributed. Errors are
-    raised at the end.
-
-    Args:
-        path: the file; an existing one is replaced.
+    The function never raises, because the error would be attributed to the run. Errors are raised on exit.
 
     Raises:
         UnwritableTrace: the file cannot be written.
@@ -62,14 +53,7 @@ def trace_file(path: Path) -> Iterator[Callable[[Line], None]]:
 
 
 def check_writable(path: Path) -> None:
-    """Check that a trace can be written, before a long operation.
-
-    Args:
-        path: the file; it is not touched.
-
-    Raises:
-        UnwritableTrace: it cannot be written.
-    """
+    """Raise `UnwritableTrace` now rather than after a long run. The file is not touched."""
     try:
         check_replaceable(path)
         descriptor, file = tempfile.mkstemp(dir=path.parent)

@@ -73,14 +73,14 @@ def command(
             replayed = replay_recipe(Recipe(seed, nodes, kinds, seconds, climate=climate, storage=storage))
     except TraceError as error:
         refuse("replay", error)
-    parting = replayed.parting
-    if parting is None:
+    divergence = replayed.divergence
+    if divergence is None:
         click.echo(f"equal: {replayed.lines:,} lines, digest {replayed.digest}", err=True)
     else:
-        click.echo(f"first difference at line {parting.line:,}", err=True)
-        click.echo(f"  recorded: {_shown(parting.recorded)}", err=True)
-        click.echo(f"  replayed: {_shown(parting.replayed)}", err=True)
-        differ = _differing(parting.recorded, parting.replayed)
+        click.echo(f"first difference at line {divergence.line:,}", err=True)
+        click.echo(f"  recorded: {_shown(divergence.recorded)}", err=True)
+        click.echo(f"  replayed: {_shown(divergence.replayed)}", err=True)
+        differ = _differing(divergence.recorded, divergence.replayed)
         if differ:
             click.echo(f"  fields that differ: {one_line(', '.join(differ))}", err=True)
     if replayed.broken is not None:
@@ -90,18 +90,18 @@ def command(
         click.echo(
             json.dumps(
                 {
-                    "same": parting is None,
+                    "same": divergence is None,
                     "lines": replayed.lines,
                     "digest": replayed.digest,
                     "recorded_digest": replayed.recorded_digest,
-                    "parts_at_line": None if parting is None else parting.line,
-                    "recorded": None if parting is None else parting.recorded,
-                    "replayed": None if parting is None else parting.replayed,
+                    "parts_at_line": None if divergence is None else divergence.line,
+                    "recorded": None if divergence is None else divergence.recorded,
+                    "replayed": None if divergence is None else divergence.replayed,
                     "violation": None if replayed.broken is None else replayed.broken[0],
                 }
             )
         )
-    sys.exit(0 if parting is None else 1)
+    sys.exit(0 if divergence is None else 1)
 
 
 def _shown(line: object) -> str:

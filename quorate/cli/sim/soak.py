@@ -95,7 +95,7 @@ def command(
     from transport_sim.faults.kinds import parse_kinds
     from transport_sim.soaking.journal import SoakError
     from transport_sim.soaking.runner import Plan
-    from transport_sim.soaking.soak import MOST_FAILURES, soak
+    from transport_sim.soaking.soak import MAX_FAILURES, soak
 
     try:
         kinds = parse_kinds(faults)
@@ -117,8 +117,8 @@ def command(
     if progress is None:  # interrupted before the first seed
         sys.exit(INTERRUPTED)
     console.print(_table(progress, display.rate))
-    if len(progress.failures) >= MOST_FAILURES:
-        console.print(f"Stopped after {MOST_FAILURES} failures. Fix them, then start a new soak in another directory.")
+    if len(progress.failures) >= MAX_FAILURES:
+        console.print(f"Stopped after {MAX_FAILURES} failures. Fix them, then start a new soak in another directory.")
     if as_json:
         click.echo(json.dumps(_as_object(progress, state, interrupted)))
     if interrupted:

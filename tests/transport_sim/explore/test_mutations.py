@@ -11,7 +11,7 @@ from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
 from tests.transport_sim.explore.worlds import bounds
 from transport_sim.explore import trace
-from transport_sim.explore.path import Astray
+from transport_sim.explore.path import InvalidPath
 
 ONE_ELECTION = bounds(nodes=3)
 TWO_CAMPAIGNS = bounds(nodes=3, max_timeouts=2)
@@ -82,5 +82,5 @@ def test_a_deliberate_bug_is_found_and_its_trace_replays(name, tmp_path):
     # The core without the bug goes another way, or comes to no harm on this one.
     try:
         assert trace.replay(lines[0]).promise is None
-    except Astray as astray:
-        assert astray.step > 1
+    except InvalidPath as invalid:
+        assert invalid.step > 1

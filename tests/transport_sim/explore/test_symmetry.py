@@ -43,15 +43,15 @@ def test_the_core_takes_the_same_steps_under_other_names(explored, request):
     hashes = {number: space.symmetry.each(value) for number, value in space.hashes.items()}
     compared = 0
     for number, part in space.members.items():
-        for code, outcome in part.outcomes.items():
+        for code, transition in part.transitions.items():
             inputs = hashes[code] if code >= SMALLEST_MESSAGE else [code] * len(hashes[number])
             for way, (renamed, given) in enumerate(zip(hashes[number], inputs, strict=True)):
                 other = space.members.get(renamed)
-                if way == 0 or other is None or given not in other.outcomes or not outcome.member:
+                if way == 0 or other is None or given not in other.transitions or not transition.member:
                     continue
                 compared += 1
-                assert other.outcomes[given].member == hashes[outcome.member][way]
-                assert sorted(other.outcomes[given].sent) == sorted(hashes[one][way] for one in outcome.sent)
+                assert other.transitions[given].member == hashes[transition.member][way]
+                assert sorted(other.transitions[given].sent) == sorted(hashes[one][way] for one in transition.sent)
     assert compared > 100
 
 
@@ -86,10 +86,14 @@ def test_members_that_are_taken_for_equal_do_the_same(within):
     for number, twins in list(space.taken_for.items()):
         known = space.members[number]
         for twin in twins[:: len(twins) // 4 + 1]:
-            for code, outcome in list(known.outcomes.items()):
-                other = space._work_out(number, twin, code)
+            for code, transition in list(known.transitions.items()):
+                other = space._compute(number, twin, code)
                 compared += 1
-                assert (other.member, other.sent, other.change) == (outcome.member, outcome.sent, outcome.change)
+                assert (other.member, other.sent, other.change) == (
+                    transition.member,
+                    transition.sent,
+                    transition.change,
+                )
     assert compared > 1000
 
 

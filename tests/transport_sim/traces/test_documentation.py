@@ -29,7 +29,7 @@ def test_every_event_and_every_field_that_is_checked_is_described():
 
 
 def test_every_limit_is_named_with_its_value():
-    for name in ("LONGEST_LINE_BYTES", "MOST_EVENTS"):
+    for name in ("MAX_LINE_BYTES", "MAX_EVENTS"):
         assert f"`{name}`" in TEXT
-    assert reading.LONGEST_LINE_BYTES == 4 * 1024 * 1024
-    assert f"({reading.MOST_EVENTS:,})" in TEXT
+    assert reading.MAX_LINE_BYTES == 4 * 1024 * 1024
+    assert f"({reading.MAX_EVENTS:,})" in TEXT

@@ -151,13 +151,13 @@ def test_a_line_cut_off_is_truncated(read):
 def test_events_are_bounded(read):
     two = ['{"at":1,"event":"heal"}'] * 2
 
-    assert len(read(HEADER, *two, END, most_events=2)) == 2
+    assert len(read(HEADER, *two, END, max_events=2)) == 2
     with pytest.raises(TraceTooLarge, match="more than the maximum of 1 events"):
-        read(HEADER, *two, END, most_events=1)
+        read(HEADER, *two, END, max_events=1)
 
 
 def test_lines_are_bounded(read, monkeypatch):
-    monkeypatch.setattr(reading, "LONGEST_LINE_BYTES", 200)
+    monkeypatch.setattr(reading, "MAX_LINE_BYTES", 200)
 
     assert len(read(HEADER, '{"at":1,"event":"heal"}', END)) == 1
     with pytest.raises(TraceTooLarge, match="longer than the maximum of 200 bytes"):

@@ -46,7 +46,7 @@ def with_fields(line, **fields):
 def test_the_same_run_does_the_same(recorded):
     path, result = recorded
     found = replay(path)
-    assert found.parting is None
+    assert found.divergence is None
     assert (found.digest, found.broken, found.recorded_digest) == (result.digest, None, result.digest)
     assert found.lines == len(path.read_text(encoding="utf-8").splitlines())
 
@@ -64,7 +64,7 @@ def test_another_process_with_another_hash_seed_does_the_same(recorded, hash_see
 
 def test_two_runs_of_a_seed_are_the_same():
     found = replay_recipe(Recipe(3, 3, KINDS, 2.0))
-    assert found.parting is None
+    assert found.divergence is None
     assert found.lines > 100
     assert found.recorded_digest == found.digest
 
@@ -88,8 +88,8 @@ def test_a_changed_line_is_told_with_both_versions(changed, place):
     path = changed(edit)
     count = len(path.read_text(encoding="utf-8").splitlines())
     found = replay(path)
-    assert found.parting.line == (place + 1 if place > 0 else count + place + 1)
-    assert found.parting.recorded == {**found.parting.replayed, "surprise": 1}
+    assert found.divergence.line == (place + 1 if place > 0 else count + place + 1)
+    assert found.divergence.recorded == {**found.divergence.replayed, "surprise": 1}
     assert found.recorded_digest == found.digest, "the run goes on to its end, and so does reading"
 
 
@@ -100,22 +100,22 @@ def test_true_is_not_one(changed):
         place = next(i for i, line in enumerate(lines) if '"granted":true' in line)
         lines[place] = lines[place].replace('"granted":true', '"granted":1')
 
-    assert replay(changed(edit)).parting.recorded["message"]["granted"] == 1
+    assert replay(changed(edit)).divergence.recorded["message"]["granted"] == 1
 
 
 def test_a_line_written_in_another_way_is_the_same_line(changed):
     def edit(lines):
         lines[5] = json.dumps(dict(reversed(json.loads(lines[5]).items())), indent=None, separators=(" , ", " : "))
 
-    assert replay(changed(edit)).parting is None
+    assert replay(changed(edit)).divergence is None
 
 
 def test_missing_lines_part_where_they_are_missing(changed):
     path = changed(lambda lines: lines.pop(-3))
     count = len(path.read_text(encoding="utf-8").splitlines())
     found = replay(path)
-    assert found.parting.line == count - 1
-    assert found.parting.recorded != found.parting.replayed
+    assert found.divergence.line == count - 1
+    assert found.divergence.recorded != found.divergence.replayed
 
 
 def test_a_trace_whose_end_comes_too_early_parts_there(changed):
@@ -124,9 +124,9 @@ def test_a_trace_whose_end_comes_too_early_parts_there(changed):
 
     path = changed(edit)
     found = replay(path)
-    assert found.parting.line == len(path.read_text(encoding="utf-8").splitlines())
-    assert found.parting.recorded["event"] == "end"
-    assert found.parting.replayed["event"] != "end"
+    assert found.divergence.line == len(path.read_text(encoding="utf-8").splitlines())
+    assert found.divergence.recorded["event"] == "end"
+    assert found.divergence.replayed["event"] != "end"
 
 
 def test_a_longer_trace_parts_where_it_goes_on(changed):
@@ -135,8 +135,8 @@ def test_a_longer_trace_parts_where_it_goes_on(changed):
 
     path = changed(edit)
     found = replay(path)
-    assert found.parting.line == len(path.read_text(encoding="utf-8").splitlines()) - 1
-    assert found.parting.replayed["event"] == "end"
+    assert found.divergence.line == len(path.read_text(encoding="utf-8").splitlines()) - 1
+    assert found.divergence.replayed["event"] == "end"
 
 
 @pytest.mark.parametrize("kept", [1, 2, 100, -1])
@@ -164,8 +164,8 @@ def test_a_header_that_the_code_does_not_draw_any_more_parts_at_line_1(changed):
         lines[0] = with_fields(lines[0], election_timeout_ms=77)
 
     found = replay(changed(edit))
-    assert found.parting.line == 1
-    assert found.parting.recorded["election_timeout_ms"] == 77
+    assert found.divergence.line == 1
+    assert found.divergence.recorded["election_timeout_ms"] == 77
 
 
 BAD_HEADERS = {
@@ -282,7 +282,7 @@ def test_a_trace_tells_its_storage_and_without_it_that_was_the_model(tmp_path, s
     path = tmp_path / "run.ndjson"
     with trace_file(path) as write:
         Simulation(3, 3, "all", 1, trace=write, storage=storage).run()
-    assert replay(path).parting is None
+    assert replay(path).divergence is None
 
     header, *events = path.read_text(encoding="utf-8").splitlines()
     assert json.loads(header)["storage"] == storage
@@ -290,7 +290,7 @@ def test_a_trace_tells_its_storage_and_without_it_that_was_the_model(tmp_path, s
     del older["storage"]
     path.write_text("".join(line + "\n" for line in [json.dumps(older), *events]), encoding="utf-8")
     found = replay(path)
-    assert found.parting.line == 1
+    assert found.divergence.line == 1
     assert (found.digest == found.recorded_digest) == (storage == "model")
 
 
