@@ -1,11 +1,13 @@
 """Machines that depend on the order of a set or on `hash` are found, although all replicas share one hash seed."""
 
+import dataclasses
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from quorate import Machine, command
 from transport_sim import Simulation
 from transport_sim.hash_seeds.process import PROCESSES
 from transport_sim.result import NotVaried
@@ -138,6 +140,39 @@ def test_machines_of_functions_and_lambdas_are_checked_too():
     assert violations(lambda: Local()) == []
     assert violations(Wrong)
     assert violations(lambda: Wrong())
+
+
+def test_typed_machines_of_test_modules_are_checked_too():
+    @dataclasses.dataclass(frozen=True, slots=True)
+    class Added:
+        name: str
+        position: int = 0
+
+    class Ordered(Machine):
+        names: list[str]
+
+        @command
+        def add(self, name: str) -> Added:
+            self.names.append(name)
+            return Added(self.names[0], len(self.names))
+
+    class Unordered(Machine):
+        names: list[str]
+
+        @command
+        def add(self, name: str) -> str:
+            self.names.append(name)
+            return " ".join({*self.names})
+
+    def results(machine):
+        def add(client):
+            for number in range(12):
+                yield machine.on(client).add(f"name{number}")
+
+        return [Simulation(seed, 3, "none", seconds=2, machine=machine, clients=[add]).run() for seed in range(2)]
+
+    assert [(result.violation, result.unchecked) for result in results(Ordered)] == [(None, "")] * 2
+    assert "PYTHONHASHSEED" in results(Unordered)[0].violation.message
 
 
 def test_a_machine_that_cannot_be_sent_is_named_and_runs_all_the_same():

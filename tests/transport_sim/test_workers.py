@@ -20,7 +20,9 @@ def work(task):
     what, value = task
     if what == "sleep":
         time.sleep(value)
-    elif what == "spin":
+    elif what in ("spin", "announce"):
+        if what == "announce":
+            Path(value, str(os.getpid())).touch()
         while True:
             pass
     elif what == "die":
@@ -118,22 +120,23 @@ def test_time_ends_in_the_midst_of_a_task():
         assert time.monotonic() >= until
 
 
-def test_none_of_them_outlives_this_process():
+@pytest.mark.parametrize("fork", [False, True])
+def test_none_of_them_outlives_this_process(fork, tmp_path):
     """Not even one that works: its parent is killed and can end nobody."""
     program = (
         "import sys; from tests.transport_sim.test_workers import work; from transport_sim.workers import Workers\n"
-        "with Workers(work, 2) as workers:\n"
-        "    answers = workers.answers([('pid', 0), ('sleep', 1), ('pid', 0), ('spin', 0), ('spin', 0)])\n"
-        "    print(next(answers), [next(answers), next(answers)][1], flush=True)\n"
-        "    next(answers)\n"
+        f"with Workers(work, 2, fork={fork}) as workers:\n"
+        "    next(workers.answers([('announce', sys.argv[1])] * 2))\n"
     )
     process = subprocess.Popen(
-        [sys.executable, "-c", program], cwd=ROOT, env={**os.environ, "PYTHONPATH": str(ROOT)}, stdout=subprocess.PIPE
+        [sys.executable, "-c", program, tmp_path], cwd=ROOT, env={**os.environ, "PYTHONPATH": str(ROOT)}
     )
-    pids = [int(pid) for pid in process.stdout.readline().split()]
+    patience = Patience(60)
+    while len(pids := [int(file.name) for file in tmp_path.iterdir()]) < 2 and not patience.is_over:
+        time.sleep(0.02)
     process.kill()
     process.wait()
-    process.stdout.close()
+    assert len(pids) == 2
 
     patience = Patience(30)
     while any(is_alive(pid) for pid in pids) and not patience.is_over:
