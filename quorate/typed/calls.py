@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable
+from functools import partial
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, TypeVar
 
+from actors.runtime.loop import run
+from quorate.client.kv_calls import KeyValueCalls
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import InvalidConfig
 
@@ -19,7 +22,9 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 
-TIMEOUT_S = 5.0  # as for the other calls of clients
+Send = Callable[[bytes, Any], Awaitable[Any]]  # takes a request and a timeout
+
+TIMEOUT_S = 5.0  # the default of all client calls
 
 
 class _Options(NamedTuple):
@@ -47,13 +52,9 @@ def _checked(consistency: str) -> str:
 
 
 class _Calls:
-    """Has a method for each command and each query of a machine.
+    """A proxy with a method for each command and query of a machine.
 
-    Args:
-        machine: the class.
-        client: makes the calls.
-        is_own: whether `close` closes the client.
-        options: the defaults of each call.
+    It closes the client only if `is_own` is set.
     """
 
     _command: ClassVar[type[_Method]]
@@ -67,14 +68,12 @@ class _Calls:
         self._is_own = is_own
         self._options = options or _Options()
         for name in machine._typed.calls.keys() & {"options", "call"}:
-            self.__getattr__(name)  # the user's own hides ours
+            self.__getattr__(name)  # a command or query with this name takes precedence
 
     def options(self, *, timeout: float | None = None, consistency: Consistency | None = None) -> Self:
-        """Return the same client with other defaults: `jobs.options(timeout=3).submit("wash")`.
+        """Return a proxy with other defaults: `jobs.options(timeout=3).submit("wash")`.
 
-        Args:
-            timeout: of each call, in seconds.
-            consistency: of queries. With "stale" any member answers from its own state, which may be outdated.
+        With `consistency="stale"`, any member answers queries from its local state, which may be out of date.
         """
         options = _Options(
             self._options.timeout if timeout is None else timeout,
@@ -103,53 +102,75 @@ class _Calls:
         return getattr(self, name)
 
 
+class _AsyncStub:
+    """Makes the methods of a user's blocking stand-in for a client awaitable."""
+
+    def __init__(self, stub: Any) -> None:
+        self._stub = stub
+
+    def __getattr__(self, name: str) -> Callable[..., Awaitable[Any]]:
+        async def call(*args: Any, **kwargs: Any) -> Any:
+            return getattr(self._stub, name)(*args, **kwargs)
+
+        return call
+
+
+class _RealMethod(_Method):
+    """The calls on a real cluster, as coroutines. The subclasses await them or run them."""
+
+    def __init__(self, declared: Declared, client: Any, options: _Options) -> None:
+        if isinstance(client, KeyValueCalls):
+            client = client._async
+        elif not iscoroutinefunction(client.propose):
+            client = _AsyncStub(client)
+        super().__init__(declared, client, options)
+
+    async def _send(self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        """Send a call. If the members predate time zones, send it again with UTC offsets."""
+        declared = self._declared
+        try:
+            return declared.answer_or_none(await send(declared.encode(args, kwargs), timeout))
+        except UnknownCommand as error:
+            request = declared.without_zones(args, kwargs, error)
+        return declared.answer_or_none(await send(request, timeout))
+
+    def _reader(self, consistency: str | None) -> Send:
+        consistency = self._consistency(consistency)
+        return self._read_stale if consistency == STALE else partial(self._client.read, consistency=consistency)
+
+    async def _read_stale(self, query: bytes, timeout: float) -> Any:
+        return (await self._client.read_stale(query, timeout)).value
+
+    async def _wait(self, query: bytes, timeout: float | None) -> Any:
+        timeout = self._options.timeout if timeout is None else timeout
+        waiter = await self._client.waiter(TIMEOUT_S if timeout is None else timeout)
+        try:
+            return await waiter.answer(query, timeout)
+        finally:
+            waiter.close()
+
+
 # Blocking
 
 
-class _Command(_Method):
+class _Command(_RealMethod):
     def __call__(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        declared = self._declared
-        timeout = self._timeout if timeout is None else timeout
-        try:
-            return declared.answer(self._client.propose(declared.encode(args, kwargs), timeout))
-        except UnknownCommand as error:
-            request = declared.without_zones(args, kwargs, error)
-        return declared.answer(self._client.propose(request, timeout))
+        return run(self._send(self._client.propose, self._timeout if timeout is None else timeout, args, kwargs))
 
 
-class _Query(_Method):
+class _Query(_RealMethod):
     def __call__(
         self, /, *args: Any, timeout: float | None = None, consistency: str | None = None, **kwargs: Any
     ) -> Any:
-        timeout, consistency = self._timeout if timeout is None else timeout, self._consistency(consistency)
-        if consistency == STALE:
-            return self._ask(lambda query: self._client.read_stale(query, timeout).value, args, kwargs)
-        return self._ask(lambda query: self._client.read(query, timeout, consistency=consistency), args, kwargs)
+        return run(self._send(self._reader(consistency), self._timeout if timeout is None else timeout, args, kwargs))
 
     def wait(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        """Wait until the answer is not None, and return it; None if the time is up."""
-        timeout = self._options.timeout if timeout is None else timeout
-
-        def send(query: bytes) -> Any:
-            waiter = self._client.waiter(TIMEOUT_S if timeout is None else timeout)
-            try:
-                return waiter.ask(query, timeout)
-            finally:
-                waiter.close()
-
-        return self._ask(send, args, kwargs)
-
-    def _ask(self, send: Callable[[bytes], Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        declared = self._declared
-        try:
-            return declared.answer_or_none(send(declared.encode(args, kwargs)))
-        except UnknownCommand as error:
-            query = declared.without_zones(args, kwargs, error)
-        return declared.answer_or_none(send(query))
+        """Wait until the query returns something other than None, and return that; None on timeout."""
+        return run(self._send(self._wait, timeout, args, kwargs))
 
 
 class Calls(_Calls):
-    """On a `LocalCluster` or a `Client`."""
+    """The proxy for a `Client` or a `LocalCluster`."""
 
     _command, _query = _Command, _Query
 
@@ -160,65 +181,38 @@ class Calls(_Calls):
         self.close()
 
     def close(self) -> None:
-        """Close the client, if it was made for these calls."""
+        """Close the client, unless it was passed to `Machine.on`."""
         if self._is_own:
             self._client.close()
 
     def call(self, method: Any, /, *args: Any, **kwargs: Any) -> Any:
-        """Call a command or a query, given as a method of the machine's class."""
+        """Call a command or query given as a method of the machine's class."""
         return self._bound(method)(*args, **kwargs)
 
 
 # For asyncio
 
 
-class _AsyncMethod(_Method):
-    async def _ask(self, send: Callable[[bytes], Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        declared = self._declared
-        try:
-            return declared.answer_or_none(await send(declared.encode(args, kwargs)))
-        except UnknownCommand as error:
-            request = declared.without_zones(args, kwargs, error)
-        return declared.answer_or_none(await send(request))
-
-
-class _AsyncCommand(_AsyncMethod):
+class _AsyncCommand(_RealMethod):
     async def __call__(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        timeout = self._timeout if timeout is None else timeout
-        return await self._ask(lambda command: self._client.propose(command, timeout), args, kwargs)
+        return await self._send(self._client.propose, self._timeout if timeout is None else timeout, args, kwargs)
 
 
-class _AsyncQuery(_AsyncMethod):
+class _AsyncQuery(_RealMethod):
     async def __call__(
         self, /, *args: Any, timeout: float | None = None, consistency: str | None = None, **kwargs: Any
     ) -> Any:
-        timeout, consistency = self._timeout if timeout is None else timeout, self._consistency(consistency)
-
-        async def send(query: bytes) -> Any:
-            if consistency == STALE:
-                return (await self._client.read_stale(query, timeout)).value
-            return await self._client.read(query, timeout, consistency=consistency)
-
-        return await self._ask(send, args, kwargs)
+        return await self._send(self._reader(consistency), self._timeout if timeout is None else timeout, args, kwargs)
 
     async def wait(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        """Wait until the answer is not None, and return it; None if the time is up."""
-        timeout = self._options.timeout if timeout is None else timeout
-
-        async def send(query: bytes) -> Any:
-            waiter = await self._client.waiter(TIMEOUT_S if timeout is None else timeout)
-            try:
-                return await waiter.answer(query, timeout)
-            finally:
-                waiter.close()
-
-        return await self._ask(send, args, kwargs)
+        """Wait until the query returns something other than None, and return that; None on timeout."""
+        return await self._send(self._wait, timeout, args, kwargs)
 
 
 class AsyncCalls(_Calls):
-    """The client of a typed machine for asyncio, as `Machine.async_client` returns it.
+    """An asyncio client for a typed machine, as returned by `Machine.async_client`.
 
-    Each command and query is a coroutine method. Type checkers check the arguments and the result only through `call`.
+    Each command and query is a coroutine method. To have arguments and results type-checked, go through `call`.
     """
 
     _command, _query = _AsyncCommand, _AsyncQuery
@@ -230,7 +224,7 @@ class AsyncCalls(_Calls):
         await self.close()
 
     async def close(self) -> None:
-        """Close the client, if it was made for these calls."""
+        """Close the client, unless it was passed to `Machine.on`."""
         if self._is_own:
             await self._client.close()
 
@@ -260,34 +254,20 @@ class _SimulatedQuery(_Method):
         return self._client.read(declared.encode(args, kwargs), consistency, timeout, convert=convert)
 
     def wait(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        """Wait until the answer is not None, and receive it; None if the time is up."""
+        """Wait until the query returns something other than None, and receive that; None on timeout."""
         declared = self._declared
         timeout = self._options.timeout if timeout is None else timeout
         return self._client.wait(declared.encode(args, kwargs), timeout, convert=declared.answer_or_none)
 
 
 class SimulatedCalls(Calls):
-    """On the client of a simulated process, which must yield each call."""
+    """The proxy for a simulated process, which must yield each call."""
 
     _command, _query = _SimulatedCommand, _SimulatedQuery  # type: ignore[assignment]
 
 
-def connect(machine: type[Machine], endpoints: str | Sequence[str], options: dict[str, Any]) -> Any:
-    """Return the calls of a machine on a new `Client`."""
-    from quorate.client.client import Client
-
-    return Calls(machine, Client(endpoints, machine=machine, **options), is_own=True)
-
-
-def connect_async(machine: type[Machine], endpoints: str | Sequence[str], options: dict[str, Any]) -> AsyncCalls:
-    """Return the calls of a machine on a new `AsyncClient`."""
-    from quorate.client.async_client import AsyncClient
-
-    return AsyncCalls(machine, AsyncClient(endpoints, machine=machine, **options), is_own=True)
-
-
 def calls_on(machine: type[Machine], client: Any) -> Any:
-    """Return the calls of a machine on any client."""
+    """Return the right kind of proxy for a client."""
     if not hasattr(client, "propose"):
         return SimulatedCalls(machine, client)
     return (AsyncCalls if iscoroutinefunction(client.propose) else Calls)(machine, client)

@@ -1,13 +1,13 @@
 """`Machine`: a state machine whose commands are methods.
 
-It implements the interface of `raft.machines.protocols`, which speaks of bytes: requests and answers are encoded in
-`requests.py`. So the same class runs wherever other state machines run.
+It implements the byte-oriented interface of `raft.machines.protocols`, with the encoding in `requests.py`, so it runs
+wherever any other state machine does.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
 from .alarms import MAX_ALARMS, Alarm
 from .containers import PLAIN
@@ -47,18 +47,17 @@ class Machine:
         with LocalCluster(3, machine=Counters) as cluster:
             Counters.on(cluster).add("visits")  # 1
 
-    Annotated fields are its state. Each begins with the value that the class gives it, or else with the empty value of
-    its type. Snapshots have all fields, so no others can be set.
+    The annotated fields are the state. Each starts with its default, or else the empty value of its type. Snapshots
+    contain exactly these fields, so setting any other attribute is an error.
 
     An exception in a command or an alarm fails only that call. With `class Counters(Machine, stop_on_error=True)` it
     stops every member instead.
 
     Attributes:
-        name: tells machines apart: members and clients of one cluster have machines of one name. By default, it is that
-            of the class.
-        version: the newest behaviour of the class.
-        oldest: the oldest behaviour that it still has.
-        comparable: whether members compare their states now and then.
+        name: identifies the machine; a cluster's members and clients must agree on it. Defaults to the class name.
+        version: the newest version of the behaviour that this class implements.
+        oldest: the oldest version that it still implements.
+        comparable: whether members periodically compare their states to detect divergence.
     """
 
     name: ClassVar[str] = "Machine"
@@ -92,31 +91,31 @@ class Machine:
 
     @property
     def now_ms(self) -> int:
-        """Log time in milliseconds, since the cluster began: for one command, the same on every member.
+        """Log time in milliseconds since the cluster was created. Every member sees the same value for a command.
 
-        It passes with commands and alarms, so a query may see that of the last one.
+        It advances only with commands and alarms, so a query may see the time of the last one.
         """
         return self._inside.now_ms
 
     @property
     def version_in_force(self) -> int:
-        """The version that the cluster uses, the newest one that all members have. Old behaviour depends on it."""
+        """The version that the cluster runs: the newest that all members implement. Gate new behaviour on it."""
         return self._inside.version
 
     def alarm(self, after_ms: int, method: Callable[[*Args], object], *args: *Args) -> None:
-        """Call a method of this machine after a while, by log time, on every member.
+        """Schedule a call of one of this machine's methods on every member, after a delay in log time.
 
             self.alarm(lease_ms, self.lease_over, job.id)
 
-        The same method with the same arguments is the same alarm: to set it again moves it.
+        An alarm is identified by its method and arguments, so setting it again reschedules it.
 
         Args:
-            after_ms: milliseconds, at least 1.
-            method: the method. A later version of the class must still have it.
-            args: its arguments: None, bool, int, float, str or bytes.
+            after_ms: the delay in milliseconds, at least 1.
+            method: later versions of the class must keep this method.
+            args: each None, bool, int, float, str or bytes.
 
         Raises:
-            OverflowError: a million alarms are pending.
+            OverflowError: a million alarms are already pending.
         """
         inside, alarm = self._inside, _alarm_of(self, method, args)
         due_ms = inside.now_ms + max(1, int(after_ms))
@@ -126,46 +125,42 @@ class Machine:
         inside.alarms.set(alarm, due_ms)
 
     def cancel_alarm(self, method: Callable[[*Args], object], *args: *Args) -> bool:
-        """Cancel an alarm; return whether it was set."""
+        """Cancel an alarm and return whether it was pending."""
         return self._inside.alarms.cancel(_alarm_of(self, method, args))
 
     def migrate(self, before: int) -> None:
-        """Override this to change the state when a later version comes into force.
+        """Override this to convert the state when the cluster moves from version `before` to `version_in_force`.
 
-        Every member calls it at the same place of the log. Fields that are new need nothing: they have their first
-        values.
-
-        Args:
-            before: the version that has made the state; `version_in_force` is the new one.
+        Every member calls it at the same log index. New fields need no migration: they start with their defaults.
         """
 
     # For clients
 
     @classmethod
     def client(cls, endpoints: str | Sequence[str], **options: Any) -> Self:
-        """Return a client whose methods are the commands and queries of this machine.
+        """Connect to a cluster and return a client whose methods are this machine's commands and queries.
 
             with Counters.client("db1:7201,db2:7201") as counters:
                 counters.add("visits", timeout=2.0)
 
-        Type checkers see it as the machine itself. Every call has the arguments of the method, and `timeout=`, in
-        seconds. They check `counters.options(timeout=2.0).add("visits")` in full.
-
-        Args:
-            endpoints: see `Client`.
-            **options: see there.
+        The arguments are those of `Client`. Each call takes the method's own arguments, plus `timeout` in seconds. Type
+        checkers treat the client as the machine; to have them check a call with a timeout in full, write
+        `counters.options(timeout=2.0).add("visits")`.
         """
-        from .calls import connect
+        from quorate.client.client import Client
 
-        connected: Self = connect(cls, endpoints, options)
-        return connected
+        from .calls import Calls
+
+        return cast("Self", Calls(cls, Client(endpoints, machine=cls, **options), is_own=True))
 
     @classmethod
     def async_client(cls, endpoints: str | Sequence[str], **options: Any) -> AsyncCalls:
-        """Return the same for asyncio: each method is a coroutine. See `AsyncClient` for the options."""
-        from .calls import connect_async
+        """Like `client`, for asyncio: each command and query is a coroutine. Takes the arguments of `AsyncClient`."""
+        from quorate.client.async_client import AsyncClient
 
-        return connect_async(cls, endpoints, options)
+        from .calls import AsyncCalls
+
+        return AsyncCalls(cls, AsyncClient(endpoints, machine=cls, **options), is_own=True)
 
     @overload
     @classmethod
@@ -181,9 +176,9 @@ class Machine:
 
     @classmethod
     def on(cls, client: object) -> Any:
-        """Return the same calls on a `LocalCluster`, or on a client that was made with `machine=` this class.
+        """Return this machine's commands and queries on a `LocalCluster` or a client created with `machine=cls`.
 
-        In the simulator, pass the client of a process, and yield each call.
+        In a simulation, pass the process's client and yield each call.
         """
         from .calls import calls_on
 
@@ -200,7 +195,7 @@ class Machine:
             """Close the client."""
 
         def options(self, *, timeout: float | None = None, consistency: Consistency | None = None) -> Self:
-            """Return the same client with another timeout, in seconds, or another consistency of queries."""
+            """Return a client with another default timeout, in seconds, or another consistency for queries."""
 
     else:
 
@@ -214,15 +209,15 @@ class Machine:
     # The interface of state machines, see `raft.machines.protocols`
 
     def apply(self, command: bytes) -> bytes:
-        """Carry out a command, and return its encoded answer."""
+        """Apply an encoded command and return its encoded result."""
         return self._inside.answer(self, self._typed.commands, command)
 
     def read(self, query: bytes) -> bytes:
-        """Answer a query."""
+        """Answer an encoded query."""
         return self._inside.answer(self, self._typed.queries, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:
-        """Return a function that answers a query as soon as the answer is not None."""
+        """Return a function that returns the query's encoded result, or None while that result is None."""
 
         def tell() -> bytes | None:
             answer = self._inside.answer(self, self._typed.queries, query)
@@ -231,13 +226,13 @@ class Machine:
         return tell
 
     def encode_result(self, result: bytes) -> bytes:
-        """Return an answer, which is encoded already."""
+        """Return the result unchanged: it is already encoded."""
         return result
 
     decode_result = encode_result
 
     def pass_time(self, now_ms: int) -> None:
-        """Let the alarms ring that are due."""
+        """Advance log time and fire the alarms that are due."""
         inside = self._inside
         inside.now_ms = now_ms
         alarms = inside.alarms
@@ -245,23 +240,23 @@ class Machine:
             inside.ring(self, alarms.take())
 
     def due_ms(self) -> int | None:
-        """Return when the next alarm is due."""
+        """Return the log time of the next alarm, or None."""
         due_ms = self._inside.alarms.due_ms
         return None if due_ms is None or due_ms > _NEVER_MS else due_ms
 
     def use_version(self, version: int) -> None:
-        """Behave like a version from now on."""
+        """Switch to a version's behaviour, migrating the state if it is older."""
         inside = self._inside
         before, inside.made_by, inside.version = inside.made_by, version, version
         if before is not None and before < version:
             self.migrate(before)
 
     def snapshot(self) -> Iterator[bytes]:
-        """Return the state. It is taken at once, and encoded bit by bit."""
+        """Capture the state now, and return an iterator that encodes it incrementally."""
         return self._inside.snapshot(self)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Replace the state by that of a snapshot. Fields that it lacks get their first values."""
+        """Replace the state with a snapshot's. Fields missing from the snapshot get their defaults."""
         self._inside.restore(self, chunks)
 
     @property
@@ -273,12 +268,12 @@ class Machine:
         return self._typed.commands.name(command) or "unknown"
 
     def describe(self, command: bytes) -> str:
-        """Return a command or a query as in source code."""
+        """Format a command or query as Python source."""
         shown = self._typed.commands.shown(command) or self._typed.queries.shown(command)
         return shown or f"unknown ({len(command)} bytes)"
 
     def decode_answer(self, command: bytes, answer: bytes) -> object:
-        """Return what the caller of a command gets: the result, or the error. The simulator's failures show it."""
+        """Return the result or error that the command's caller gets, for the simulator's failure reports."""
         return self._typed.commands.answered(command, answer)
 
 
