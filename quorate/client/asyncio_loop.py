@@ -1,25 +1,22 @@
 """The event loop of asyncio, with the interface of `actors.runtime.loop`."""
 
+# ruff: noqa: D102
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from actors.runtime.loop import Event, Lock, Loop, Outcome, Stop, TimedOut
 from transport_zmq.errors import WrongLoop
 
-T = TypeVar("T")  # unused here, but programs may import it
-
 
 class AsyncioFuture:
-    """An outcome for which one coroutine waits. If the coroutine was canceled or has given up, an answer is ignored.
+    """A result that one coroutine awaits. It is discarded if that coroutine was cancelled or has timed out.
 
-    Attributes:
-        answered: the error and the value, once they are known. The error is part of the result, not an exception of the
-            asyncio future. So asyncio does not complain if no one retrieves it.
+    An error is stored as part of the result, so that asyncio does not log it when nobody retrieves it.
     """
 
     def __init__(self, answered: asyncio.Future[tuple[Exception | None, Any]]) -> None:
@@ -32,11 +29,7 @@ class AsyncioFuture:
 
 
 class AsyncioLoop(Loop):
-    """The event loop that runs where this object is created.
-
-    Raises:
-        WrongLoop: no event loop runs here.
-    """
+    """Wraps the running asyncio loop; raises `WrongLoop` if there is none. `Loop` documents the methods."""
 
     def __init__(self) -> None:
         try:
@@ -54,33 +47,26 @@ class AsyncioLoop(Loop):
         raise WrongLoop("used in another one")
 
     async def sleep(self, seconds: float) -> None:
-        """See `Loop`."""
         await asyncio.sleep(seconds)
 
     def event(self) -> Event:
-        """See `Loop`."""
         return asyncio.Event()
 
     async def wait(self, event: asyncio.Event, timeout: float | None) -> bool:
-        """See `Loop`."""
         return await _within(timeout, event.wait)
 
     def lock(self) -> Lock:
-        """See `Loop`."""
         return asyncio.Lock()
 
     async def acquire(self, lock: asyncio.Lock, timeout: float) -> bool:
-        """See `Loop`."""
         return await _within(timeout, lock.acquire)
 
     def future(self) -> Outcome:
-        """See `Loop`."""
         return AsyncioFuture(self._loop.create_future())
 
     async def outcome(self, future: AsyncioFuture, timeout: float | None) -> Any:
-        """See `Loop`."""
         timer = None
-        if timeout is not None:  # the same as with `asyncio.timeout`, which takes longer
+        if timeout is not None:  # cheaper than `asyncio.timeout`
             timer = self._loop.call_later(timeout, future.answer, TimedOut(f"{timeout} seconds"), None)
         try:
             error, value = await future.answered
@@ -92,24 +78,19 @@ class AsyncioLoop(Loop):
         return value
 
     def call_soon(self, call: Callable[[], None]) -> Stop:
-        """See `Loop`."""
         return self._loop.call_soon(call).cancel
 
     def call_later(self, seconds: float, call: Callable[[], None]) -> Stop:
-        """See `Loop`."""
         return self._loop.call_later(seconds, call).cancel
 
     def watch(self, descriptor: int, call: Callable[[], None]) -> Stop:
-        """See `Loop`."""
         self._loop.add_reader(descriptor, call)
         return partial(self._loop.remove_reader, descriptor)
 
     def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
-        """See `Loop`."""
         return self._loop.create_task(function()).cancel
 
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
-        """See `Loop`."""
 
         def call(function: Callable[[], object]) -> None:
             with suppress(RuntimeError):  # the loop is closed
@@ -118,7 +99,6 @@ class AsyncioLoop(Loop):
         return call
 
     def report(self, error: Exception) -> None:
-        """See `Loop`."""
         self._loop.call_exception_handler({"message": "a callback has failed", "exception": error})
 
 

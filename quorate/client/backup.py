@@ -1,4 +1,4 @@
-"""Backs up a running cluster: one member copies its state, and the client fetches the copy piece by piece."""
+"""Backs up a running cluster: one member takes a snapshot, and the client downloads it in chunks."""
 
 from __future__ import annotations
 
@@ -22,11 +22,13 @@ from .node_connection import ReadPiece, Reply
 async def back_up(
     file: Path, deadline: Deadline, requester: Requester, links: ClusterConnections, loop: Loop, *, force: bool
 ) -> BackupFile:
-    """See `Client.backup`."""
+    """Download a snapshot into `file`, verifying its fingerprint."""
     check_is_free(file, force)
     await links.about(deadline)
-    # The leader has most to do, so it is asked last.
-    member, index, term, stamp_ms, configuration = await requester.read(_Ask(links), deadline, leader_last=True)
+    # The leader is the busiest member, so it is asked last.
+    member, index, term, stamp_ms, configuration = await requester.read(
+        _BackupRequest(links), deadline, leader_last=True
+    )
     snapshot = Snapshot(index, term, stamp_ms, Configuration.decode(configuration))
     with BackupWriter(file, snapshot, force=force) as writer:
         await loop.in_thread(writer.begin)
@@ -42,17 +44,17 @@ async def back_up(
         return await loop.in_thread(writer.finish)
 
 
-class _Ask:
-    """Makes the request for a copy. If one member refuses where others may not, it is as if its read had failed."""
+class _BackupRequest:
+    """Builds the backup request. A refusal that another member might not share becomes a retryable `ReadFailed`."""
 
     def __init__(self, links: ClusterConnections) -> None:
         self._links = links
-        self._older: set[str] = set()  # the refusals of members that run an older program
+        self._older: set[str] = set()  # the refusals of members that run an older version
 
     def __call__(self, reply: Reply) -> Backup:
-        return Backup(lambda error, result: reply(self._judged(error), result))
+        return Backup(lambda error, result: reply(self._classify(error), result))
 
-    def _judged(self, error: Exception | None) -> Exception | None:
+    def _classify(self, error: Exception | None) -> Exception | None:
         if isinstance(error, NotUnderstood):
             self._older.add(str(error))
             others_may_help = len(self._older) < len(self._links.members())

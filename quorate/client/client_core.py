@@ -44,12 +44,12 @@ TARGET_S = 2.0  # time in which a new leader may not know yet which voters could
 
 @dataclass(frozen=True)
 class EndpointAnswer:
-    """What the node at one endpoint has answered.
+    """One daemon's response to an administrative request.
 
     Attributes:
-        endpoint: its client address.
-        value: the answer; None if it could not be asked, or has refused.
-        problem: the reason for that; None if it has answered.
+        endpoint: the daemon's client address.
+        value: its response; None if it was unreachable or refused the request.
+        problem: why there is no response; None on success.
     """
 
     endpoint: str
@@ -59,12 +59,12 @@ class EndpointAnswer:
 
 @dataclass(frozen=True)
 class EndpointStatus:
-    """The status of the node at one endpoint.
+    """The status of one daemon.
 
     Attributes:
-        endpoint: its client address.
-        node: the status that the node reports, see `node_info.report`, with more facts; None if it could not be asked.
-        problem: the reason why it could not be asked; None if it could.
+        endpoint: the daemon's client address.
+        node: its id, role, term, configuration and so on; None if it was unreachable.
+        problem: why there is no status; None on success.
     """
 
     endpoint: str
@@ -73,24 +73,11 @@ class EndpointStatus:
 
 
 class ClientCore:
-    """The calls of one client. The caller must make them in the thread of the loop.
-
-    Args:
-        endpoints, machine, keys, server_keys: as for `Client`.
-        loop: the event loop.
-        resolve: resolves host names.
-        tracing: traces commands; None for no traces.
-
-    Raises:
-        InvalidConfig: an argument is out of its bounds.
-        InvalidAddress: an endpoint is not a valid address.
+    """Implements `dispatch.Core` over the network. The first arguments are those of `Client`.
 
     Attributes:
-        links: the connections to the nodes.
-        keys: the client's own keys, or None.
-        closed: whether `leave` was called.
-        is_key_value: whether the client was created for the built-in key-value store.
-        decode: decodes a result of the state machine from bytes.
+        links: the connections to the members.
+        decode: decodes a state machine result from bytes.
     """
 
     def __init__(
@@ -129,10 +116,9 @@ class ClientCore:
             self.end()
 
     def leave(self) -> None:
-        """Close the session and all connections, and release the loop.
+        """Close the session and all connections, and detach from the loop. Writes in flight get an unknown outcome.
 
-        Pending commands end with an unknown outcome. This does not wait until the session is closed: if the cluster
-        does not receive the message, the session expires.
+        Closing the session is best effort: if the cluster misses the message, the session expires.
         """
         session = None if self._session is None else self._session.leave()
         if session is not None:
@@ -142,7 +128,7 @@ class ClientCore:
         self._network.leave()
 
     def end(self) -> None:
-        """Release what remains after `leave`. This may take a moment, and may be called in any thread."""
+        """Release the remaining resources after `leave`. This may block briefly; any thread may call it."""
         self._network.end()
 
     def check_open(self) -> None:
@@ -160,7 +146,7 @@ class ClientCore:
     # Data
 
     def propose(self, command: bytes, deadline: Deadline, session: bool) -> Coroutine[Any, Any, Any]:
-        """See `Client.propose`."""
+        """Commit a command and return its result."""
         call = self._propose(command, deadline, session)
         return call if self._tracing is None else self._tracing.follow(call)
 
@@ -181,7 +167,7 @@ class ClientCore:
         return self.decode(reply.value)
 
     async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
-        """See `Client.read`."""
+        """Serve a linearizable or lease read, trying the known leader first."""
         if node is not None or not self._is_checked:
             return self.decode(await self._read(query, deadline, consistency, node))
         outcome = self._loop.future()
@@ -192,88 +178,80 @@ class ClientCore:
         return self.decode(await self._read(query, deadline, consistency, None, leader_last=was_sent))
 
     async def read_stale(self, query: Any, deadline: Deadline, node: str | int | None) -> StaleRead[Any]:
-        """See `Client.read_stale`."""
+        """Serve a read from one member's local state."""
         value, staleness_ms = result_codec.decode(await self._read(query, deadline, STALE, node))
         return StaleRead(self.decode(value), None if staleness_ms is None else staleness_ms / 1000)
 
     async def waiter(self, deadline: Deadline) -> Waiter:
-        """See `Client.waiter`."""
+        """Check the cluster's state machine, then return `new_waiter()`."""
         await self._check_machine(deadline)
         return self.new_waiter()
 
     def new_waiter(self) -> Waiter:
-        """Do what `waiter` does for a client whose state machine is known to be the right one."""
+        """Return a sender of blocking queries."""
         return Waiter(self.links.members, self.links.submit, self.links, self.decode)
 
     # For pipelines: these calls need no waiting coroutine unless something goes wrong
 
     def start_proposals(self, commands: Sequence[Startable]) -> None:
-        """Start `propose` with a session for several commands; the `done` of each is called with its outcome.
+        """Send commands in the session without waiting; each one's `done` receives its outcome.
 
-        Args:
-            commands: each with a timeout of at least `ANSWER_S`, the time that a node has for an answer.
+        Their timeouts must be at least `ANSWER_S`, because no timer runs before a member has had that long to respond.
         """
-        begun_s = time.monotonic()
+        started_s = time.monotonic()
         session = None if self.closed else self._session
         sent = 0 if session is None else session.start_all(commands)
         for each in commands[sent:]:
-            self._go_on(self._propose_encoded, each, begun_s)
+            self._retry(self._propose_encoded, each, started_s)
 
     def start_reads(self, queries: Sequence[Startable]) -> None:
-        """Start linearizable reads, in the same way as `start_proposals` starts commands."""
-        begun_s = time.monotonic()
+        """Like `start_proposals`, for linearizable reads."""
+        started_s = time.monotonic()
 
         def answered(each: Startable, error: Exception | None, result: Any) -> None:
             if error is None:
                 each.done(None, result)
             else:
-                self._go_on(self._read_encoded, each, begun_s)
+                self._retry(self._read_encoded, each, started_s)
 
         messages = [Read(each.command, LINEARIZABLE, partial(answered, each)) for each in queries]
         if self.closed or not self._is_checked or not self.links.start(messages):
             for each in queries:
-                self._go_on(self._read_encoded, each, begun_s)
+                self._retry(self._read_encoded, each, started_s)
 
-    def _go_on(
-        self, ask: Callable[[bytes, Deadline], Coroutine[Any, Any, bytes]], each: Startable, begun_s: float
+    def _retry(
+        self, ask: Callable[[bytes, Deadline], Coroutine[Any, Any, bytes]], each: Startable, started_s: float
     ) -> None:
-        """Continue in a coroutine of its own with a request that could not be sent, or was not served."""
+        """Retry, in a task of its own, a request that could not be sent or was not served."""
         if self.closed:
             each.done(ClientClosed(), None)
             return
 
-        async def go_on() -> None:
+        async def retry() -> None:
             try:
-                result = await ask(each.command, Deadline(each.timeout, begun_s))
+                result = await ask(each.command, Deadline(each.timeout, started_s))
             except Exception as problem:
                 each.done(problem, None)
             else:
                 each.done(None, result)
 
-        self._loop.spawn(go_on)
+        self._loop.spawn(retry)
 
     # The cluster itself
 
     async def status(self, deadline: Deadline, all_members: bool) -> list[EndpointStatus]:
-        """See `Client.status`."""
+        """Return the status of each endpoint, or of every member."""
         found = await self.ask_each(STATUS, None, deadline, all_members)
         return [EndpointStatus(each.endpoint, each.value, each.problem) for each in found]
 
     async def ask_each(
         self, kind: int, argument: str | None, deadline: Deadline, all_members: bool
     ) -> list[EndpointAnswer]:
-        """Ask the node at each endpoint, or all members, for something that concerns only itself.
-
-        Args:
-            kind: `STATUS`, `LOG_LEVEL` or `DUMP` of `client_codec`.
-            argument: see there.
-            deadline: when to give up.
-            all_members: whether to ask all members.
-        """
+        """Send `STATUS`, `LOG_LEVEL` or `DUMP` (see `client_codec`) to each endpoint, or to every member."""
         if all_members:
             with suppress(RaftError):  # then the status of each endpoint shows the reason
                 await self.links.find_others(Deadline(deadline.left_s / 2))
-        await self.links.settle(deadline)
+        await self.links.wait_connected(deadline)
         found = []
         for connection, future in self.links.ask_each(kind, argument, all_members):
             try:
@@ -285,7 +263,7 @@ class ClientCore:
         return found
 
     async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
-        """See `Client.backup`."""
+        """Download a backup from an up-to-date member."""
         from .backup import back_up  # few clients need it
 
         return await back_up(file, deadline, self._client, self.links, self._loop, force=force)
@@ -295,12 +273,12 @@ class ClientCore:
         return member
 
     async def change(self, changes: Sequence[Change], deadline: Deadline) -> None:
-        """See `Client.change`."""
+        """Commit a membership change."""
         with in_doubt_when_closed():
             await self._client.ask(partial(ChangeMembership, list(changes)), deadline, once=True)
 
     async def transfer(self, target: str | None, deadline: Deadline) -> str:
-        """See `Client.transfer`."""
+        """Transfer leadership and return the new leader's id."""
         soon = Deadline(min(TARGET_S, deadline.left_s))
         moment = Pause(soon, SOON_S)
         while True:
@@ -343,7 +321,7 @@ class ClientCore:
 
     async def _member(self, node: str | int, deadline: Deadline) -> str:
         if node not in self.links.members():
-            await self.links.settle(deadline)
+            await self.links.wait_connected(deadline)
         members = self.links.members()
         if type(node) is int and 0 <= node < len(members):
             return members[node]
@@ -353,15 +331,15 @@ class ClientCore:
 
     async def _check_machine(self, deadline: Deadline) -> Any:
         about = await self.links.about(deadline)
-        is_namesake = about.machine_name and about.machine_name == declared_name(self._machine)
-        if self._machine is not None and not is_namesake and about.machine != type(self._machine).__name__:
+        same_name = about.machine_name and about.machine_name == declared_name(self._machine)
+        if self._machine is not None and not same_name and about.machine != type(self._machine).__name__:
             raise WrongMachine(str(about.machine), type(self._machine).__name__)
         self._is_checked = True
         return about
 
 
 def _in_doubt(error: Exception) -> Exception:
-    """Convert an error of a command: if the client was closed meanwhile, the command's outcome is unknown (C2)."""
+    """Report a command that was in flight when the client closed as having an unknown outcome (contract C2)."""
     return doubt_when_closed() if isinstance(error, ClientClosed) else error
 
 

@@ -24,11 +24,11 @@ from .node_connection import About, NodeConnection
 if TYPE_CHECKING:
     from actors.supervision.supervisor import Request
 
-SETTLE_S = 0.5  # time to reach a node that is up on the same continent
+CONNECT_GRACE_S = 0.5  # time to reach a node that is up on the same continent
 REPLACED_S = 30.0  # time without any node of the cluster after which a node of another one counts as its replacement
 PROBE_S = 0.025  # interval of requests to all nodes while a caller waits for a leader
-MOST_PROBE_S = 1.0  # it grows up to this, since thousands of clients may wait for the same busy nodes,
-PROBE_SHARE = 8  # but only by this part of the wait: that much later a new leader may be found
+MAX_PROBE_S = 1.0  # the interval grows up to this, because thousands of clients may wait for the same busy nodes,
+PROBE_SHARE = 8  # the interval is 1/8 of the time waited so far, which bounds the delay in finding a new leader
 
 
 class ClusterConnections(LeaderTracker):
@@ -133,13 +133,13 @@ class ClusterConnections(LeaderTracker):
             if address and member not in known and address not in known:
                 self._connect(address, about.keys.get(member, []))
 
-    async def settle(self, deadline: Deadline) -> None:
+    async def wait_connected(self, deadline: Deadline) -> None:
         """Wait until all nodes can be asked.
 
         For the first node this takes up to half of the time that is left, for the others only a moment more.
         """
         latest = Deadline(deadline.left_s / 2)  # leave some time for the requests
-        soon = Deadline(min(SETTLE_S, latest.left_s))
+        soon = Deadline(min(CONNECT_GRACE_S, latest.left_s))
         while len(self._ready) < len(self._nodes) and not self._closed:
             left_s = (soon if self._ready or self._refusal is not None else latest).left_s
             if not left_s:
@@ -180,7 +180,7 @@ class ClusterConnections(LeaderTracker):
     async def wait(self, seen: int, timeout: float) -> bool:
         """Wait for a change. Meanwhile all nodes are asked again and again which one leads."""
         if self.version == seen:
-            if not self._waiting and time.monotonic() - self._waited_s > MOST_PROBE_S:
+            if not self._waiting and time.monotonic() - self._waited_s > MAX_PROBE_S:
                 self._search_s = time.monotonic()
                 self._probe_alarm.cancel()
             self._waiting += 1
@@ -321,4 +321,4 @@ class ClusterConnections(LeaderTracker):
 
     def _set_probe(self) -> None:
         searched_s = time.monotonic() - self._search_s
-        self._probe_alarm.set(min(max(PROBE_S, searched_s / PROBE_SHARE), MOST_PROBE_S))
+        self._probe_alarm.set(min(max(PROBE_S, searched_s / PROBE_SHARE), MAX_PROBE_S))

@@ -57,9 +57,9 @@ LONG_S = 3600.0  # time for requests that may take long
 BACKUP_S = 60.0  # time to copy a large state, and for each piece of it on a slow connection
 WAIT_S = 60.0  # time of a blocking query; if there is no change by then, the node says so, and the client asks again
 SLACK_S = 10.0  # extra time for that answer to arrive
-FAREWELL_MS = 100  # time for the last message to leave after `close`
-PASSED_OVER_S = 1.0  # time for which a node is avoided, unless it sends something
-LOOK_S = 0.25  # interval of checks for late answers
+LINGER_MS = 100  # time for the last message to leave after `close`
+AVOID_S = 1.0  # time for which a node is avoided, unless it sends something
+CHECK_INTERVAL_S = 0.25  # interval of checks for late answers
 
 Reply = Callable[[Exception | None, Any], None]
 Argument = bytes | str | None
@@ -103,11 +103,7 @@ class About:
 
 
 class ReadPiece:
-    """Ask a node for the next piece of the backup that it has begun on this connection.
-
-    Args:
-        reply: called once, as reply(error, result), see `server/backups.py`.
-    """
+    """Requests the next chunk of this connection's backup; `reply(error, result)` is called once."""
 
     __slots__ = ("reply",)
 
@@ -171,9 +167,9 @@ class NodeConnection:
         self._candidate = 0  # the cluster that the node names, while the client has not chosen one
         self._linger_ms = 0
         self._problem = "no connection"
-        self._passed_over_until_s = 0.0
-        self._bulk_s = 0.0  # when large frames were last on their way
-        self._alarm = Alarm(LOOK_S, self._check_pending, network.loop)
+        self._avoid_until_s = 0.0
+        self._bulk_s = 0.0  # when large frames were last in transit
+        self._alarm = Alarm(CHECK_INTERVAL_S, self._check_pending, network.loop)
         self._late_alarm = Alarm(WAIT_S, self._check_pending, network.loop)
         self._keys: list[str | None] = [*server_keys] if server_keys else [None]
         self._channel = Channel(address, network.resolve, lambda: self._keys, self._connect, network.loop)
@@ -188,7 +184,7 @@ class NodeConnection:
         """The reason why the node cannot be asked at present; None if it can."""
         if self.about is None:
             return unknown_names(self._channel.unresolved) or self._problem
-        until_s = self._passed_over_until_s
+        until_s = self._avoid_until_s
         return "it does not answer" if until_s and time.monotonic() < until_s else None
 
     def ask(self, message: Any) -> None:
@@ -249,7 +245,7 @@ class NodeConnection:
         if self.about is not None and self.about.feature_level >= CLOSING_LEVEL:
             self._add([self._pack(LEAVE, ANSWER_S, session)])
             self._send_pieces()
-            self._linger_ms = FAREWELL_MS
+            self._linger_ms = LINGER_MS
 
     def close(self) -> None:
         """Close the connection. Pending commands end with an unknown outcome."""
@@ -265,23 +261,23 @@ class NodeConnection:
 
     @property
     def _can_be_asked(self) -> bool:
-        return self.about is not None and not (self._passed_over_until_s and self.problem is not None)
+        return self.about is not None and not (self._avoid_until_s and self.problem is not None)
 
     def _request(self, messages: Sequence[Any]) -> None:
-        """Ask for what these messages want, all of them the same kind of thing."""
+        """Send messages, which must all be of one kind."""
         assert self.about is not None
-        kind, arguments, patience_s = _requests(messages)
+        kind, arguments, timeout_s = _requests(messages)
         largest = self.about.frame_bytes - OVERHEAD_BYTES
         if max(map(len, filter(None, arguments)), default=0) <= largest:
-            self._ask(kind, arguments, patience_s, map(_REPLY, messages))
+            self._ask(kind, arguments, timeout_s, map(_REPLY, messages))
         elif len(messages) > 1:
             for message in messages:
                 self._request([message])
         else:
             messages[0].reply(EntryTooLarge(len(arguments[0] or b""), largest), None)
 
-    def _ask(self, kind: int, arguments: Sequence[Argument], patience_s: float, replies: Iterable[Reply]) -> None:
-        until_s = time.monotonic() + patience_s
+    def _ask(self, kind: int, arguments: Sequence[Argument], timeout_s: float, replies: Iterable[Reply]) -> None:
+        until_s = time.monotonic() + timeout_s
         if kind == WATCH:
             until_s += SLACK_S  # the node itself ends the wait when the time is up
             self._late_alarm.set()
@@ -290,17 +286,17 @@ class NodeConnection:
         numbers = range(self._last + 1, self._last + 1 + len(arguments))
         self._last = numbers[-1]
         self._pending.update(zip(numbers, zip(repeat(kind), replies, repeat(until_s)), strict=True))
-        rows = zip(repeat(kind), numbers, repeat(int(patience_s * 1000)), arguments)
+        rows = zip(repeat(kind), numbers, repeat(int(timeout_s * 1000)), arguments)
         pieces = list(map(self._packer.pack, rows))
         if kind == PROPOSE and (context := CURRENT.get()) is not None and self.about is not None and self.about.traces:
-            # A number of its own: whoever does not know this kind answers that, and nobody waits for the answer.
+            # Use a fresh number: an older node rejects this kind, and nothing is waiting for that response.
             pieces[0] = self._pack(CONTEXT, 0.001, context.encode()) + pieces[0]
         self._add(pieces)
 
-    def _pack(self, kind: int, patience_s: float, argument: bytes | int) -> bytes:
+    def _pack(self, kind: int, timeout_s: float, argument: bytes | int) -> bytes:
         """Encode a request to which no answer is expected."""
         self._last += 1
-        return self._packer.pack((kind, self._last, int(patience_s * 1000), argument))
+        return self._packer.pack((kind, self._last, int(timeout_s * 1000), argument))
 
     def _stop_waiting(self, stop: StopWaiting) -> None:
         """Tell the node, if it has the blocking query, that no one waits for the answer."""
@@ -373,7 +369,7 @@ class NodeConnection:
         except RaftError as error:
             self._lose_because(error)
             return
-        self._passed_over_until_s = 0.0
+        self._avoid_until_s = 0.0
         self._is_alone = len(answers) == 1
         for answer in answers:
             if answer.number == 0:
@@ -417,7 +413,7 @@ class NodeConnection:
     def _check_pending(self) -> None:
         """Give up requests that were not answered in time, and avoid the node for a while.
 
-        While large frames are on their way, requests and answers wait behind them, and no time counts.
+        While large frames are in transit, requests and responses queue behind them, so the timeouts pause.
         """
         now_s = time.monotonic()
         if self._channel.carries_bulk:
@@ -426,7 +422,7 @@ class NodeConnection:
             until_s = max(due_s, self._bulk_s + ANSWER_S)
             if until_s < now_s:
                 del self._pending[number]
-                self._passed_over_until_s = now_s + PASSED_OVER_S
+                self._avoid_until_s = now_s + AVOID_S
                 reply(_doubt(kind, f"{self.name} did not answer in time"), None)
         if self.about is None:
             self.greet()
@@ -464,8 +460,8 @@ def _requests(messages: Sequence[Any]) -> tuple[int, Sequence[Argument], float]:
     """Return the kind and the arguments of requests, and the seconds that an answer may take."""
     message = messages[0]
     if isinstance(message, Propose):
-        patience_s = LONG_S if message.data[:1] == _PLAIN else ANSWER_S
-        return PROPOSE, list(map(_DATA, messages)), patience_s
+        timeout_s = LONG_S if message.data[:1] == _PLAIN else ANSWER_S
+        return PROPOSE, list(map(_DATA, messages)), timeout_s
     if isinstance(message, Read):
         return _KINDS[message.consistency], [result_codec.encode(message.query) for message in messages], ANSWER_S
     if isinstance(message, WaitFor):

@@ -1,4 +1,4 @@
-"""Pipelines: many pending calls at once, without a greenlet for each."""
+"""Pipelines: many requests in flight, without a greenlet for each."""
 
 from __future__ import annotations
 
@@ -32,25 +32,24 @@ from .node_connection import ANSWER_S
 if TYPE_CHECKING:
     from .client import Client
 
-UNDER_WAY = 1024  # the most pending commands of a session, by default
+MAX_IN_FLIGHT = 1024  # the default window of a session
 
 Convert = Callable[[Any], Any]
 
 
 class Pipeline:
-    """Sends requests without waiting for the answers, which arrive in futures.
+    """Sends requests without waiting for the responses, and returns futures. Create one with `Client.pipeline`.
 
         with client.pipeline() as pipeline:
             stored = [pipeline.put(key, value) for key, value in pairs]
         for future in stored:
             future.get()
 
-    The calls may take effect in any order. The end of the `with` statement waits for all of them, but does not raise
-    their errors; `get` of each future does.
+    Requests may take effect in any order. Leaving the `with` block waits for all of them but raises none of their
+    errors; each future's `get` does. A call blocks only while 1024 requests are in flight.
 
-    Commands and reads go to the leader at once, and need no greenlet unless something goes wrong. So they are much
-    cheaper than calls of the client in greenlets of your own, with the same results. That holds in the thread that
-    created both the client and the pipeline. Other threads may use the pipeline, too, but each call costs more there.
+    In the thread that created the client and the pipeline, a request needs no greenlet unless it must be retried, which
+    is much cheaper than calling the client from your own greenlets. In other threads each call costs more.
     """
 
     def __init__(self, client: Client, dispatcher: Dispatcher[ClientCore]) -> None:
@@ -62,10 +61,10 @@ class Pipeline:
         self._hub: Any = get_hub() if self._runner.is_direct else self  # only where it runs may calls be direct
         self._commands = _Batch(client.propose, self._core.start_proposals)
         self._queries = _Batch(client.read, self._core.start_reads)
-        self._under_way = 0  # the number of pending commands and queries without a greenlet
+        self._in_flight = 0  # the number of pending commands and queries without a greenlet
         self._one_ended: Event | None = None  # set when one of them ends; None if nobody waits for that
-        self._pool = Pool(UNDER_WAY)
-        self._pool_of_others: Pool | None = None  # lives in the background thread
+        self._pool = Pool(MAX_IN_FLIGHT)
+        self._shared_pool: Pool | None = None  # lives in the background thread
 
     def __enter__(self) -> Self:
         return self
@@ -74,20 +73,13 @@ class Pipeline:
         self.wait()
 
     def call(self, method: Callable[..., Any], *arguments: Any, **settings: Any) -> GeventFuture[Any]:
-        """Start any call of the client. This waits only while too many calls are pending.
+        """Start any method of the client, and return a future with its result or error.
 
+        Example:
             future = pipeline.call(client.range, "a", "b")
-
-        Args:
-            method: a method of the client.
-            *arguments: its arguments.
-            **settings: its keyword arguments.
-
-        Returns:
-            A future. Its `get` returns the result of the call, or raises its error.
         """
         is_direct = self._is_direct()
-        future: GeventFuture[Any] = GeventFuture() if is_direct else _FutureOfThreads()
+        future: GeventFuture[Any] = GeventFuture() if is_direct else _ThreadSafeFuture()
 
         def run() -> None:
             try:
@@ -157,33 +149,29 @@ class Pipeline:
         return self._start(self._commands, command, timeout, _as_it_is)
 
     def wait(self) -> None:
-        """Wait until all calls have ended. Other threads than the client's wait only for calls from such threads."""
+        """Wait for all requests. In another thread than the client's, wait only for requests from such threads."""
         if self._is_direct():
-            while self._under_way or len(self._pool):
+            while self._in_flight or len(self._pool):
                 self._wait_for_one()
                 self._pool.join()
-        if self._pool_of_others is not None:
-            background.call(self._pool_of_others.join)
+        if self._shared_pool is not None:
+            background.call(self._shared_pool.join)
 
     # Internals
 
     def _is_direct(self) -> bool:
-        """Whether this thread has the connections and the loop for which this was made.
-
-        Raises:
-            WrongThread: this is a fork of the process that made it, where nothing under way is ever answered.
-        """
+        """Whether the caller's thread owns the core. Raises `WrongThread` in a fork, where no response would come."""
         if self._process is not this_process():
             raise WrongThread(None, "pipeline")
         return self._runner.is_direct and self._dispatcher.here() is self._runner
 
     def _spawn_for_others(self, run: Callable[[], None]) -> None:
-        if self._pool_of_others is None:
-            self._pool_of_others = Pool(UNDER_WAY)
-        self._pool_of_others.spawn(run)
+        if self._shared_pool is None:
+            self._shared_pool = Pool(MAX_IN_FLIGHT)
+        self._shared_pool.spawn(run)
 
     def _start(self, batch: _Batch, request: bytes, timeout: float, convert: Convert) -> GeventFuture[Any]:
-        """Let a request leave with others, and return its future. This waits only while too many are pending."""
+        """Add a request to the next batch and return its future. Blocks only while too many are in flight."""
         try:
             checked_timeout(timeout)
         except InvalidConfig as error:
@@ -191,15 +179,15 @@ class Pipeline:
         # Without a greenlet, a short timeout would not be noticed.
         if get_hub_if_exists() is not self._hub or timeout < ANSWER_S:
             return self.call(lambda: convert(batch.ask(request, timeout)))
-        while self._under_way >= UNDER_WAY and getcurrent() is not self._hub:
+        while self._in_flight >= MAX_IN_FLIGHT and getcurrent() is not self._hub:
             self._wait_for_one()
         call = _Call(request, timeout, convert, self._end)
         calls = batch.calls
         if not calls:
             GEVENT.call_soon(batch.send)
-        self._under_way += 1
+        self._in_flight += 1
         calls.append(call)
-        if len(calls) >= BATCH_ITEMS:  # the nodes can begin while the caller goes on
+        if len(calls) >= BATCH_ITEMS:  # the cluster can start on these while the caller continues
             if getcurrent() is self._hub:
                 batch.send()
             else:
@@ -207,14 +195,14 @@ class Pipeline:
         return call
 
     def _wait_for_one(self) -> None:
-        """Wait until a request without a greenlet has ended, if there is one."""
-        if self._under_way:
+        """Wait until one of the batched requests completes, if any is in flight."""
+        if self._in_flight:
             if self._one_ended is None:
                 self._one_ended = Event()
             self._one_ended.wait()
 
     def _end(self, call: _Call, error: Exception | None, encoded: Any) -> None:
-        self._under_way -= 1
+        self._in_flight -= 1
         if self._one_ended is not None:
             self._one_ended.set()
             self._one_ended = None
@@ -228,16 +216,7 @@ class Pipeline:
 
 
 class _Batch:
-    """Requests of one kind that leave together.
-
-    Args:
-        ask: sends one such request in the usual way, and waits for the answer.
-        start: sends many without waiting.
-
-    Attributes:
-        ask: see above.
-        calls: those that have not left yet.
-    """
+    """Unsent requests of one kind. `start` sends many without waiting; `ask` sends one and waits for its result."""
 
     def __init__(self, ask: Callable[[bytes, float], Any], start: Callable[[list[_Call]], None]) -> None:
         self.ask = ask
@@ -245,19 +224,13 @@ class _Batch:
         self._start = start
 
     def send(self) -> None:
-        """Send them."""
         calls, self.calls = self.calls, []
         if calls:
             self._start(calls)
 
 
 class _Call(GeventFuture[Any]):
-    """A request without a greenlet, and the future for its result.
-
-    Attributes:
-        command, timeout: see `session_client.Startable`.
-        convert: makes the result of the call from that of the state machine.
-    """
+    """A batched request (a `session_client.Startable`) and the future for its result, which `convert` produces."""
 
     def __init__(self, command: bytes, timeout: float, convert: Convert, end: Callable[..., None]) -> None:
         self.command = command
@@ -266,15 +239,13 @@ class _Call(GeventFuture[Any]):
         self._end = end
 
     def done(self, error: Exception | None, encoded: Any) -> None:
-        """Set the result."""
         self._end(self, error, encoded)
 
 
-class _FutureOfThreads(GeventFuture[Any]):
-    """A value that comes in the background thread, and for which any thread may wait."""
+class _ThreadSafeFuture(GeventFuture[Any]):
+    """A future that is resolved in the background thread, and that any thread may wait for."""
 
     def get(self, *, timeout: float | None = None) -> Any:
-        """See `GeventFuture`."""
         get = partial(super().get, timeout=timeout)
         return get() if self._is_set else background.call(get)
 

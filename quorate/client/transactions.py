@@ -1,4 +1,4 @@
-"""Transactions of the key-value store: several changes under conditions, all or nothing, in one log entry."""
+"""Transactions and batches: conditional operations that are applied atomically, in one log entry."""
 
 from __future__ import annotations
 
@@ -24,11 +24,10 @@ class Outcome:
     """The result of a transaction.
 
     Attributes:
-        succeeded: whether all conditions held. If not, the operations after `otherwise` were done.
-        revision: the revision of the store afterwards. If the transaction changed anything, this is the revision of its
-            last change.
-        results: one result for each operation that was done: the revision for a put, an `Item` or None for a get, and
-            for a delete whether the key existed.
+        succeeded: whether all conditions held. If not, the operations after `otherwise` ran.
+        revision: the store's revision after the transaction, which is that of its last write, if it made any.
+        results: one for each operation that ran: the revision for a put, an `Item` or None for a get, and whether the
+            key existed for a delete.
     """
 
     succeeded: bool
@@ -37,11 +36,7 @@ class Outcome:
 
 
 class BaseTransaction:
-    """Conditions, the operations to do if all of them hold, and the operations to do otherwise.
-
-    Each method returns the object itself, so that calls can be chained. Without conditions the operations are always
-    done.
-    """
+    """Builds a transaction. Methods return `self`, for chaining. Without conditions, the operations always run."""
 
     def __init__(self, send: Callable[[bytes, float], Coroutine[Any, Any, Result]]) -> None:
         self._send = send
@@ -68,7 +63,7 @@ class BaseTransaction:
         return self._if(PRESENT, key)
 
     def if_revision(self, key: bytes | str, revision: int) -> Self:
-        """Add a condition: the last change of the key must have this revision; 0 means that the key must not exist."""
+        """Add a condition: the key was last changed at this revision. 0 means that it must not exist."""
         return self._if(REVISION, key, revision)
 
     def put(self, key: bytes | str, value: bytes | str, *, lease: int | BaseLease = 0) -> Self:
@@ -77,7 +72,7 @@ class BaseTransaction:
         return self
 
     def get(self, key: bytes | str) -> Self:
-        """Read a key, after the operations before this one; the `Item` or None goes to the results."""
+        """Read a key, seeing the preceding operations. Its `Item`, or None, appears in the results."""
         self._operations.append((GET, as_bytes("key", key), None, 0))
         return self
 
@@ -87,7 +82,7 @@ class BaseTransaction:
         return self
 
     def otherwise(self) -> Self:
-        """Begin the operations that are done if a condition does not hold."""
+        """Start the operations that run if any condition fails."""
         self._operations = self._otherwise
         return self
 

@@ -1,4 +1,4 @@
-"""Watches of the key-value store: every change of a key, in order, none lost and none reported twice."""
+"""Watches: every change to a key, in order, exactly once."""
 
 from __future__ import annotations
 
@@ -18,12 +18,11 @@ from raft.machines.kv import COMPACTED, INVALID, Result
 
 @dataclass(frozen=True)
 class Event:
-    """One change of a key.
+    """A change to a key.
 
     Attributes:
-        revision: the number of the change. Each change has its own, and later changes have higher ones.
-        key: the key that changed.
-        value: its new value; None if the key was deleted, or its lease ended.
+        revision: unique to this change; later changes have higher revisions.
+        value: the new value; None if the key was deleted or its lease ended.
     """
 
     revision: int
@@ -45,15 +44,14 @@ CHECK_S = 5.0
 
 
 class RestoreDetector:
-    """Detects a watch that waits for revisions which only a lost cluster had (contract M14).
+    """Detects a watch that waits for revisions lost when the cluster was restored from a backup (contract M14).
 
-    A node cannot detect this, because it may just be behind. So the watch asks for the revision of the store by a
-    linearizable read.
+    A member cannot tell, because it may just be lagging, so the watch checks the revision with a linearizable read.
 
     Args:
         begin: the first revision that the watch wants.
-        newest: the revision of the store when the watch began.
-        ask: returns the current revision of the store, within a timeout in seconds.
+        newest: the store's revision when the watch started.
+        ask: returns the store's current revision, given a timeout.
     """
 
     def __init__(self, begin: int, newest: int, ask: Callable[[float], Awaitable[int]]) -> None:
@@ -87,19 +85,7 @@ class RestoreDetector:
 
 
 class BaseWatch:
-    """The changes of one key, or of all keys with a prefix, one at a time.
-
-    The watch continues where it was after a lost connection, a change of leader or a restart of nodes. It reports only
-    committed changes. Only one greenlet or task may wait for events at a time; any may call `close`.
-
-    Args:
-        waiter: sends the blocking queries.
-        check: raises an error if the cluster is closed, or this is the wrong thread.
-        key: the key or the prefix.
-        is_prefix: whether `key` is a prefix.
-        revision: the first revision that is wanted.
-        detector: checks that the store can reach this revision.
-    """
+    """The logic of `Watch` and `AsyncWatch`. `check` raises if the client is closed or used from the wrong thread."""
 
     def __init__(
         self,
@@ -120,26 +106,16 @@ class BaseWatch:
 
     @property
     def revision(self) -> int:
-        """The revision from which a later watch can continue: all events before it were taken."""
+        """The `from_revision` with which a new watch can resume: all earlier events have been returned."""
         return self._events[0].revision if self._events else self._revision
 
     async def take(self, timeout: float | None) -> Event | None:
-        """Wait for the next event, and return it.
-
-        Args:
-            timeout: seconds, 0 or more; no limit when None.
-
-        Returns:
-            The event, or None if the time is up or the watch is closed.
+        """Return the next event; None after `timeout` seconds or once the watch is closed.
 
         Raises:
-            Compacted: the store no longer keeps the changes from `revision` on; or the cluster was restored from a
-                backup and never had them.
-            NotWatchable: the state machine of the nodes does not support watches.
-            Overloaded, TooManyReads: every node has too many pending watches.
-            InvalidConfig: the timeout is not a number of seconds.
-            ClusterClosed, ClientClosed: the cluster or the client is closed.
-            WrongThread: another thread created the client or cluster.
+            Compacted: the store no longer has the changes since `revision`, or was restored from an older backup.
+            NotWatchable: the members' state machine does not support watches.
+            Overloaded, TooManyReads: every member has too many watches.
         """
         self._check()
         deadline = None if timeout is None else Deadline(timeout)
@@ -164,7 +140,7 @@ class BaseWatch:
         return None if self._waiter.closed else self._events.popleft()
 
     def close(self) -> None:
-        """End the watch. An iteration over it ends, too. It may be called again."""
+        """Close the watch, which ends any iteration over it. Calling it again does nothing."""
         self._waiter.close()
         self._events.clear()
 

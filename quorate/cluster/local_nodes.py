@@ -90,7 +90,7 @@ class LocalNodes:
     ) -> None:
         self.network = LocalNetwork()
         self.leadership = Leadership()
-        # Half a heartbeat: a standstill of the program brings no node nearer to its election timeout than that.
+        # Half a heartbeat: pausing the program advances no election timer by more than that.
         self.clock = ClusterClock(max(1, config.heartbeat_interval_ms // 2), MonotonicClock())
         self._make_machine = make_machine
         self._config = config
@@ -101,8 +101,8 @@ class LocalNodes:
         self._metrics = metrics
         self._next_seed = secrets.randbits(30) if seed is None else seed
         self._nodes: dict[str, LocalNode] = {}
-        self._settles = False  # whether `join` may still begin to sync their storages
-        self._named = 0  # the number in the last id that was chosen here
+        self._may_flush = False  # whether `join` may still begin to sync their storages
+        self._last_number = 0  # the number in the last id that was chosen here
 
     # Which nodes there are
 
@@ -133,8 +133,8 @@ class LocalNodes:
     def new_id(self) -> str:
         """Return a free id that was not returned before."""
         while True:
-            self._named += 1
-            id = f"n{self._named}"
+            self._last_number += 1
+            id = f"n{self._last_number}"
             if id not in self._nodes:
                 return id
 
@@ -229,21 +229,21 @@ class LocalNodes:
             if supervisor.running:
                 supervisor.crash()
 
-    def join(self, patience_s: float) -> None:
+    def join(self, flush_s: float) -> None:
         """Wait until the greenlets of all stopped nodes have ended, and release their storages.
 
         Args:
-            patience_s: for how many seconds this may begin to sync stored data, so that the next start need not write
+            flush_s: for how many seconds this may begin to sync stored data, so that the next start need not write
                 the end of each log again; 0 to sync nothing.
         """
-        self._settles = patience_s > 0  # also limits syncs that an earlier call has begun
-        alarm = gevent.spawn_later(patience_s, self._stop_settling)
+        self._may_flush = flush_s > 0  # also limits syncs that an earlier call has begun
+        alarm = gevent.spawn_later(flush_s, self._stop_flushing)
         try:
             nodes = list(self._nodes.values())
             for node in nodes:
                 node.supervisor.join()
-                if self._settles and node.supervisor.status().failure is None:
-                    self._factory.begin_settling(node.storage, lambda: self._settles)
+                if self._may_flush and node.supervisor.status().failure is None:
+                    self._factory.begin_settling(node.storage, lambda: self._may_flush)
             for node in nodes:
                 self._factory.release(node.storage)
         finally:
@@ -266,8 +266,8 @@ class LocalNodes:
         """Return the cluster ids that the running nodes know: several until they have agreed on one."""
         return {status.raft.configuration.cluster for status in self.statuses() if status.raft is not None} - {0}
 
-    def _stop_settling(self) -> None:
-        self._settles = False
+    def _stop_flushing(self) -> None:
+        self._may_flush = False
 
     def _spawn(self, node: LocalNode, on_down: Callable[[BaseException | None], None]) -> NodeActor:
         machine = None if node.witness else make_machine(self._make_machine)

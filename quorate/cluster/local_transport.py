@@ -61,12 +61,7 @@ class LocalNetwork:
 
 
 class LocalTransport:
-    """Connects one member with the others; the port `Transport` of `actors.ports`.
-
-    Args:
-        network: the cluster's network.
-        member: the id of the member that sends.
-    """
+    """One member's access to a `LocalNetwork`; implements `actors.ports.Transport`."""
 
     def __init__(self, network: LocalNetwork, member: str) -> None:
         self._network = network

@@ -1,13 +1,12 @@
-"""Locks, semaphores, elections, counters and barriers for programs that share a cluster.
+"""Locks, semaphores, elections, counters and barriers for processes that share a cluster.
 
-    from quorate.recipes import Lock
+    from quorate import Lock
 
     with Lock(client, "printer") as lock:
         printer.print(page, fence=lock.token)
 
-They use only the public calls of the key-value store, so they work with `LocalCluster` and with `Client`.
-Waiting uses watches, never polling. `docs/recipes.md` describes what each recipe guarantees. Start reading the code at
-`wait_queue.py`.
+They are built on the public key-value calls, so they work with `Client` and `LocalCluster` alike, and they wait with
+watches. `docs/recipes.md` states their guarantees. Start reading the code at `wait_queue.py`.
 """
 
 from .barrier import AsyncBarrier, Barrier

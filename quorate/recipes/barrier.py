@@ -20,23 +20,18 @@ MAX_PARTIES = 1000
 
 
 class Barrier:
-    """A double barrier: `enter` returns when all parties have entered, and `leave` when all have left.
+    """A reusable double barrier: `enter` returns when all parties have entered, and `leave` when all have left.
 
         barrier = Barrier(client, "round", 3)
-        barrier.enter()  # waits for the two others
+        barrier.enter()  # waits for the other two
         compute()
-        barrier.leave()  # waits until the two others are done
-
-    It may be used again. A party that dies counts as having left.
+        barrier.leave()  # waits until the other two are done
 
     Args:
-        client: a `LocalCluster` or a `Client`.
-        name: the name of the barrier, 1 to 1000 bytes; its keys begin with the name and a slash.
-        parties: the number of parties, 1 to 1000; every party must give the same number.
-        ttl: seconds after which a party that has died counts as having left, 0.1 or more.
-
-    Raises:
-        InvalidConfig: `parties` is out of bounds.
+        client: a `Client` or a `LocalCluster`.
+        name: 1 to 1000 bytes. The barrier's keys start with the name and a slash.
+        parties: 1 to 1000; all parties must pass the same number.
+        ttl: the seconds after which a crashed party counts as having left, at least 0.1.
     """
 
     def __init__(self, client: KeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
@@ -47,50 +42,27 @@ class Barrier:
         return repr(self._barrier).removeprefix("Async")
 
     def enter(self, timeout: float | None = None) -> bool:
-        """Enter, and wait until all parties have entered.
-
-        Args:
-            timeout: seconds to wait, 0 or more; without a limit when None.
-
-        Returns:
-            True if all have entered; False if the time was up first. Then this party has left again.
+        """Enter and wait for all parties. On timeout, leave again and return False.
 
         Raises:
-            AlreadyHeld: this party has entered already.
-            PlaceLost: its lease has expired while it waited; it has left.
-            Unavailable, OutcomeUnknown: the cluster did not answer in time. This party has left, at the latest after
-                its ttl.
-            OutOfBounds, InvalidConfig, TooManyLeases, NotKeyValue: nothing was done.
+            AlreadyHeld: this party has already entered.
+            PlaceLost: its lease expired while it waited, so it has left.
+            Unavailable, OutcomeUnknown: the cluster did not respond in time. The party leaves within its ttl.
         """
         return self._client.run_here(self._barrier.enter(timeout))
 
     def leave(self, timeout: float | None = None) -> bool:
-        """Leave, and wait until all parties that had entered have left.
-
-        Args:
-            timeout: seconds to wait, 0 or more; without a limit when None.
-
-        Returns:
-            Whether all have left. This party has left in any case.
+        """Leave and wait for all parties that entered to leave. Return False on timeout; this party has still left.
 
         Raises:
             NotHeld: this party has not entered.
-            Unavailable, OutcomeUnknown: the cluster did not answer in time. This party has left, at the latest after
-                its ttl.
+            Unavailable, OutcomeUnknown: the cluster did not respond in time. The party leaves within its ttl.
         """
         return self._client.run_here(self._barrier.leave(timeout))
 
 
 class AsyncBarrier:
-    """A `Barrier` for asyncio.
-
-    Args:
-        client: an `AsyncClient`.
-        name, parties, ttl: as for `Barrier`.
-
-    Raises:
-        InvalidConfig: `parties` is out of bounds.
-    """
+    """A `Barrier` for an `AsyncClient`, with the same arguments and errors."""
 
     # Each party has a key with a lease, and follows the other keys change by change, from before it writes its own. So
     # it notices when all were there, even if some have left by the time it looks.
@@ -112,7 +84,7 @@ class AsyncBarrier:
         return f"AsyncBarrier({self._name!r}, {self._parties})"
 
     async def enter(self, timeout: float | None = None) -> bool:
-        """Enter, and wait until all parties have entered. See `Barrier.enter`."""
+        """Enter and wait for all parties. On timeout, leave again and return False."""
         if self._taken:
             raise AlreadyHeld(self._name)
         deadline = None if timeout is None else Deadline(timeout)
@@ -135,7 +107,7 @@ class AsyncBarrier:
                 await self._end(0.0)
 
     async def leave(self, timeout: float | None = None) -> bool:
-        """Leave, and wait until all parties that had entered have left. See `Barrier.leave`."""
+        """Leave and wait for all parties that entered to leave. Return False on timeout."""
         if self._keepalive is None:
             raise NotHeld(self._name)
         deadline = None if timeout is None else Deadline(timeout)

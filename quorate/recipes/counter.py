@@ -1,4 +1,4 @@
-"""A counter that many clients may change at once."""
+"""A counter that many clients can update concurrently."""
 
 from __future__ import annotations
 
@@ -14,18 +14,13 @@ from .errors import NotANumber
 
 
 class Counter:
-    """A whole number, stored under a key as decimal digits; 0 while the key does not exist.
+    """An integer stored under a key as decimal digits. A missing key counts as 0.
 
         visits = Counter(client, "visits")
         visits.add()  # 1
 
-    Each addition takes effect exactly once, even if a leader is lost. Clients that add at the same time make each other
-    repeat their attempts. For thousands of additions per second, run a state machine of your own instead (see
-    `docs/embedded.md`).
-
-    Args:
-        client: a `LocalCluster` or a `Client`.
-        key: 1 to 1024 bytes.
+    Each addition takes effect exactly once, even across leader changes. Concurrent additions conflict and are retried,
+    so for thousands per second write your own state machine instead.
     """
 
     def __init__(self, client: KeyValueCalls, key: bytes | str) -> None:
@@ -36,40 +31,22 @@ class Counter:
         return repr(self._counter).removeprefix("Async")
 
     def value(self, timeout: float = 5.0) -> int:
-        """Return the number at some moment during this call.
-
-        Raises:
-            NotANumber: the value of the key is not a whole number.
-            OutOfBounds, InvalidConfig, Unavailable, NotKeyValue: as for `get`.
-        """
+        """Return the current value, by a linearizable read. Raises `NotANumber` if the key holds something else."""
         return self._client.run_here(self._counter.value(timeout))
 
     def add(self, amount: int = 1, timeout: float = 5.0) -> int:
-        """Add to the number, and return the sum.
-
-        Args:
-            amount: a whole number, which may be negative.
-            timeout: seconds, 0 or more.
+        """Add an integer, which may be negative, and return the new value.
 
         Raises:
-            NotANumber: the value of the key is not a whole number; nothing was changed.
-            Unavailable: the cluster did not answer in time, or other clients were always quicker; nothing was changed.
-            OutcomeUnknown: the addition may have taken effect, or may still do so, once.
-            InvalidConfig: `amount` is not a whole number; nothing was changed.
-            OutOfBounds, NotKeyValue: as for `put`.
+            NotANumber: the key does not hold an integer. Nothing was changed.
+            Unavailable: the cluster did not respond in time, or every attempt conflicted. Nothing was changed.
+            OutcomeUnknown: the addition may have taken effect, or still may, at most once.
         """
         return self._client.run_here(self._counter.add(amount, timeout))
 
 
 class AsyncCounter:
-    """A `Counter` for asyncio.
-
-        await AsyncCounter(client, "visits").add()
-
-    Args:
-        client: an `AsyncClient`.
-        key: 1 to 1024 bytes.
-    """
+    """A `Counter` for an `AsyncClient`, with the same arguments and errors."""
 
     def __init__(self, client: AsyncKeyValueCalls, key: bytes | str) -> None:
         self._client = awaitable(client)
@@ -79,12 +56,12 @@ class AsyncCounter:
         return f"AsyncCounter({self._key!r})"
 
     async def value(self, timeout: float = 5.0) -> int:
-        """Return the number at some moment during this call. See `Counter.value`."""
+        """Return the current value, by a linearizable read."""
         found = await self._client.get(self._key, timeout)
         return 0 if found is None else self._number(found)
 
     async def add(self, amount: int = 1, timeout: float = 5.0) -> int:
-        """Add to the number, and return the sum. See `Counter.add`."""
+        """Add an integer, which may be negative, and return the new value."""
         if type(amount) is not int:
             raise InvalidConfig("amount", amount, "a whole number")
         deadline = Deadline(timeout)

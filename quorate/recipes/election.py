@@ -1,4 +1,4 @@
-"""Elections among programs: the first client in the queue leads."""
+"""Leader election among clients: the first in the queue is the leader."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from .wait_queue import TTL_S, is_place
 
 @dataclass(frozen=True)
 class Leader:
-    """The elected leader.
+    """The winner of an `Election`.
 
     Attributes:
-        value: the value that it gave to `campaign`.
-        token: its fencing token; each later leader has a greater one.
+        value: what it passed to `campaign`.
+        token: its fencing token; every later leader has a greater one.
     """
 
     value: bytes
@@ -29,19 +29,19 @@ class Leader:
 
 
 class Election(QueueHolder):
-    """An election, for a candidate and for everybody who wants to know the leader.
+    """A leader election among clients, for candidates and observers.
 
         election = Election(client, "scheduler")
-        election.campaign("db1:9000")  # returns when this candidate leads
+        election.campaign("db1:9000")  # returns once this candidate is the leader
         while not election.lost:
             schedule(fence=election.token)
 
-    A leadership has a ttl, can be `lost` and has a `token`, just like a `Lock`.
+    Like a `Lock`, leadership has a ttl and a fencing `token`, and can be `lost`.
 
     Args:
-        client: a `LocalCluster` or a `Client`.
-        name: the name of the election, 1 to 1000 bytes; its keys begin with the name and a slash.
-        ttl: seconds after which another candidate leads if the leader dies, 0.1 or more.
+        client: a `Client` or a `LocalCluster`.
+        name: 1 to 1000 bytes. The election's keys start with the name and a slash.
+        ttl: the seconds after which a crashed leader is replaced, at least 0.1.
     """
 
     def __init__(self, client: KeyValueCalls, name: bytes | str, *, ttl: float = TTL_S) -> None:
@@ -50,60 +50,35 @@ class Election(QueueHolder):
     # For candidates
 
     def campaign(self, value: bytes | str = b"", timeout: float | None = None) -> bool:
-        """Wait until this candidate leads.
+        """Wait until this candidate is elected. On timeout, withdraw and return False.
 
-        Args:
-            value: tells others about this candidate; its address, for example.
-            timeout: seconds to wait, 0 or more. None waits without a limit, even while the cluster is unavailable.
-
-        Returns:
-            True if it leads; False if the time was up first. Then it has withdrawn.
-
-        Raises:
-            AlreadyHeld: this object already leads, or is a candidate.
-            Unavailable, OutcomeUnknown, OutOfBounds, InvalidConfig, TooManyLeases, NotKeyValue: as for `Lock.acquire`.
+        Observers see `value`, which might be the candidate's address. The timeout and errors are as for `Lock.acquire`.
         """
         return self._client.run_here(self._queue.wait(as_bytes("value", value), timeout))
 
     def resign(self, timeout: float = 5.0) -> None:
-        """Give up the leadership. If the cluster does not answer in time, another candidate leads after the ttl.
-
-        Raises:
-            NotHeld: this candidate does not lead.
-        """
+        """Give up leadership, or raise `NotHeld`. If the cluster does not respond in time, the ttl ends it."""
         self._client.run_here(self._queue.leave(timeout))
 
     @property
     def leads(self) -> bool:
-        """Whether this candidate certainly leads."""
+        """Whether this candidate is certain to be the leader."""
         return self._queue.is_held
 
     # For everybody
 
     def leader(self, timeout: float = 5.0) -> Leader | None:
-        """Return the leader, or None.
-
-        Args:
-            timeout: seconds, 0 or more.
-
-        Raises:
-            InvalidConfig, Unavailable, NotKeyValue: as for `range`.
-        """
+        """Return the current leader, or None. Raises `Unavailable` if the cluster does not respond in time."""
         return self._client.run_here(_leader(self._calls, self._queue.prefix, timeout))
 
     def observe(self, timeout: float | None = None) -> Iterator[Leader | None]:
-        """Yield the present leader, then each new one; None while there is no leader.
+        """Yield the current leader, then each new one; None while there is no leader.
 
             for leader in election.observe():
                 print(leader.value if leader else "no leader")
 
-        No leader is left out, unless the caller pauses for longer than the store keeps its history.
-
-        Args:
-            timeout: end after so many seconds without a change; never when None.
-
-        Raises:
-            InvalidConfig, Unavailable, NotKeyValue: as for `watch`.
+        No leader is skipped, unless the caller falls behind the store's history. With a `timeout`, iteration ends after
+        that many seconds without a change.
         """
         leaders = _leaders(self._calls, self._queue.prefix, timeout)
         try:
@@ -114,42 +89,30 @@ class Election(QueueHolder):
 
 
 class AsyncElection(AsyncQueueHolder):
-    """An `Election` for asyncio.
-
-        election = AsyncElection(client, "scheduler")
-        await election.campaign("db1:9000")  # returns when this candidate leads
-
-    Args:
-        client: an `AsyncClient`.
-        name, ttl: as for `Election`.
-    """
+    """An `Election` for an `AsyncClient`, with the same arguments and errors."""
 
     def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, *, ttl: float = TTL_S) -> None:
         super().__init__(client, name, ttl, 1)
 
     async def campaign(self, value: bytes | str = b"", timeout: float | None = None) -> bool:
-        """Wait until this candidate leads; return False if the time was up first. See `Election.campaign`."""
+        """Wait until this candidate is elected. On timeout, withdraw and return False."""
         return await self._queue.wait(as_bytes("value", value), timeout)
 
     async def resign(self, timeout: float = 5.0) -> None:
-        """Give up the leadership. See `Election.resign`."""
+        """Give up leadership, or raise `NotHeld`."""
         await self._queue.leave(timeout)
 
     @property
     def leads(self) -> bool:
-        """Whether this candidate certainly leads."""
+        """Whether this candidate is certain to be the leader."""
         return self._queue.is_held
 
     async def leader(self, timeout: float = 5.0) -> Leader | None:
-        """Return the leader, or None. See `Election.leader`."""
+        """Return the current leader, or None."""
         return await _leader(self._client, self._queue.prefix, timeout)
 
     def observe(self, timeout: float | None = None) -> AsyncIterator[Leader | None]:
-        """Yield the present leader, then each new one; None while there is no leader. See `Election.observe`.
-
-        async for leader in election.observe():
-            print(leader.value if leader else "no leader")
-        """
+        """Return an async iterator over the current leader and each new one; None while there is no leader."""
         return _leaders(self._client, self._queue.prefix, timeout)
 
 
@@ -164,15 +127,15 @@ async def _leaders(
     calls: AsyncKeyValueCalls, prefix: bytes, timeout: float | None
 ) -> AsyncGenerator[Leader | None, None]:
     deadline = None if timeout is None else Deadline(timeout)
-    told: Leader | str | None = "nothing"
+    reported: Leader | str | None = "nothing"
     async with await PrefixCache(calls, prefix, partial(is_place, prefix)).open(deadline) as cache:
         while True:
             leader = _first(cache)
-            if leader != told:
+            if leader != reported:
                 await cache.confirm(deadline)
                 leader = _first(cache)
-            if leader != told:
-                told = leader
+            if leader != reported:
+                reported = leader
                 yield leader
                 deadline = None if timeout is None else Deadline(timeout)
             if not await cache.next(deadline):

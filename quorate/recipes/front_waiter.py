@@ -1,8 +1,7 @@
-"""Who watches a queue for a client of which many wait in it.
+"""One watch for each queue, shared by all of a client's waiters.
 
-Nobody has its turn before those who came first. So of all that wait through the same client only the first watches the
-store, and the others wait for it. A client needs one watch for each queue, however many wait. What the first one knows
-of the queue, the next one need not read again.
+The queue is first come, first served, so only a client's earliest waiter watches the store; the others wait for it, and
+inherit what it has read.
 """
 
 from __future__ import annotations
@@ -19,18 +18,13 @@ from quorate.client.kv_calls import AsyncKeyValueCalls
 
 @dataclass(frozen=True)
 class Seen:
-    """A queue as it was read.
-
-    Attributes:
-        places: the place of each key, without those that are known to be gone.
-        revision: of the store when they were read.
-    """
+    """A snapshot of a queue at `revision`: the position of each key, without those known to be deleted."""
 
     places: dict[bytes, int]
     revision: int
 
     def ahead_of(self, place: int) -> list[bytes]:
-        """Return the keys of the places before this one, in order."""
+        """Return the keys before a position, in order."""
         return [key for _, key in sorted((other, key) for key, other in self.places.items() if other < place)]
 
     def without(self, gone: set[bytes]) -> Seen:
@@ -39,13 +33,10 @@ class Seen:
 
 
 class FrontWaiter:
-    """Those that wait in one queue through one client.
-
-    Args:
-        loop: on which they wait.
+    """Coordinates one client's waiters in one queue.
 
     Attributes:
-        seen: what the last one that had its turn knew of the queue; only for one holder at a time.
+        seen: the previous holder's snapshot of the queue; used only if there is a single permit.
     """
 
     def __init__(self, loop: Loop) -> None:
@@ -55,21 +46,21 @@ class FrontWaiter:
 
     @staticmethod
     def of(calls: AsyncKeyValueCalls, prefix: bytes) -> FrontWaiter:
-        """Return the one that all share who wait through this client, and in this thread, in the queue of a prefix.
+        """Return the instance for this client, queue, thread and process.
 
-        A fork has others: those that wait in its parent never leave its copy.
+        A forked child needs its own, because its parent's waiters would never leave the inherited copy.
         """
         return _shared.setdefault((calls, prefix, background.is_here(), this_process()), FrontWaiter(calls.loop))
 
     async def become(self, place: int, deadline: Deadline | None) -> bool:
-        """Wait until all with an earlier place have left; return whether they have in time. `leave` must follow."""
+        """Wait until all earlier waiters have left; return False on timeout. Always call `leave` afterwards."""
         event = self._waiting[place] = self._loop.event()
         return min(self._waiting) == place or await self._loop.wait(
             event, None if deadline is None else deadline.left_s
         )
 
     def leave(self, place: int) -> None:
-        """Wait no longer, and let the next one watch."""
+        """Stop waiting, and let the next waiter take over the watch."""
         self._waiting.pop(place, None)
         if self._waiting:
             self._waiting[min(self._waiting)].set()

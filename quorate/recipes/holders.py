@@ -1,4 +1,4 @@
-"""The common part of locks, semaphores and elections: something that an object holds while it has its turn."""
+"""What locks, semaphores and elections have in common: each is held by the front of a `WaitQueue`."""
 
 from __future__ import annotations
 
@@ -10,11 +10,7 @@ from .wait_queue import WaitQueue
 
 
 class Holder:
-    """What needs no waiting, and so is the same for every kind of client.
-
-    Args:
-        queue: the place of this object.
-    """
+    """The non-blocking methods, which are the same for every kind of client."""
 
     def __init__(self, queue: WaitQueue) -> None:
         self._queue = queue
@@ -24,82 +20,60 @@ class Holder:
 
     @property
     def lost(self) -> bool:
-        """Whether this object held it, but another client may hold it now. Then stop, and release it."""
+        """Whether the lease may have expired, so that another client may be the holder. If so, stop and release."""
         return self._queue.is_lost
 
     @property
     def token(self) -> int:
-        """The fencing token, a number that grows from holder to holder.
+        """The fencing token, which increases with each new holder. Raises `NotHeld` unless this is the holder.
 
-        Send it with every request to the protected resource, and let the resource refuse a smaller token than it has
-        seen before. Then a holder that stood still for a while, and was replaced, can do no harm.
-
-        Raises:
-            NotHeld: this object does not hold it.
+        Send it with every request to the protected resource, and have the resource reject tokens lower than the highest
+        it has seen. A holder that stalled and was replaced can then do no harm.
         """
         return self._queue.token
 
     def check(self) -> None:
-        """Check that this object still holds it; call this between the steps of long work.
-
-        Raises:
-            PlaceLost: another client may hold it.
-            NotHeld: this object does not hold it.
-        """
+        """Raise `PlaceLost` if `lost`, or `NotHeld` if not acquired. Call this between the steps of a long job."""
         self._queue.check()
 
 
 class QueueHolder(Holder):
-    """The common part of the recipes that block.
+    """The base of the blocking recipes; `permits` clients can be holders at once."""
 
-    Args:
-        client, name, ttl: as for `Lock`.
-        room: how many may hold it at once.
-    """
-
-    def __init__(self, client: KeyValueCalls, name: bytes | str, ttl: float, room: int) -> None:
+    def __init__(self, client: KeyValueCalls, name: bytes | str, ttl: float, permits: int) -> None:
         self._client = client
         self._calls = coroutines_of(client)
-        super().__init__(WaitQueue(self._calls, name, ttl, room))
+        super().__init__(WaitQueue(self._calls, name, ttl, permits))
 
     def wait_lost(self, timeout: float | None = None) -> bool:
-        """Wait until another client may hold it, for at most `timeout` seconds; return whether that is so.
+        """Wait until `lost` becomes true; return False on timeout. Raises `NotHeld` if not acquired.
 
-        Call this in a greenlet of its own, to interrupt the work.
-
-        Raises:
-            NotHeld: this object does not hold it.
+        Call this in a separate greenlet to interrupt the work.
         """
         return self._client.run_here(self._queue.keepalive.wait_lost(timeout))
 
     def txn(self) -> Transaction:
-        """Return a transaction of the key-value store that succeeds only while this object holds it.
+        """Return a transaction that succeeds only while this is the holder. Raises `NotHeld` if not acquired.
 
+        Example:
             outcome = lock.txn().put("report", text).commit()
             if not outcome.succeeded:
-                ...  # another client holds the lock, or may soon; nothing was changed
-
-        Raises:
-            NotHeld: this object does not hold it.
+                ...  # the lock was lost; nothing was changed
         """
         return self._client.txn().if_revision(self._queue.key, self._queue.token)
 
 
 class AsyncQueueHolder(Holder):
-    """The common part of the recipes for asyncio.
+    """The base of the asyncio recipes."""
 
-    Args:
-        client, name, ttl, room: as for `QueueHolder`, but the client is an `AsyncClient`.
-    """
-
-    def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, ttl: float, room: int) -> None:
+    def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, ttl: float, permits: int) -> None:
         self._client = awaitable(client)
-        super().__init__(WaitQueue(client, name, ttl, room))
+        super().__init__(WaitQueue(client, name, ttl, permits))
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
-        """Wait until another client may hold it, for at most `timeout` seconds. See `QueueHolder.wait_lost`."""
+        """Wait until `lost` becomes true; return False on timeout."""
         return await self._queue.keepalive.wait_lost(timeout)
 
     def txn(self) -> AsyncTransaction:
-        """Return a transaction that succeeds only while this object holds it. See `QueueHolder.txn`."""
+        """Return a transaction that succeeds only while this is the holder."""
         return self._client.txn().if_revision(self._queue.key, self._queue.token)

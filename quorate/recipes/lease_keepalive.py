@@ -1,4 +1,4 @@
-"""Renews a lease in the background, and knows until when the lease is certainly alive."""
+"""Renews a lease in the background, and tracks how long it is certain to be alive."""
 
 from __future__ import annotations
 
@@ -26,24 +26,16 @@ _CLOCK = MonotonicClock()
 
 
 class LeaseKeepalive:
-    """Renews a lease until `stop`, whatever the thread of its holder does.
+    """Renews a lease until `stop`, even if its holder's thread is blocked.
 
-    A task of that thread does so after a third of its time to live. While the thread does something that blocks, the
-    task is late. Then the background thread renews the lease in its last third, on connections of its own. It does so
-    from the beginning if the time to live is short. So those that only wait for a lock need no second connection.
+    A task in the holder's thread renews the lease after a third of its ttl. If that thread is blocked, the background
+    thread renews it in the last third, on separate connections, which most clients therefore never open. With a short
+    ttl, the background thread does all renewals.
 
-    Each renewal extends the lease by its time to live. This object counts that time by its own clock, from just before
-    it sent the request, and log time hardly runs faster. So `lost` becomes true a little before the lease can expire,
-    and until then its keys exist. If no renewal succeeds for so long, the lease counts as lost, although the cluster
-    may still have it.
+    The ttl is counted on the local clock from just before each request, and log time runs hardly faster. So `lost`
+    becomes true shortly before the lease can expire, and may be true while the cluster still has it.
 
-    Args:
-        calls: the client of the cluster.
-        lease: the lease.
-        asked_s: when it was requested, by `now_s`.
-
-    Attributes:
-        lease: the lease.
+    `asked_s` is when the lease was requested, by `now_s`.
     """
 
     def __init__(self, calls: AsyncKeyValueCalls, lease: BaseLease, asked_s: float) -> None:
@@ -66,16 +58,7 @@ class LeaseKeepalive:
 
     @classmethod
     async def begin(cls, calls: AsyncKeyValueCalls, ttl: float, timeout: float) -> LeaseKeepalive:
-        """Take a new lease, and renew it from then on.
-
-        Args:
-            calls: the client of the cluster.
-            ttl: the time to live of the lease, in seconds.
-            timeout: seconds to wait for the lease.
-
-        Raises:
-            OutOfBounds, TooManyLeases, InvalidConfig, Unavailable, OutcomeUnknown, NotKeyValue: as for `grant`.
-        """
+        """Grant a lease and start renewing it."""
         asked_s = now_s()
         return cls(calls, await calls.grant(ttl, timeout), asked_s)
 
@@ -130,14 +113,7 @@ class LeaseKeepalive:
     async def _keep(
         self, loop: Loop, connect: Callable[[], AsyncKeyValueCalls], first_part: float, part: float
     ) -> None:
-        """Renew the lease whenever too little of its time is left.
-
-        Args:
-            loop: the event loop on which this runs.
-            connect: returns the calls for this loop.
-            first_part: when less than this part of its time to live is left, it is renewed for the first time.
-            part: the same from then on.
-        """
+        """Renew the lease whenever less than `part` of its ttl remains; the first time, `first_part`."""
         too_little_s = first_part * self.lease.ttl
         while not self.lost:
             asked_s = now_s()

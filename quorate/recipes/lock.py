@@ -1,4 +1,4 @@
-"""Locks and semaphores: clients wait for them in a queue."""
+"""Locks and semaphores, granted in the order in which clients ask for them."""
 
 from __future__ import annotations
 
@@ -18,43 +18,31 @@ MAX_PERMITS = 1000
 class _Held(QueueHolder):
     """The common part of `Lock` and `Semaphore`. Not reentrant; each object is one holder."""
 
-    def __init__(self, client: KeyValueCalls, name: bytes | str, ttl: float, owner: bytes | str, room: int) -> None:
-        super().__init__(client, name, ttl, room)
+    def __init__(self, client: KeyValueCalls, name: bytes | str, ttl: float, owner: bytes | str, permits: int) -> None:
+        super().__init__(client, name, ttl, permits)
         self._owner = as_bytes("owner", owner)
 
     def acquire(self, timeout: float | None = None) -> bool:
-        """Wait until this object holds it.
+        """Wait to become the holder. On timeout, leave the queue and return False.
 
-        Args:
-            timeout: seconds to wait, 0 or more. None waits without a limit, even while the cluster is unavailable.
-
-        Returns:
-            True if it is held; False if the time was up first. Then nothing is left of the attempt.
+        Without a timeout this waits indefinitely, even while the cluster is unavailable.
 
         Raises:
-            AlreadyHeld: this object already holds it, or waits for it.
-            Unavailable, OutcomeUnknown: the cluster did not answer in time. It is not held; at worst it is blocked
-                until the ttl has passed.
-            Overloaded, TooManyReads: too many clients wait at every member; this one gave up at once.
-            OutOfBounds: the name or the ttl is out of bounds; nothing was done.
-            InvalidConfig, TooManyLeases, NotKeyValue: nothing was done.
+            AlreadyHeld: this object is already the holder, or already waiting.
+            Unavailable, OutcomeUnknown: the cluster did not respond in time. This object is not the holder, but may
+                block others until its ttl has passed.
+            Overloaded, TooManyReads: every member has too many waiting clients.
+            OutOfBounds: the name or the ttl is invalid.
         """
         return self._client.run_here(self._queue.wait(self._owner, timeout))
 
     def release(self, timeout: float = 5.0) -> None:
-        """Release it. If the cluster does not answer in time, it becomes free when its ttl has passed.
-
-        Args:
-            timeout: seconds, 0 or more.
-
-        Raises:
-            NotHeld: this object does not hold it.
-        """
+        """Release, or raise `NotHeld`. If the cluster does not respond in time, the ttl releases it instead."""
         self._client.run_here(self._queue.leave(timeout))
 
     @property
     def held(self) -> bool:
-        """Whether this object certainly holds it."""
+        """Whether this object is certain to be a holder."""
         return self._queue.is_held
 
     def __enter__(self) -> Self:
@@ -69,24 +57,23 @@ class _Held(QueueHolder):
 
 
 class Lock(_Held):
-    """A lock that one client holds at a time, in the order in which they asked for it.
+    """A fair distributed lock. It is not reentrant, and each `Lock` object is a separate holder.
 
         with Lock(client, "printer") as lock:
             printer.print(page, fence=lock.token)
 
-    While the lock is held, a thread in the background renews its lease, whatever the program does. A `LocalCluster`
-    stands still with its program unless it is in the background: a block that does not let gevent run must end there
-    within two thirds of the ttl.
+    A background thread renews the lock's lease, whatever your code is doing. The exception is a `LocalCluster` without
+    `background=True`, which is paused while you block: there, let gevent run at least every two thirds of the ttl.
 
-    If the lease is not renewed in time, the lock is `lost`: another client may hold it, too. Leaving the `with`
-    statement then raises `PlaceLost`. A process that stood still may notice this late. If two holders at once would do
-    harm, let the protected resource check the `token`.
+    If the lease is not renewed in time, the lock is `lost` and another client may acquire it. Leaving the `with` block
+    then raises `PlaceLost`. A stalled process may notice this late, so if two holders at once would do harm, have the
+    protected resource check the fencing `token`.
 
     Args:
-        client: a `LocalCluster` or a `Client`.
-        name: the name of the lock, 1 to 1000 bytes; its keys begin with the name and a slash.
-        ttl: seconds after which others get the lock if its holder dies, 0.1 or more.
-        owner: the value of the holder's key, for others to read.
+        client: a `Client` or a `LocalCluster`.
+        name: 1 to 1000 bytes. The lock's keys start with the name and a slash.
+        ttl: the seconds after which a crashed holder loses the lock, at least 0.1.
+        owner: stored as the value of the holder's key, for others to read.
     """
 
     def __init__(
@@ -96,17 +83,12 @@ class Lock(_Held):
 
 
 class Semaphore(_Held):
-    """A lock with several permits: some clients hold it at a time. Everything else is as for `Lock`.
+    """Like a `Lock`, but with up to `permits` holders at once.
 
         with Semaphore(client, "downloads", 3):
             download()
 
-    Args:
-        client, name, ttl, owner: as for `Lock`.
-        permits: how many clients may hold it at once, 1 to 1000; every client must give the same number.
-
-    Raises:
-        InvalidConfig: `permits` is out of bounds.
+    `permits` is 1 to 1000, and all clients must pass the same number.
     """
 
     def __init__(
@@ -119,22 +101,22 @@ class _AsyncHeld(AsyncQueueHolder):
     """The common part of `AsyncLock` and `AsyncSemaphore`."""
 
     def __init__(
-        self, client: AsyncKeyValueCalls, name: bytes | str, ttl: float, owner: bytes | str, room: int
+        self, client: AsyncKeyValueCalls, name: bytes | str, ttl: float, owner: bytes | str, permits: int
     ) -> None:
-        super().__init__(client, name, ttl, room)
+        super().__init__(client, name, ttl, permits)
         self._owner = as_bytes("owner", owner)
 
     async def acquire(self, timeout: float | None = None) -> bool:
-        """Wait until this object holds it; return False if the time was up first. See `Lock.acquire`."""
+        """Wait to become the holder. On timeout, leave the queue and return False."""
         return await self._queue.wait(self._owner, timeout)
 
     async def release(self, timeout: float = 5.0) -> None:
-        """Release it. See `Lock.release`."""
+        """Release, or raise `NotHeld`."""
         await self._queue.leave(timeout)
 
     @property
     def held(self) -> bool:
-        """Whether this object certainly holds it."""
+        """Whether this object is certain to be a holder."""
         return self._queue.is_held
 
     async def __aenter__(self) -> Self:
@@ -149,14 +131,12 @@ class _AsyncHeld(AsyncQueueHolder):
 
 
 class AsyncLock(_AsyncHeld):
-    """A `Lock` for asyncio.
+    """A `Lock` for an `AsyncClient`, with the same arguments and errors.
 
         async with AsyncLock(client, "printer") as lock:
             await printer.print(page, fence=lock.token)
 
-    Args:
-        client: an `AsyncClient`.
-        name, ttl, owner: as for `Lock`. Both kinds of programs can share a lock.
+    A `Lock` and an `AsyncLock` with the same name exclude each other.
     """
 
     def __init__(
@@ -166,15 +146,7 @@ class AsyncLock(_AsyncHeld):
 
 
 class AsyncSemaphore(_AsyncHeld):
-    """A `Semaphore` for asyncio.
-
-    Args:
-        client: an `AsyncClient`.
-        name, permits, ttl, owner: as for `Semaphore`.
-
-    Raises:
-        InvalidConfig: `permits` is out of bounds.
-    """
+    """A `Semaphore` for an `AsyncClient`, with the same arguments and errors."""
 
     def __init__(
         self,

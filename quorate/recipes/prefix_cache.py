@@ -1,4 +1,4 @@
-"""The keys of a recipe under a prefix: how to tell them from others, and a local copy, kept up to date by a watch."""
+"""A local copy of a recipe's keys, kept up to date by a watch."""
 
 from __future__ import annotations
 
@@ -18,19 +18,10 @@ _NAME = re.compile(rb"[0-9a-f]{16}")  # what the keys of all recipes have after 
 
 
 class PrefixCache:
-    """Reads the keys of a recipe once, then follows every change in order.
+    """Reads a recipe's keys once, then applies every change in order.
 
-    Users may store keys of their own under the same prefix. These have no lease, or another one; but a change does not
-    tell the lease of its key. So a new key with a fitting name counts until `confirm` has looked at it.
-
-    Args:
-        calls: the client of the cluster.
-        prefix: the beginning of the keys.
-        is_own: returns whether the recipe has made an item with a fitting name.
-
-    Attributes:
-        revisions: the revision of the last change of each key.
-        values: the value of each key.
+    Users may store their own keys under the same prefix; `is_own` tells them apart by their lease. Watch events carry
+    no lease, so a new key with a matching name is included until `confirm` has checked it.
     """
 
     def __init__(self, calls: AsyncKeyValueCalls, prefix: bytes, is_own: Callable[[Item], bool]) -> None:
@@ -42,14 +33,7 @@ class PrefixCache:
         self._unconfirmed: set[bytes] = set()
 
     async def open(self, deadline: Deadline | None) -> Self:
-        """Read all keys, and begin to follow their changes.
-
-        Args:
-            deadline: None allows `CALL_S` for each call.
-
-        Raises:
-            Unavailable, NotKeyValue: as for `range`.
-        """
+        """Read all keys and start watching them. Without a deadline, each request may take `CALL_S`."""
         items, revision = await items_under(self._calls, self._prefix, deadline)
         own = [item for item in items if self._fits(item.key) and self._is_own(item)]
         self.revisions = {item.key: item.revision for item in own}
@@ -83,13 +67,9 @@ class PrefixCache:
         return True
 
     async def confirm(self, deadline: Deadline | None) -> None:
-        """Forget the keys that users have made. A key that is gone already counts as the recipe's.
+        """Drop the keys that are not the recipe's. A key that is already deleted counts as the recipe's.
 
-        Args:
-            deadline: None waits without a limit, even while the cluster is unavailable.
-
-        Raises:
-            Unavailable, NotKeyValue: as for `range`.
+        Without a deadline this waits indefinitely, even while the cluster is unavailable.
         """
         while self._unconfirmed:
             try:

@@ -1,11 +1,10 @@
-"""A queue of clients that wait for a lock, a permit or a leadership: first come, first served.
+"""A first-come, first-served queue of clients that wait for a lock, a permit or leadership.
 
-Each client in the queue has a key of its own, attached to a lease that it renews. The revision at which the key was
-written is its place. So the queue lives in the store, in the order of the log, and nowhere else; a client that dies
-leaves the queue when its lease expires. If only one client is served at a time, each waits for the deletion of the key
-just before its own: the end of a turn wakes one client, not all.
+Each client has a key attached to a lease that it renews, and the revision at which it wrote the key is its position.
+The queue thus lives entirely in the store, and a crashed client leaves it when its lease expires. With a single permit,
+each client watches only the key before its own, so a release wakes one client rather than all.
 
-The key is named after its lease. That tells it from keys that users store under the same prefix.
+The key is named after its lease, which distinguishes it from users' keys under the same prefix.
 """
 
 from __future__ import annotations
@@ -23,123 +22,92 @@ from .lease_keepalive import LeaseKeepalive, now_s
 from .prefix_cache import items_under, seconds_of
 
 TTL_S = 10.0  # the default time to live of a lease
-NEAR = 16  # leases that were granted just before that of a place
-NEWCOMER_S = 5.0  # who has waited for longer keeps its place when no member accepts another watch
-CROWDED_S = 1.0  # how often it looks at the queue then
+NEAR = 16  # how many preceding lease ids `_read_nearby` covers
+NEWCOMER_S = 5.0  # a client that has waited longer stays in the queue even if no member accepts its watch
+CROWDED_S = 1.0  # its polling interval in that case
 
 
 class WaitQueue:
-    """One client's place in a queue. It can be used again after the turn has ended.
+    """One client's reusable entry in a queue, whose first `permits` entries are the holders."""
 
-    Args:
-        calls: the client of the cluster.
-        name: the name of the queue; its keys begin with the name and a slash.
-        ttl: the time to live of the lease, in seconds: how long the others wait for a client that has died.
-        room: how many clients have their turn at once.
-
-    Attributes:
-        name: see above.
-        prefix: the beginning of the queue's keys.
-    """
-
-    def __init__(self, calls: AsyncKeyValueCalls, name: bytes | str, ttl: float, room: int) -> None:
+    def __init__(self, calls: AsyncKeyValueCalls, name: bytes | str, ttl: float, permits: int) -> None:
         self.name = as_bytes("name", name)
         self.prefix = self.name + b"/"
         self._calls = calls
         self._ttl = ttl
-        self._room = room
+        self._permits = permits
         self._keepalive: LeaseKeepalive | None = None
-        self._is_turn = False
+        self._is_holder = False
         self._token = 0
-        self._taken = False  # whether this object waits or has its turn
+        self._taken = False  # whether this object is waiting or holding
         self._begun_s = 0.0  # when it began to wait
 
     @property
     def is_held(self) -> bool:
-        """Whether it is certainly this client's turn."""
-        return self._is_turn and not self.keepalive.lost
+        """Whether this client is certain to be a holder."""
+        return self._is_holder and not self.keepalive.lost
 
     @property
     def is_lost(self) -> bool:
-        """Whether this client had its turn, but its lease may have expired."""
-        return self._is_turn and self.keepalive.lost
+        """Whether this client became a holder, but its lease may have expired since."""
+        return self._is_holder and self.keepalive.lost
 
     @property
     def keepalive(self) -> LeaseKeepalive:
-        """Renews the lease of the place. Raises `NotHeld` outside the queue."""
+        """Renews the entry's lease. Raises `NotHeld` outside the queue."""
         if self._keepalive is None:
             raise NotHeld(self.name)
         return self._keepalive
 
     @property
     def key(self) -> bytes:
-        """The key of the place. Raises `NotHeld` outside the queue."""
+        """The entry's key. Raises `NotHeld` outside the queue."""
         return place_of(self.prefix, self.keepalive.lease.id)
 
     @property
     def token(self) -> int:
-        """The place as a number, which grows from turn to turn. Raises `NotHeld` before the turn."""
-        if not self._is_turn:
+        """The fencing token, which is the entry's position. Raises `NotHeld` unless this client is a holder."""
+        if not self._is_holder:
             raise NotHeld(self.name)
         return self._token
 
     async def wait(self, value: bytes, timeout: float | None) -> bool:
-        """Join the queue and wait for the turn.
-
-        Args:
-            value: the value of this client's key, for others to read.
-            timeout: seconds to wait, 0 or more. None waits without a limit, even while the cluster is unavailable.
-
-        Returns:
-            True when the turn has come; False if the time was up first. Then this client has left the queue.
-
-        Raises:
-            AlreadyHeld: this object is in the queue already.
-            Unavailable, OutcomeUnknown: the cluster did not answer in time. This client is not in the queue, or leaves
-                it when its lease expires.
-            Overloaded, TooManyReads: so many wait already that no member watches the queue for this client. It is not
-                in the queue.
-            OutOfBounds, InvalidConfig, TooManyLeases, NotKeyValue: nothing was done.
-        """
+        """Join the queue with `value` as the key's value, and wait to become a holder. Implements `Lock.acquire`."""
         deadline = None if timeout is None else Deadline(timeout)
         if self._taken:
             raise AlreadyHeld(self.name)
         self._taken = True
         self._begun_s = now_s()
         try:
-            while not self._is_turn:
+            while not self._is_holder:
                 try:
                     if self._keepalive is None:
                         await self._enter(value, deadline)
-                    self._is_turn = await self._comes(deadline)
+                    self._is_holder = await self._become_holder(deadline)
                 except (LeaseExpired, PlaceLost):
                     await self._give_up()  # and join the queue again, at its end
                 except (Unavailable, OutcomeUnknown):
                     if deadline is not None and self._keepalive is None:
                         raise  # it is not even in the queue
-                if deadline is not None and not self._is_turn and not deadline.left_s:
+                if deadline is not None and not self._is_holder and not deadline.left_s:
                     return False
         finally:
-            if not self._is_turn:
+            if not self._is_holder:
                 self._taken = False
                 await self._give_up()
         return True
 
     async def leave(self, timeout: float) -> None:
-        """End the turn. If the cluster does not answer in time, the turn ends when the lease expires.
-
-        Raises:
-            NotHeld: it is not this client's turn.
-        """
-        if not self._is_turn:
+        """Stop holding, or raise `NotHeld`. If the cluster does not respond in time, the lease expires instead."""
+        if not self._is_holder:
             raise NotHeld(self.name)
         keepalive, self._keepalive = self.keepalive, None
-        self._is_turn = self._taken = False
+        self._is_holder = self._taken = False
         await keepalive.stop(timeout)
 
     def check(self) -> None:
-        """Raise `PlaceLost` if the lease may have expired during the turn, and `NotHeld` before the turn."""
-        if not self._is_turn:
+        """Raise `NotHeld` unless this client became a holder, and `PlaceLost` if its lease may have expired."""
+        if not self._is_holder:
             raise NotHeld(self.name)
         if self.keepalive.lost:
             raise PlaceLost(self.name)
@@ -161,38 +129,38 @@ class WaitQueue:
             keepalive, self._keepalive = self._keepalive, None
             await keepalive.stop(0.0)
 
-    async def _comes(self, deadline: Deadline | None) -> bool:
-        """Wait for the turn; return whether it came in time. Raises `PlaceLost` if the place is gone."""
+    async def _become_holder(self, deadline: Deadline | None) -> bool:
+        """Wait to become a holder; return False on timeout. Raises `PlaceLost` if the entry is gone."""
         front = FrontWaiter.of(self._calls, self.prefix)
         try:
-            came = await front.become(self._token, deadline) and await self._comes_to_front(front, deadline)
+            came = await front.become(self._token, deadline) and await self._watch_until_holder(front, deadline)
         finally:
             front.leave(self._token)
         if came and self.keepalive.lost:
             raise PlaceLost(self.name)
         return came
 
-    async def _comes_to_front(self, front: FrontWaiter, deadline: Deadline | None) -> bool:
-        seen = front.seen if self._room == 1 else None
+    async def _watch_until_holder(self, front: FrontWaiter, deadline: Deadline | None) -> bool:
+        seen = front.seen if self._permits == 1 else None
         while True:
             is_new = seen is None or seen.places.get(self.key) != self._token
             is_whole = True
             if seen is None or is_new:
-                seen = await self._look_near(deadline) if self._room == 1 else None
+                seen = await self._read_nearby(deadline) if self._permits == 1 else None
                 is_whole = seen is None
             if seen is None:
-                seen = await self._look(deadline)
+                seen = await self._read_all(deadline)
                 if seen.places.get(self.key) != self._token:
                     raise PlaceLost(self.name)
             ahead = seen.ahead_of(self._token)
-            if len(ahead) < self._room:
+            if len(ahead) < self._permits:
                 if not is_new:
                     await self._check_place(deadline)
-                if self._room == 1:
+                if self._permits == 1:
                     front.seen = seen
                 return True
             try:
-                gone = await self._gets_nearer(ahead, seen.revision, deadline)
+                gone = await self._wait_for_changes(ahead, seen.revision, deadline)
             except Compacted:
                 seen = None  # after a long wait the history is gone: read the queue again
             except (Overloaded, TooManyReads):
@@ -203,43 +171,38 @@ class WaitQueue:
             else:
                 if gone is None:
                     return False
-                seen = seen.without(gone) if is_whole and len(ahead) - len(gone) < self._room else None
+                seen = seen.without(gone) if is_whole and len(ahead) - len(gone) < self._permits else None
 
-    async def _look_near(self, deadline: Deadline | None) -> Seen | None:
-        """Read the places just before this one; None if there are none.
+    async def _read_nearby(self, deadline: Deadline | None) -> Seen | None:
+        """Read only the entries just before this one; None if there are none.
 
-        While one of them is there, it is not this client's turn. Hundreds may come at once: if each of them read the
-        whole queue, the cluster could not answer all in time.
+        If hundreds of clients arrived at once and each read the whole queue, the cluster could not serve them in time.
         """
         first = place_of(self.prefix, max(0, self.keepalive.lease.id - NEAR))
         page = await self._calls.range(first, self.key, timeout=seconds_of(deadline))
         seen = Seen({item.key: item.revision for item in page.items if is_place(self.prefix, item)}, page.revision)
         return seen if seen.ahead_of(self._token) else None
 
-    async def _look(self, deadline: Deadline | None) -> Seen:
+    async def _read_all(self, deadline: Deadline | None) -> Seen:
         """Read the whole queue."""
         items, revision = await items_under(self._calls, self.prefix, deadline)
         return Seen({item.key: item.revision for item in items if is_place(self.prefix, item)}, revision)
 
     async def _check_place(self, deadline: Deadline | None) -> None:
-        """Raise `PlaceLost` if the place is gone."""
+        """Raise `PlaceLost` if the entry is gone."""
         found = (await self._calls.range(self.key, limit=1, timeout=seconds_of(deadline))).items
         if [(item.key, item.revision) for item in found] != [(self.key, self._token)]:
             raise PlaceLost(self.name)
 
-    async def _gets_nearer(self, ahead: list[bytes], revision: int, deadline: Deadline | None) -> set[bytes] | None:
-        """Wait until so many of the places ahead have changed that it may be this client's turn.
+    async def _wait_for_changes(
+        self, ahead: list[bytes], revision: int, deadline: Deadline | None
+    ) -> set[bytes] | None:
+        """Wait until enough of the keys ahead, read at `revision`, have changed that a permit may be free.
 
-        Args:
-            ahead: the keys of these places, in order.
-            revision: at which they were read.
-            deadline: when to give up.
-
-        Returns:
-            Those that are known to be gone; None if the time was up.
+        Return the keys that were deleted; None on timeout.
         """
-        wanted = {"key": ahead[-1]} if self._room == 1 else {"prefix": self.prefix}
-        enough = 1 if self._room == 1 else len(ahead) - self._room + 1
+        wanted = {"key": ahead[-1]} if self._permits == 1 else {"prefix": self.prefix}
+        enough = 1 if self._permits == 1 else len(ahead) - self._permits + 1
         changed: dict[bytes, bool] = {}  # whether each is gone
         async with await self._calls.watch(**wanted, from_revision=revision + 1, timeout=seconds_of(deadline)) as watch:
             while len(changed) < enough:
@@ -252,10 +215,10 @@ class WaitQueue:
 
 
 def place_of(prefix: bytes, lease: int) -> bytes:
-    """Return the key of the place with this lease, in the queue with this prefix."""
+    """Return the key of the queue entry with this lease."""
     return prefix + b"%016x" % lease
 
 
 def is_place(prefix: bytes, item: Item) -> bool:
-    """Whether an item is a place in the queue with this prefix. Others are keys of users."""
+    """Whether an item is a queue entry rather than a user's key."""
     return item.lease != 0 and item.key == place_of(prefix, item.lease)

@@ -8,8 +8,8 @@ import pytest
 
 from actors.errors import NotKeyValue, Unavailable, UnknownNode
 from quorate.client import node_connection as link_module
-from quorate.client.cluster_connections import SETTLE_S
-from quorate.client.pipeline import UNDER_WAY
+from quorate.client.cluster_connections import CONNECT_GRACE_S
+from quorate.client.pipeline import MAX_IN_FLIGHT
 from raft.changes import LEARNER, Change
 from raft.driver.requests import LINEARIZABLE, Propose, Read, TransferLeadership
 from raft.errors import (
@@ -180,8 +180,8 @@ def test_a_pipeline_sends_large_values_in_frames_that_nodes_accept(tmp_path, clo
 
 def test_a_full_pipeline_lets_its_caller_wait(blocking):
     with blocking.pipeline() as pipeline:
-        read = [pipeline.get("k", T) for _ in range(UNDER_WAY + 100)]
-        assert sum(not future._is_set for future in read) <= UNDER_WAY
+        read = [pipeline.get("k", T) for _ in range(MAX_IN_FLIGHT + 100)]
+        assert sum(not future._is_set for future in read) <= MAX_IN_FLIGHT
 
 
 def test_a_pipeline_stores_with_leases_and_times_to_live(blocking):
@@ -372,7 +372,7 @@ def test_the_status_waits_for_the_first_node_to_be_there(nodes, tmp_path, closin
     nodes[0].close()
     client = closing(Client(place))
     asked = gevent.spawn(client.status, T)
-    gevent.sleep(2 * SETTLE_S)
+    gevent.sleep(2 * CONNECT_GRACE_S)
     assert not asked.ready()
     (tmp_path / "other").mkdir()
     closing(ServedNode("n4", tmp_path / "other", {}, listen_to_clients=place))
