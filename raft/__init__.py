@@ -32,15 +32,16 @@ acknowledgement) waits here until the write behind it is durable. Replies that s
 the role changes.
 
 The log itself holds the membership, as configuration entries (`membership.py`), and a member is an id together
-with one disk (`identity.py`). A member that starts without a cluster asks the others before it helps to found
-one, because its disk may have been lost (`founder.py`). A member that was removed while it was away learns so from the
-first member that it asks, and falls silent (`removal.py`).
+with one disk (`members/identity.py`). A member that starts without a cluster asks the others before it helps to
+bootstrap one, because its disk may have been lost (`members/bootstrap.py`). A member that was removed while it was away
+learns so from the first member that it asks, and falls silent (`members/removal.py`).
 
 Invariants, which the simulator checks after every event:
 
 - Term and vote change only in `_enter_term` and `cast_vote`. The term never decreases, and a vote is never withdrawn.
 - A message leaves only when the term that it states is durable (a leader's term is, from before its election).
-- The role alone decides how a message is handled: one file per role, one method `on_...` per message.
+- The role alone decides how a message is handled: one file per role, one method `on_...` per message. The two
+  messages about the state machine go to `Node.extensions` instead, after the same checks in `step`.
 - The indexes of the log keep the order given in `log.py`.
 """
 

@@ -191,7 +191,7 @@ class RaftActor:
             self._handlers[restoration.report] = self._on_machine_restored
         for feature in (snapshots, failover):
             if feature is not None:
-                self._handlers.update(feature.handlers)
+                self._handlers.update(feature.handlers)  # type: ignore[arg-type]  # as in `on_receive`
         # These two are imported only if the state machine needs them, which a board's rarely does.
         self._log_timer: "LogTimer | None" = None
         if duties or hasattr(machine, "due") or hasattr(machine, "amendment"):
