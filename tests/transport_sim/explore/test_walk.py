@@ -12,6 +12,7 @@ import pytest
 from tests.transport_sim.explore.worlds import ONE_COMMAND, PARTED_LOGS, THREE_NODES, TWO_NODES, TWO_TERMS
 from transport_sim.explore import checkpoint
 from transport_sim.explore.bounds import Bounds
+from transport_sim.explore.shares import ShareFailed, Shares
 from transport_sim.explore.walk import Limits, Walk
 
 CHECKOUT = Path(__file__).resolve().parents[3]
@@ -133,6 +134,13 @@ def test_a_kill_at_any_moment_leaves_a_walk_to_go_on_with(whole, tmp_path):
     progress = Walk(THREE_NODES, file=file).run()
 
     assert (progress.states, progress.complete) == (whole.states, True)
+
+
+def test_death_of_a_worker_is_reported():
+    with Shares(Bounds(), True, 2) as shares:
+        shares._workers[1]._process.kill()
+        with pytest.raises(ShareFailed, match="exited with code -9; check that there is enough memory"):
+            shares.call_all("begin")
 
 
 def test_a_checkpoint_of_another_walk_is_refused(tmp_path):
