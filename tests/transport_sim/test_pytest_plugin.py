@@ -189,7 +189,7 @@ def test_tickets(simulation):
 def test_a_seed_that_fails_only_after_others_is_told(tmp_path):
     ran = run_pytest(tmp_path, code=SHARED.replace("MACHINE", "Tickets"))
     assert ran.returncode == 1
-    assert "seed 1 passes alone: earlier runs have changed drawn, which clients use; keep what they" in ran.stdout
+    assert "seed 1 passes alone: earlier runs have changed drawn, which clients use; keep shared state" in ran.stdout
     assert run_pytest(tmp_path, "--sim-seed", "1").returncode == 0
 
 
