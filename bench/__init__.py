@@ -1,1 +1,1 @@
-"""Benchmarks for people who work on Quorate; not installed. Each module with a command line is a benchmark."""
+"""Benchmarks for Quorate's developers; not installed with the package."""

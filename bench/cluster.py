@@ -1,9 +1,9 @@
-"""Compares a whole cluster with the floor of the machine: the same writes, in turns, on the same disk.
+"""Compares a cluster with the no-consensus baseline (the floor): the same writes, interleaved, on the same disk.
 
     python -m bench.cluster --rounds 3 --json
 
 The floor is the cost of the same writes in ZeroMQ, msgpack and the disk, without any consensus (see `floor.py`). Only
-the ratio says something about Quorate; the absolute numbers depend on the machine. `bench.peers` adds other systems.
+the ratio is meaningful; the absolute numbers depend on the machine. `bench.peers` adds other systems.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def _row(speeds: Speeds) -> dict[str, Any]:
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 @signals_as_exceptions()
 def main(outstanding: list[int], rounds: int, seconds: float, as_json: bool) -> None:
-    """Compare a cluster of three daemons with the floor of the machine."""
+    """Compare a cluster of three daemons with the no-consensus baseline."""
     loads = [Load(depth, reads=False) for depth in outstanding]
     rows = [_row(each) for each in in_turns([CLUSTER, FLOOR], loads, rounds, seconds, show=lambda line: None)]
     if as_json:

@@ -26,28 +26,18 @@ SITES = ("tracer.py", "observer.py")  # called by the event sites
 
 @dataclass(frozen=True)
 class Copy:
-    """A copy of the core.
-
-    Attributes:
-        name: of its package.
-        removed: number of event sites that were removed.
-    """
+    """A copy of the core as the package `name`, with `removed` event sites stripped."""
 
     name: str
     removed: int
 
     def module(self, name: str) -> ModuleType:
-        """Return one of the modules."""
         return importlib.import_module(f"{self.name}.{name}")
 
 
 @contextmanager
 def copies(folder_names: dict[str, bool]) -> Iterator[dict[str, Copy]]:
-    """Create copies of the core that can be imported within the block.
-
-    Args:
-        folder_names: by package name of the copy, whether it keeps its event sites.
-    """
+    """Create importable copies of the core. `folder_names` maps each package name to whether it keeps event sites."""
     with TemporaryDirectory() as folder:
         made = {}
         for name, keep in folder_names.items():
@@ -73,17 +63,12 @@ def copies(folder_names: dict[str, bool]) -> Iterator[dict[str, Copy]]:
 
 
 class Removal(ast.NodeTransformer):
-    """Removes every statement that calls a method of a node's `tracer`, and each `if` that is empty afterwards.
-
-    Attributes:
-        count: number of removed statements.
-    """
+    """Removes and counts all calls to a node's `tracer`, along with any `if` that this leaves empty."""
 
     def __init__(self) -> None:
         self.count = 0
 
     def visit_Expr(self, node: ast.Expr) -> ast.stmt | None:  # noqa: N802
-        """Remove an event site. A call that sets the level is not one."""
         if is_site(node):
             self.count += 1
             return None

@@ -1,27 +1,21 @@
-"""A curve of memory over commands, and the rule by which it counts as flat."""
+"""Memory use over the course of a run, and the rule that decides whether it is flat."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-# If a node kept only a pointer of 8 bytes for each command, a million commands would exceed this twice over. It is also
-# well above what an allocator still takes after a warm-up.
+# Leaking just 8 bytes per command would exceed this almost twice over in a million commands. It is also well above what
+# the allocator still grows by after the warm-up.
 RSS_ALLOWANCE_BYTES = 4 * 1024 * 1024
 
-# A log may exceed its threshold by the commands in flight: up to that many are applied in the turn that crosses it, as
-# many again are on their way when the snapshot is taken, and followers lag by a turn or two.
+# A log may exceed its threshold by a few times the commands in flight: that many are applied in the batch that crosses
+# it, as many again are pending when the snapshot is taken, and followers lag by a batch or two.
 TURNS_IN_A_LOG = 4
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The settings of a run that matter for the verdict.
-
-    Attributes:
-        commands: total number.
-        snapshot_entries, snapshot_tail_entries: as in `raft.config.Config`.
-        in_flight: number of commands that wait for an answer at a time.
-    """
+    """The settings of a run that affect the verdict; the snapshot settings are those of `raft.config.Config`."""
 
     commands: int
     snapshot_entries: int
@@ -32,14 +26,13 @@ class Plan:
     def warm_up_commands(self) -> int:
         """The number of commands after which memory must not grow.
 
-        100,000, or a tenth of a shorter run. More if logs take longer to fill up twice, since they fill the memory
-        until then; but at most half of the run.
+        This is 100,000, or a tenth of a shorter run. It is extended until the logs have filled up twice, since memory
+        grows until then, but never beyond half of the run.
         """
         return min(max(min(100_000, self.commands // 10), 2 * self.log_bound_entries), self.commands // 2)
 
     @property
     def log_bound_entries(self) -> int:
-        """The maximum number of entries in a log."""
         return self.snapshot_entries + self.snapshot_tail_entries + TURNS_IN_A_LOG * self.in_flight
 
 
@@ -48,14 +41,10 @@ class Point:
     """One point of the curve: the maximum values since the previous point.
 
     Attributes:
-        commands: number of answered commands.
-        seconds: since the first was proposed.
-        log_entries_sum: entries in the logs of all nodes, in memory.
-        log_entries_max: entries in the longest log.
-        log_bytes: size of all entries when there were most of them.
-        stored_entries_sum, stored_entries_max: the same as for the logs, in storage.
-        rss_bytes: physical memory of the process.
-        snapshots: number of snapshots that all nodes have taken so far.
+        commands, seconds, snapshots: totals since the start of the run.
+        log_entries_sum, log_entries_max: entries in memory, in all logs and in the longest.
+        log_bytes: size of all entries when their number peaked.
+        stored_entries_sum, stored_entries_max: the same counts for storage.
     """
 
     commands: int
@@ -69,7 +58,6 @@ class Point:
     snapshots: int
 
     def as_object(self) -> dict[str, object]:
-        """Return the point as a JSON object."""
         return {
             "commands": self.commands,
             "seconds": round(self.seconds, 3),
@@ -83,14 +71,10 @@ class Point:
 
 @dataclass(frozen=True)
 class Verdict:
-    """The verdict whether a curve is flat.
+    """Whether a curve is flat; if not, `objections` says why.
 
-    Attributes:
-        plan: the settings of the run.
-        log_growth_entries, stored_growth_entries, log_growth_bytes, rss_growth_bytes: maximum after the warm-up, minus
-            the maximum until its end; the entries are those of the longest log.
-        longest_log: maximum number of entries in any log or storage, at any time.
-        objections: the reasons why the curve is not flat; empty if it is.
+    Each growth figure is the maximum after the warm-up minus the maximum during it; entry counts refer to the longest
+    log. `longest_log` is the most entries that any log or storage ever held.
     """
 
     plan: Plan
@@ -103,12 +87,10 @@ class Verdict:
 
     @property
     def flat(self) -> bool:
-        """Whether there are no objections."""
         return not self.objections
 
     @property
     def rule(self) -> str:
-        """The rule, in words."""
         return (
             f"flat: no log holds more than {self.plan.log_bound_entries:,} entries (snapshot_entries + "
             f"snapshot_tail_entries + {TURNS_IN_A_LOG} * in_flight), in memory or in storage, at any time; every node "
@@ -117,7 +99,6 @@ class Verdict:
         )
 
     def as_object(self) -> dict[str, object]:
-        """Return the verdict as a JSON object."""
         return {
             "flat": self.flat,
             "objections": list(self.objections),
@@ -134,13 +115,7 @@ class Verdict:
 
 
 def judge(points: list[Point], snapshots: list[int], plan: Plan) -> Verdict:
-    """Return the verdict on a curve.
-
-    Args:
-        points: in order; at least one within the warm-up, and one after it.
-        snapshots: number of snapshots of each node.
-        plan: the settings of the run.
-    """
+    """Judge a curve, given each node's snapshot count. It needs a point within the warm-up and one after it."""
     early = [point for point in points if point.commands <= plan.warm_up_commands]
     late = [point for point in points if point.commands > plan.warm_up_commands]
 

@@ -1,4 +1,4 @@
-"""Measures the pause in writes when the leader is lost: three daemons on this machine, and a client that always writes.
+"""Measures how long writes pause when the leader is lost, with three local daemons and a client that writes nonstop.
 
 python -m bench.failover --help
 """
@@ -29,25 +29,19 @@ from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, t
 from raft.config import Config
 from raft.errors import RaftError
 
-PATIENCE_S = 60.0  # after this time a step counts as failed
-SETTLED = 100  # acknowledged writes before a leader is ended, and again before the pause is measured
+PATIENCE_S = 60.0  # timeout of each step
+SETTLED = 100  # acknowledged writes to wait for before and after each failover
 READERS = 32  # concurrent reads at the end
 ELECTION_TIMEOUT_MS = Config().election_timeout_ms
 
 
 class Stuck(RaftError):
-    """The cluster has not reached the state to measure."""
+    """The cluster did not reach the state to be measured in time."""
 
 
 @dataclass(frozen=True)
 class Loss:
-    """The loss of one leader.
-
-    Attributes:
-        member: its id.
-        successor: the next leader.
-        pause_ms: the longest time without an acknowledged write after the signal.
-    """
+    """One failover. `pause_ms` is the longest time without an acknowledged write after the signal."""
 
     member: str
     successor: str
@@ -56,12 +50,11 @@ class Loss:
 
 @dataclass(frozen=True)
 class Report:
-    """The measurements.
+    """The results of a run.
 
     Attributes:
-        kills: leaders that were ended by SIGKILL.
-        stops: leaders that were ended by SIGTERM.
-        rolls_ms: the longest pauses between two acknowledged writes while all three were restarted, one after another.
+        kills, stops: the failovers after SIGKILL and after SIGTERM.
+        rolls_ms: the longest pause in each rolling restart.
         lost: keys of acknowledged writes that are missing.
     """
 
@@ -77,12 +70,10 @@ class Report:
         return median(gaps) / ELECTION_TIMEOUT_MS if gaps else None
 
     def keeps_to(self, kill_timeouts: float, stop_ms: float, roll_ms: float) -> bool:
-        """Return whether nothing is lost, and all pauses are within their bounds.
+        """Whether no write was lost and all pauses are within bounds.
 
-        Args:
-            kill_timeouts: for the median pause after SIGKILL, in election timeouts.
-            stop_ms: for the median pause after SIGTERM.
-            roll_ms: for the longest pause during restarts of all members.
+        The bounds apply to the median after SIGKILL (in election timeouts), the median after SIGTERM, and the longest
+        pause in a rolling restart.
         """
         stops = [loss.pause_ms for loss in self.stops]
         return (
@@ -93,7 +84,6 @@ class Report:
         )
 
     def as_object(self) -> dict[str, Any]:
-        """Return the report as a JSON object."""
         return {
             "election_timeout_ms": ELECTION_TIMEOUT_MS,
             "kills_ms": [round(loss.pause_ms, 1) for loss in self.kills],
@@ -114,7 +104,7 @@ class _Cluster:
         self._writer = gevent.spawn(self._write_on)
 
     def lose_leader(self, end: Callable[[DaemonProcess], object]) -> Loss:
-        """End the leader, measure the pause, and start the member again."""
+        """Terminate the leader with `end`, measure the pause, and restart it."""
         leader = self.wait(self.leader)
         self.settle()
         first, begun_s = len(self.acknowledged_s), time.monotonic()
@@ -128,7 +118,7 @@ class _Cluster:
         return Loss(leader.id, successor.id, pause_ms)
 
     def roll(self) -> float:
-        """Restart all members, one after another, and wait for each to be ready; return the longest pause."""
+        """Do a rolling restart, and return the longest pause."""
         self.settle()
         first = len(self.acknowledged_s) - 1
         for daemon in self.daemons:
@@ -168,14 +158,13 @@ class _Cluster:
         return result
 
     def leader(self) -> DaemonProcess | None:
-        """Return the leader with the latest term, as far as running members report one."""
+        """Return the running leader with the highest term, if any."""
         terms = {id: node["term"] for id, node in self._nodes().items() if node["role"] == "leader"}
         return next(
             (daemon for daemon in self.daemons if terms and daemon.id == max(terms, key=terms.__getitem__)), None
         )
 
     def all_ready(self) -> bool:
-        """Return whether all three members are ready."""
         return [node["ready"] for node in self._nodes().values()] == [True] * len(self.daemons)
 
     def _nodes(self) -> dict[str, dict[str, Any]]:
@@ -193,17 +182,7 @@ def _longest_pause_ms(moments_s: list[float]) -> float:
 
 
 def measure(kills: int, stops: int, rolls: int, show: Callable[[str], None] = lambda line: None) -> Report:
-    """End leaders, one after another, and wait for each to return; then restart all members.
-
-    Args:
-        kills: number of leaders to end by SIGKILL.
-        stops: number of leaders to end by SIGTERM.
-        rolls: number of restarts of all three members.
-        show: called with a line of progress.
-
-    Raises:
-        RaftError: the cluster has failed.
-    """
+    """Measure failovers after SIGKILL and SIGTERM, then rolling restarts. `show` receives progress lines."""
     folder = Path(tempfile.mkdtemp(prefix="quorate-failover-"))
     cluster = _Cluster(folder)
     found: dict[str, list[Loss]] = {"SIGKILL": [], "SIGTERM": []}

@@ -1,7 +1,7 @@
-"""The floor: what the machine and its libraries charge for a replicated, synced write without consensus.
+"""The floor: a baseline for the cost of a replicated, synced write without consensus.
 
 Three processes and a client exchange the frames of a replicated log over ZeroMQ; they encode, decode, write and sync
-them. There are no terms, checks or sessions, and no process may fail. The difference to a real cluster is the cost of
+them. There are no terms, checks or sessions, and no process may fail. The gap to a real cluster is the cost of
 Quorate.
 
     python -m bench.floor leader FOLDER CLIENT_PORT PEER_PORT      one of the three processes, until it is killed
@@ -39,7 +39,7 @@ Parts = list[bytes]
 
 
 class File:
-    """A file with reserved space, which is written from the start again when it is full."""
+    """A preallocated file that wraps around when it is full."""
 
     def __init__(self, path: Path) -> None:
         self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
@@ -65,7 +65,7 @@ def waiting(socket: zmq.Socket[bytes]) -> Iterator[Parts]:
 
 
 def follow(folder: Path, peer_port: int) -> None:
-    """Write and sync what the leader sends, as much as has arrived at a time, and report the last index."""
+    """Write and sync everything received from the leader in one batch, and acknowledge the last index."""
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
     socket = context.socket(zmq.DEALER)
     socket.connect(f"tcp://127.0.0.1:{peer_port}")
@@ -84,7 +84,7 @@ def follow(folder: Path, peer_port: int) -> None:
 
 
 def lead(folder: Path, client_port: int, peer_port: int) -> None:
-    """Replicate the requests of the client, and answer those that two of three processes have synced."""
+    """Replicate the client's requests, and reply once two of the three processes have synced them."""
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
     clients, peers, synced = context.socket(zmq.ROUTER), context.socket(zmq.ROUTER), context.socket(zmq.PAIR)
     clients.bind(f"tcp://127.0.0.1:{client_port}")
@@ -144,7 +144,7 @@ def _sync(context: zmq.Context[Any], file: File, wanted: SimpleQueue[int]) -> No
 
 
 def ask(client_port: int, outstanding: int, seconds: float, value_bytes: int) -> tuple[float, Histogram]:
-    """Keep a number of puts in flight; return the answers per second, and their latencies, after a warm-up."""
+    """Keep `outstanding` puts in flight; return the throughput and latencies after a warm-up."""
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
     socket = context.socket(zmq.DEALER)
     socket.linger = 0
@@ -178,7 +178,7 @@ def processes(folder: Path, client_port: int, peer_port: int) -> Iterator[None]:
     command = [sys.executable, "-m", "bench.floor"]
     where = [str(folder), str(client_port), str(peer_port)]
     running = [
-        subprocess.Popen([*command, role, *where], start_new_session=True)  # without the signals of this terminal
+        subprocess.Popen([*command, role, *where], start_new_session=True)  # so that Ctrl-C does not reach it
         for role in ("leader", *["follower"] * FOLLOWERS)
     ]
     try:

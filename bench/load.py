@@ -1,4 +1,4 @@
-"""Load for a local cluster: a number of commands, with a constant number of them in flight."""
+"""A closed-loop load generator for a local cluster."""
 
 from __future__ import annotations
 
@@ -12,22 +12,15 @@ PATIENCE_S = 60.0  # timeout of a command; only a broken cluster takes this long
 
 
 def feed(cluster: LocalCluster, commands: Iterator[bytes], in_flight: int, answered: Callable[[], None]) -> int:
-    """Propose commands until each has an answer.
+    """Propose `commands` from `in_flight` greenlets, each of which waits for a reply before taking the next.
 
-    Each of `in_flight` greenlets proposes a command, waits for the answer, and takes the next. So the cluster always
-    has that many commands to work on, and never more, however fast it is.
-
-    Args:
-        cluster: an open one, used from its own thread.
-        commands: to propose, in this order.
-        in_flight: number of commands that wait for an answer at a time, 1 or more.
-        answered: called after each answer, between turns of the nodes.
+    Call this from the cluster's own thread. `answered` is called after each reply, between the nodes' batches.
 
     Returns:
-        Number of commands with an unknown outcome, as a change of leader causes them.
+        The number of commands with an unknown outcome, typically after a leader change.
 
     Raises:
-        RaftError: the cluster has refused a command for good; the remaining ones were not proposed.
+        RaftError: the cluster rejected a command; the remaining ones were not proposed.
     """
     unknown = 0
     refusals: list[RaftError] = []

@@ -1,4 +1,4 @@
-"""Checks that memory stays flat: feeds a local cluster commands, and draws the memory of its logs and its process.
+"""Checks that memory stays flat: runs commands through a local cluster, and plots log sizes and RSS.
 
 python -m bench.memory --help
 """
@@ -25,7 +25,7 @@ from .load import feed
 from .watch import Watch
 
 POINTS = 40
-ROWS = 10  # of the table
+ROWS = 10  # in the printed table
 KEYS = 1000  # few, so that the state machine itself does not grow
 LEADER_WITHIN_S = 60.0
 INTERRUPTED = 130
@@ -34,14 +34,7 @@ MIB = 1024 * 1024
 
 @dataclass(frozen=True)
 class Report:
-    """The result of a run.
-
-    Attributes:
-        nodes: number of members.
-        points: of the curve.
-        unknown: number of commands with an unknown outcome.
-        verdict: on the curve.
-    """
+    """The result of a run. `unknown` counts the commands with an unknown outcome."""
 
     nodes: int
     points: list[Point]
@@ -50,11 +43,9 @@ class Report:
 
     @property
     def commands_per_second(self) -> float:
-        """The average speed of the whole run."""
         return self.points[-1].commands / self.points[-1].seconds
 
     def as_object(self) -> dict[str, object]:
-        """Return the report as a JSON object."""
         plan = self.verdict.plan
         return {
             "nodes": self.nodes,
@@ -71,16 +62,7 @@ class Report:
 
 
 def measure(nodes: int, plan: Plan, show: Callable[[int], None]) -> Report:
-    """Feed a cluster commands, and record the curve.
-
-    Args:
-        nodes: number of members.
-        plan: the settings of the run.
-        show: called at each point with the number of answered commands.
-
-    Raises:
-        RaftError: the cluster has failed.
-    """
+    """Run the commands and record the curve. `show` is called at each point with the number completed."""
     config = Config(snapshot_entries=plan.snapshot_entries, snapshot_tail_entries=plan.snapshot_tail_entries)
     with LocalCluster(nodes, machine=probe.CountingKeyValue, config=config) as cluster:
         cluster.wait_for_leader(LEADER_WITHIN_S)
@@ -133,11 +115,10 @@ def _commands(count: int) -> Iterator[bytes]:
 )
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object with the whole curve as the last line.")
 def main(nodes: int, commands: int, snapshot_entries: int, in_flight: int, as_json: bool) -> None:
-    """Check that memory stays flat while a cluster works.
+    """Check that memory stays flat under load.
 
-    Feeds a local cluster commands, and draws the curve of its logs and of the physical memory of the process. Each of
-    about 40 points shows the maximum since the previous one, so that nothing is hidden between them. This needs Linux,
-    the only system that reports how much memory a process uses now.
+    Runs commands through a local cluster, and plots its log sizes and the RSS of the process. Each of about 40 points
+    shows the maximum since the previous one, so no spike is hidden. Requires Linux, for /proc/self/statm.
 
     \b
     The default, about a minute:  python -m bench.memory
@@ -187,7 +168,7 @@ def _print_report(report: Report, console: Console) -> None:
     for name in ("commands", "seconds", "longest log", "all logs", "log MiB", "memory MiB", "snapshots"):
         table.add_column(name, justify="right")
     step = len(points) // ROWS
-    for point in points[(len(points) - 1) % step :: step]:  # the last one is among them
+    for point in points[(len(points) - 1) % step :: step]:  # always includes the last point
         table.add_row(
             f"{point.commands:,}",
             f"{point.seconds:.1f}",

@@ -37,15 +37,12 @@ INTERRUPTED = 130
 
 @dataclass(frozen=True)
 class Figures:
-    """The measurements with one kind of observer.
+    """The measurements for one kind of observer.
 
     Attributes:
-        name: of the kind.
-        best_us: processor time per command in the fastest repetition, in microseconds.
-        median_us: the median of the same.
-        ratio: median of the ratios between each repetition and the one without sites next to it.
-        quartiles: of these ratios; half of them are between the two, which shows how reliable the median is.
-        events_per_command: number of events that the observers received.
+        best_us, median_us: CPU time per command, in the fastest and the median repetition.
+        ratio: median ratio of each repetition to the adjacent one without event sites.
+        quartiles: the lower and upper quartile of these ratios.
     """
 
     name: str
@@ -56,7 +53,6 @@ class Figures:
     events_per_command: float
 
     def as_object(self) -> dict[str, object]:
-        """Return the measurements as a JSON object."""
         return {
             "best_us": round(self.best_us, 3),
             "median_us": round(self.median_us, 3),
@@ -68,14 +64,7 @@ class Figures:
 
 @dataclass(frozen=True)
 class Plan:
-    """The settings of a run.
-
-    Attributes:
-        nodes: number of members.
-        commands: per repetition.
-        in_flight: number of commands at a time.
-        repetitions: number of measurements for each kind of observer.
-    """
+    """The settings of a run: `repetitions` measurements of `commands` commands for each kind of observer."""
 
     nodes: int
     commands: int
@@ -85,13 +74,7 @@ class Plan:
 
 @dataclass(frozen=True)
 class Report:
-    """The result of a run.
-
-    Attributes:
-        plan: its settings.
-        sites: number of event sites in the core.
-        figures: one for each kind of observer, in the order of `LEVELS`.
-    """
+    """The result of a run: the number of event sites, and the figures in the order of `LEVELS`."""
 
     plan: Plan
     sites: int
@@ -105,11 +88,9 @@ class Report:
 
     @property
     def is_within_bound(self) -> bool:
-        """Whether that is within the bound."""
         return self.cost_percent < BOUND_PERCENT
 
     def as_object(self) -> dict[str, object]:
-        """Return the report as a JSON object."""
         return {
             "nodes": self.plan.nodes,
             "commands": self.plan.commands,
@@ -123,11 +104,11 @@ class Report:
 
 
 def measure(plan: Plan) -> Report:
-    """Do the same work with each kind of observer, in turns, and compare the processor time.
+    """Run the same work with each kind of observer, interleaved, and compare the CPU time.
 
-    Each kind has its own copy of the core, since the interpreter specializes code for the types it meets. Each
-    repetition starts with another kind, so that changes of the machine affect all equally. Each measurement has a new
-    cluster, which elects its leader before the clock starts. Garbage is collected before, and not while the clock runs.
+    Each kind has its own copy of the core, since the interpreter specializes code for the types it sees. The order
+    rotates between repetitions, so that noise affects all kinds equally. Each measurement uses a new cluster, which
+    elects its leader before timing starts. The garbage collector runs beforehand and is disabled while timing.
     """
     packages = {f"core_{number}": name != BARE for number, name in enumerate(LEVELS)}
     with copies(packages) as made:
@@ -201,9 +182,9 @@ def _figures(name: str, seconds: dict[str, list[float]], events: int, plan: Plan
 def main(nodes: int, commands: int, in_flight: int, repetitions: int, as_json: bool) -> None:
     """Measure the cost of observing a node.
 
-    Replicates small commands in a cluster of core actors, in memory and without delays. Compares the processor time
+    Replicates small commands in a cluster of core actors, in memory and without delays. Compares the CPU time
     with that of a copy of the core without event sites: without an observer, and with one that only counts, at each
-    level. All copies keep the code that delivers events, which is older than the levels.
+    level. All copies keep the code that delivers events.
 
     \b
     Exit codes:

@@ -1,7 +1,7 @@
-"""The memory that a local cluster and its process use at one moment, and the processor time of a process.
+"""Reads the log sizes of a local cluster, and the memory and CPU time of a process.
 
-No public interface reports the size of a log or the length of a storage, and none should exist only for a benchmark. So
-this module, and no other, looks inside.
+No public interface reports the size of a log or of its storage, and none should be added just for a benchmark. This is
+the only module that uses private attributes for it.
 """
 
 from __future__ import annotations
@@ -18,24 +18,19 @@ STATM = Path("/proc/self/statm")  # Linux only; other systems report only the pe
 
 
 class CountingKeyValue(KeyValue):
-    """The key-value store; `snapshots` counts how often it was asked for a snapshot."""
+    """A key-value store that counts its snapshots."""
 
     def __init__(self) -> None:
         super().__init__()
         self.snapshots = 0
 
     def snapshot(self) -> Iterable[bytes]:
-        """Return the contents, as the store does."""
         self.snapshots += 1
         return super().snapshot()
 
 
 def lengths(cluster: LocalCluster) -> list[int]:
-    """Return the number of entries in the log of each node.
-
-    Raises:
-        NodeStopped: a node is down; the text says why.
-    """
+    """Return the number of entries in each node's log; raise `NodeStopped` if a node is down."""
     found = []
     for member in cluster.status():
         if member.raft is None:
@@ -62,11 +57,11 @@ def snapshots(cluster: LocalCluster) -> list[int]:
 
 
 def rss_bytes() -> int:
-    """Return the physical memory of this process (its resident set), in bytes."""
+    """Return the resident set size of this process."""
     return int(STATM.read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 def processor_s(pid: int) -> float:
-    """Return the processor time that the threads of a process have taken so far, in seconds; Linux only."""
+    """Return the CPU time used so far by all threads of a process; Linux only."""
     threads = Path(f"/proc/{pid}/task").iterdir()
     return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9

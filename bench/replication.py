@@ -1,4 +1,4 @@
-"""A cluster of core actors in memory, without anything that takes time: replication, and little else."""
+"""An in-memory cluster of core actors without any latency, for measuring replication alone."""
 
 from __future__ import annotations
 
@@ -12,14 +12,7 @@ ELECTED_WITHIN_MS = 60_000
 
 
 class Member:
-    """One actor. It implements all of its ports itself, as simply as possible, and its state machine stores nothing.
-
-    Attributes:
-        level: of the events that it wants.
-        events: number of received events.
-        sent: number of sent messages.
-        applied: number of applied commands.
-    """
+    """One actor with minimal implementations of all its ports, which only count messages, commands and events."""
 
     def __init__(self, copy: Copy, id: str, ids: tuple[str, ...], seed: int, level: int | None) -> None:
         self.level = level
@@ -68,13 +61,7 @@ class Member:
 
 
 class Replication:
-    """A cluster with a leader.
-
-    Args:
-        copy: the core that it runs.
-        nodes: number of members.
-        level: of the events that each observer wants.
-    """
+    """A cluster of the core `copy` that has elected a leader, with observers at event level `level`."""
 
     def __init__(self, copy: Copy, nodes: int, level: int | None) -> None:
         ids = tuple(f"n{number}" for number in range(nodes))
@@ -93,7 +80,7 @@ class Replication:
             self._turn()
 
     def run(self, commands: int, in_flight: int) -> None:
-        """Replicate a number of commands, some of them at a time."""
+        """Replicate `commands` commands, `in_flight` at a time."""
         for first in range(0, commands, in_flight):
             last = min(commands, first + in_flight)
             for _ in range(first, last):
@@ -109,7 +96,6 @@ class Replication:
 
     @property
     def events(self) -> int:
-        """The number of events that the observers have received."""
         return sum(member.events for member in self._members)
 
     def _answered(self, error: Exception | None, result: object) -> None:

@@ -1,4 +1,4 @@
-"""Compares a data directory with the bare disk: the same bytes, alternately, on the same disk.
+"""Compares a data directory with the bare disk: the same bytes, interleaved, on the same disk.
 
     python -m bench.storage --json
 
@@ -44,7 +44,6 @@ class Mailbox:
         self._rings = Event()
 
     def tell(self, report: object) -> None:
-        """Count a report."""
         if isinstance(report, RoomLeft):
             return
         assert isinstance(report, Persisted), report
@@ -75,7 +74,7 @@ def bare(folder: Path, batches: int) -> float:
 
 
 def stored(folder: Path, batches: int) -> tuple[float, float]:
-    """Return the batches per second that a data directory stores, and the entries per second that a start reads."""
+    """Return a data directory's write rate in batches per second, and its startup read rate in entries per second."""
     storage = DirectoryStorage(folder / "stored", "n1", segment_bytes=RESERVED_BYTES)
     storage.load()
     mailbox: Any = Mailbox()
@@ -88,7 +87,7 @@ def stored(folder: Path, batches: int) -> tuple[float, float]:
         first = number * ENTRIES + 1
         entries = tuple([Entry(first + place, 1, COMMAND, data, first) for place in range(ENTRIES)])
         storage.write(Write(number + 2, None, None, entries))
-        gevent.sleep(0)  # as an actor does after each turn, so that each batch is written by itself
+        gevent.sleep(0)  # yield like an actor does, so that each batch is written separately
         mailbox.wait_for(number + 2 - MOST_BATCHES)
     mailbox.wait_for(batches + 1)
     rate = batches / (perf_counter() - begin)

@@ -1,9 +1,9 @@
-"""Measures what metrics cost a loaded cluster.
+"""Measures the overhead of metrics in a loaded cluster.
 
 python -m bench.telemetry --help
 
-Two runs differ more by chance than by metrics. So this counts in one run what metrics do for a command, and multiplies
-it by the time that each such step takes. The counts hardly depend on the machine.
+The overhead is smaller than the noise between two runs. So this counts the metric updates per command in one run, and
+multiplies them by the cost of each. The counts hardly depend on the machine.
 """
 
 from __future__ import annotations
@@ -33,19 +33,17 @@ from .load import feed
 
 MOST_ON_PERCENT = 5.0
 MOST_OFF_PERCENT = 1.0
-TIMES = 20_000  # that each step is repeated to measure it
+TIMES = 20_000  # repetitions for timing a step
 COMMAND = bytes(100)
 PATIENCE_S = 60.0
 
 
 class Step(NamedTuple):
-    """Something that metrics do while a cluster works.
+    """One piece of instrumentation.
 
     Attributes:
-        name: in words.
-        per_command: how often it happens, at all nodes together.
-        on_us: how long it takes.
-        off_us: how long it takes to see that there are no metrics.
+        per_command: how often it runs per command, summed over all nodes.
+        on_us, off_us: its cost with metrics enabled and disabled.
     """
 
     name: str
@@ -55,52 +53,44 @@ class Step(NamedTuple):
 
 
 class Report(NamedTuple):
-    """The result of a run.
-
-    Attributes:
-        command_us: processor time of a command, at all nodes together.
-        steps: what metrics do.
-    """
+    """The result of a run. `command_us` is the CPU time per command, summed over all nodes."""
 
     command_us: float
     steps: list[Step]
 
     @property
     def on_percent(self) -> float:
-        """The share of metrics in the processor time."""
+        """The share of CPU time spent on metrics when they are enabled."""
         return 100 * sum(step.per_command * step.on_us for step in self.steps) / self.command_us
 
     @property
     def off_percent(self) -> float:
-        """What remains of it without metrics."""
+        """The share when they are disabled."""
         return 100 * sum(step.per_command * step.off_us for step in self.steps) / self.command_us
 
     @property
     def is_within_bounds(self) -> bool:
-        """Whether both are as small as they must be."""
         return self.on_percent < MOST_ON_PERCENT and self.off_percent < MOST_OFF_PERCENT
 
 
 class CountingNode(NodeMetrics):
-    """Counts its calls."""
+    """Node metrics that count their calls."""
 
     def __init__(self) -> None:
         super().__init__()
         self.turns = self.events = 0
 
     def after_turn(self, node: Node, began_s: float) -> None:
-        """Count a turn."""
         self.turns += 1
         super().after_turn(node, began_s)
 
     def observe(self, event: object) -> None:
-        """Count an event."""
         self.events += 1
         super().observe(event)
 
 
 class CountingMetrics(Metrics):
-    """Metrics of nodes that count their calls."""
+    """Metrics that count how often they are updated."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -108,30 +98,28 @@ class CountingMetrics(Metrics):
         self._syncs: list[Histogram] = []
 
     def of_node(self, id: str) -> NodeMetrics:
-        """Return the metrics of a node."""
         return self._counting.setdefault(id, CountingNode())
 
     def of_disk(self, id: str, directory: Path) -> Histogram:
-        """Return where to note the syncs of a node."""
         self._syncs.append(super().of_disk(id, directory))
         return self._syncs[-1]
 
     def counts(self) -> tuple[int, int, int]:
-        """Return how many turns, events and syncs there were."""
+        """Return the number of batches, events and syncs."""
         nodes = self._counting.values()
         syncs = sum(sum(each.counts) for each in self._syncs)
         return sum(node.turns for node in nodes), sum(node.events for node in nodes), syncs
 
 
 class Nothing:
-    """A state machine that does nothing, so that metrics have the largest share."""
+    """A no-op state machine, which maximizes the share of metrics."""
 
     def apply(self, command: bytes) -> None:
         """Ignore a command."""
 
 
 def measure(commands: int, in_flight: int) -> Report:
-    """Let three nodes with directories replicate commands, and count what metrics do meanwhile."""
+    """Replicate commands on three nodes with data directories, and count the metric updates."""
     metrics = CountingMetrics()
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -154,7 +142,7 @@ def measure(commands: int, in_flight: int) -> Report:
 
 
 def _steps() -> tuple[Callable[[], object], ...]:
-    """Return what metrics do after a turn that adds and commits entries, at an event, and after a sync."""
+    """Return the metric updates after a batch that appends and commits, after an event, and after a sync."""
     log = SimpleNamespace(last_index=0, commit_index=0, base_index=0)
     node: Any = SimpleNamespace(log=log, leading=log)
     metrics, syncs = NodeMetrics(), Histogram("disk_wal_fsync_duration_seconds")
@@ -179,11 +167,11 @@ def _us(step: Callable[[], object]) -> float:
 )
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 def main(commands: int, in_flight: int, as_json: bool) -> None:
-    """Measure which share of a loaded cluster's processor time metrics take.
+    """Measure the share of a loaded cluster's CPU time that is spent on metrics.
 
     \b
     Exit codes:
-      0  less than 5 %, and less than 1 % while there are none
+      0  less than 5 %, and less than 1 % when disabled
       1  more
       2  wrong command line
     """

@@ -1,9 +1,9 @@
-"""Measures what traces cost a loaded cluster.
+"""Measures the overhead of tracing in a loaded cluster.
 
 python -m bench.tracing --help
 
-Two runs differ more by chance than by traces. So this measures the processor time of a command in three daemons and
-their client, which trace nothing, and then what tracing adds at the leader and at each follower, spans sent included.
+The overhead is smaller than the noise between two runs. So this measures the CPU time per command without tracing, and
+then separately what tracing adds at the leader and at each follower, including encoding the spans for export.
 """
 
 from __future__ import annotations
@@ -36,34 +36,33 @@ from raft.messages import Append
 from .probe import processor_s
 from .telemetry import TIMES, Report, Step
 
-BATCH = 64  # commands in one turn
+BATCH = 64  # commands per batch
 FOLLOWERS = 2
-# How often is it checked whether there are traces? For a command that has its turns for itself.
+# How often a command checks whether tracing is enabled, if it shares its batches with no other.
 CHECKS = {"client": 3, "leader": 6, "follower": 4}
 PATIENCE_S = 60.0
 PARENT = TraceContext(1 << 100, 1)
 
 
 class Encoding(SpanProcessor):
-    """Encodes spans in batches, as the thread that sends them does."""
+    """Encodes spans in batches, as the exporter thread does."""
 
     def __init__(self) -> None:
         self._waiting: list[ReadableSpan] = []
 
     def on_end(self, span: ReadableSpan) -> None:
-        """Take a span."""
         self._waiting.append(span)
         if len(self._waiting) >= 512:
             self.finish()
 
     def finish(self) -> None:
-        """Encode what waits."""
+        """Encode the buffered spans."""
         encode_spans(self._waiting).SerializeToString()
         self._waiting.clear()
 
 
 class Member:
-    """What one member does for its traces, apart from everything else."""
+    """The tracing work of one member, in isolation."""
 
     def __init__(self, sampling: float) -> None:
         self._sampling = sampling
@@ -73,7 +72,7 @@ class Member:
         self._index = 0
 
     def lead(self, commands: int) -> float:
-        """Return the processor time for a command at the leader, in microseconds."""
+        """Return the CPU time per command at the leader, in microseconds."""
         took_s = 0.0
         for number in range(commands // BATCH):
             proposals = [Propose(b"%d" % (self._index + at), _ignore) for at in range(BATCH)]
@@ -91,7 +90,7 @@ class Member:
         return self._per_command_us(took_s, commands)
 
     def follow(self, commands: int) -> float:
-        """Return the same at a follower."""
+        """Return the CPU time per command at a follower, in microseconds."""
         took_s = 0.0
         every = round(1 / self._sampling)
         for number in range(commands // BATCH):
@@ -127,7 +126,7 @@ def _ignore(error: Exception | None, result: Any) -> None:
 
 
 def command_us(commands: int) -> float:
-    """Return the processor time of a command in three daemons and their client at full load, in microseconds."""
+    """Return the CPU time per command in three daemons and their client at full load, in microseconds."""
     home = Path(tempfile.mkdtemp(prefix="quorate-bench-"))
     daemons = three(home)
     try:
@@ -147,12 +146,12 @@ def command_us(commands: int) -> float:
 
 
 def _processor_s(daemons: Sequence[DaemonProcess]) -> float:
-    """Return the processor time that this process and the threads of all daemons have taken so far."""
+    """Return the CPU time used so far by this process and all daemons."""
     return time.process_time() + sum(processor_s(daemon.pid) for daemon in daemons)
 
 
 def measure(commands: int, sampling: float) -> Report:
-    """Measure a command, and what tracing adds to it at each place."""
+    """Measure the cost of a command, and what tracing adds at the client, the leader and the followers."""
     holder = SimpleNamespace(tracing=None)
     check = "holder.tracing is not None"
     check_us = min(timeit.repeat(check, globals={"holder": holder}, number=TIMES, repeat=5)) * 1e6 / TIMES
@@ -169,11 +168,11 @@ def measure(commands: int, sampling: float) -> Report:
 @click.option("--commands", type=click.IntRange(min=BATCH), default=20_000, show_default=True, help="Commands.")
 @click.option("--sampling", type=NumberRange(0.0001, 1), default=0.01, show_default=True, help="Part that is traced.")
 def main(commands: int, sampling: float) -> None:
-    """Measure which share of a loaded cluster's processor time traces take. It needs Linux.
+    """Measure the share of a loaded cluster's CPU time that is spent on tracing. Requires Linux.
 
     \b
     Exit codes:
-      0  less than 5 %, and less than 1 % while they are off
+      0  less than 5 %, and less than 1 % when disabled
       1  more
       2  wrong command line
     """

@@ -1,10 +1,9 @@
-"""Measures what typed commands cost, compared with the same state machine that reads bytes itself.
+"""Measures the overhead of typed commands over an equivalent state machine that parses bytes itself.
 
 python -m bench.typed --help
 
-Both machines do the same on clusters of three nodes in this process, in turns, since the speed of the computer changes
-from minute to minute. The clusters keep their data in memory and use all the processor time that there is, so their
-processor time for a command is the inverse of their throughput.
+Both run on in-process clusters of three nodes. The runs are interleaved, because the host's speed varies. The clusters
+keep their data in memory and are CPU-bound, so CPU time per command is the inverse of throughput.
 """
 
 from __future__ import annotations
@@ -35,37 +34,35 @@ class TypedCounters(Machine):
 
     @command
     def add(self, name: str, by: int = 1) -> int:
-        """Add to a counter, and return it."""
         self.counts[name] = self.counts.get(name, 0) + by
         return self.counts[name]
 
 
 class Counters:
-    """The same for commands such as b"visits 1"."""
+    """The same counters with raw commands such as b"visits 1"."""
 
     def __init__(self) -> None:
         self.counts: dict[str, int] = {}
 
     def apply(self, command: bytes) -> int:
-        """Add to a counter, and return it."""
         name, by = command.decode().split(" ")
         self.counts[name] = self.counts.get(name, 0) + int(by)
         return self.counts[name]
 
 
 def by_bytes(cluster: LocalCluster) -> Callable[[int], object]:
-    """Return a function that adds to a counter by a command of bytes."""
+    """Return a function that increments a counter with a raw command."""
     return lambda number: cluster.propose(f"visits-{number % NAMES} 1".encode(), PATIENCE_S)
 
 
 def by_types(cluster: LocalCluster) -> Callable[[int], object]:
-    """Return a function that does the same by a typed command."""
+    """Return a function that increments a counter with a typed command."""
     counters = TypedCounters.on(cluster)
     return lambda number: counters.add(f"visits-{number % NAMES}", 1, timeout=PATIENCE_S)
 
 
 def measure(machine: Callable[[], Any], calls: Callable[[LocalCluster], Any], commands: int, in_flight: int) -> float:
-    """Return the processor time of a command, in microseconds."""
+    """Return the CPU time per command, in microseconds."""
     numbers = iter(range(commands))
     with LocalCluster(3, machine=machine) as cluster:
         cluster.wait_for_leader(PATIENCE_S)
@@ -89,7 +86,7 @@ def measure(machine: Callable[[], Any], calls: Callable[[LocalCluster], Any], co
 )
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 def main(rounds: int, commands: int, in_flight: int, as_json: bool) -> None:
-    """Measure which share of the throughput typed commands take.
+    """Measure how much throughput typed commands cost.
 
     \b
     Exit codes:

@@ -1,4 +1,4 @@
-"""Observes a cluster while it works, and records the curve of its memory."""
+"""Samples the memory use of a running cluster."""
 
 from __future__ import annotations
 
@@ -11,17 +11,13 @@ from actors import LocalCluster
 from . import probe
 from .curve import Point
 
-# Logs grow and are cut periodically, and so is the load. Looking only once per point could meet the same phase each
-# time. Looking by the clock, several times per turn of the nodes, meets all phases.
+# Logs grow and are compacted periodically, so one sample per point could hit the same phase every time. Sampling on a
+# timer, several times per batch, covers all phases.
 LOOK_EVERY_S = 0.005
 
 
 class Watch:
-    """Observes a cluster of `probe.CountingKeyValue` in a greenlet of its own, from `start` to `stop`.
-
-    Attributes:
-        points: of the curve, in order.
-    """
+    """Samples a cluster of `probe.CountingKeyValue` from a greenlet, between `start` and `stop`."""
 
     def __init__(self, cluster: LocalCluster) -> None:
         self.points: list[Point] = []
@@ -31,24 +27,15 @@ class Watch:
         self._forget()
 
     def start(self) -> None:
-        """Start to observe, and to count the seconds."""
         self._started_s = time.monotonic()
         self._looking = gevent.spawn(self._look_for_ever)
 
     def stop(self) -> None:
-        """Stop observing."""
         if self._looking is not None:
             self._looking.kill()
 
     def add_point(self, commands: int) -> None:
-        """Add a point to the curve, with the maximum values since the previous one.
-
-        Args:
-            commands: number of answered commands.
-
-        Raises:
-            NodeStopped: a node is down.
-        """
+        """Add a point with the maximum values since the previous one; `commands` is the number completed so far."""
         self._look()
         self.points.append(
             Point(

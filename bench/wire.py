@@ -1,8 +1,8 @@
-"""Measures the cost of messages: encoding, decoding, and sending them from one port to another over loopback.
+"""Measures the cost of messages: encoding, decoding, and sending them over loopback.
 
     python -m bench.wire --json
 
-The codec is measured in processor time, since it is fast, and the loopback in elapsed time. Both ports are in one
+The codec is measured in CPU time, since it is fast, and the loopback in wall-clock time. Both ends are in one
 process, so they share a core. One heartbeat per frame is the worst case; 64 messages per frame are what a busy leader
 sends.
 """
@@ -51,7 +51,6 @@ class Mailbox:
         self._arrived = Event()
 
     def tell(self, message: object) -> None:
-        """Count a message."""
         self.count += 1
         self._arrived.set()
 
@@ -111,7 +110,7 @@ def codec(repeats: int) -> dict[str, float]:
 
 
 def loopback(folder: Path | None, frames: int) -> dict[str, float]:
-    """Return the rates from one port to another; with CURVE if there is a folder for keys."""
+    """Return the loopback throughput; with CURVE if a folder for keys is given."""
     securities: list[Security | None] = [None, None]
     if folder is not None:
         pairs = [KeyPair.generate(), KeyPair.generate()]

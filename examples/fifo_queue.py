@@ -1,4 +1,4 @@
-"""Your own state machine on a real cluster: a queue, first in, first out.
+"""Your own state machine on a real cluster: a FIFO queue.
 
 Start every member with this state machine:
 
@@ -32,17 +32,17 @@ class FifoQueue:
         return "no such command"
 
     def read(self, query):
-        """Answer a query without an entry in the log. An exception goes to the client that asked."""
+        """Answer a query without writing to the log. An exception is returned to the client."""
         if query != "length":
             raise ValueError("ask for the length")
         return len(self.items)
 
     def snapshot(self):
-        """Return the state as pieces of bytes: each item after its length. Later commands must not change them."""
+        """Return the state as chunks of bytes, one length-prefixed item each. Later commands must not change them."""
         return [len(item).to_bytes(4, "big") + item for item in self.items]
 
     def restore(self, chunks):
-        """Replace the state by what `snapshot` returned; the pieces may be cut differently."""
+        """Replace the state with what `snapshot` returned; the chunk boundaries may differ."""
         saved = b"".join(chunks)
         self.items = deque()
         start = 0
@@ -58,7 +58,7 @@ async def main():
             waiting = await client.propose(b"push " + job, 30)
             print(f"pushed {job.decode()}, {waiting} waiting")
 
-        # Each item is popped once, even by concurrent clients and if the leader fails meanwhile.
+        # Each item is popped once, even with concurrent clients or a leader failure.
         popped = await asyncio.gather(*[client.propose(b"pop") for _ in range(4)])
         print("popped " + ", ".join(sorted(job.decode() for job in popped if job)))
         print(f"{await client.read('length')} waiting")

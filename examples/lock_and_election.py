@@ -1,4 +1,4 @@
-"""Workers that share a lock, and candidates that elect a leader. On a cluster in this process, or on a real one:
+"""Workers that share a lock, and candidates that elect a leader, on an in-process cluster or a real one:
 
 python examples/lock_and_election.py [HOST:PORT,HOST:PORT,...]
 """
@@ -17,7 +17,7 @@ def connect():
 
 
 def work(cluster, name, printed):
-    """Print two lines, with no line of another worker between them. A real printer would refuse old tokens."""
+    """Print two lines without interleaving with other workers. A real printer would reject stale fencing tokens."""
     with Lock(cluster, "example/printer", owner=name) as lock:
         print(f"{name} has the printer")
         printed.append(lock.token)
@@ -32,8 +32,7 @@ def main():
         gevent.joinall([gevent.spawn(work, cluster, name, printed) for name in ("ann", "bob", "cid")], raise_error=True)
         print(f"each token was greater than the one before: {printed == sorted(printed)}")
 
-        # Here the leader resigns. If it died instead, its lease would expire, and the next candidate would lead after
-        # the ttl.
+        # Here the leader resigns. If it crashed instead, the next candidate would take over once the TTL expired.
         ann, bob = (Election(cluster, "example/scheduler", ttl=2) for _ in range(2))
         ann.campaign("ann")
         waiting = gevent.spawn(bob.campaign, "bob")

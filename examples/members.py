@@ -27,7 +27,7 @@ def main():
 
 
 def write(local, written):
-    """Write until the key `stop` exists. No write fails because members or leaders change."""
+    """Write until the key `stop` exists. Membership and leader changes cause no write to fail."""
     while local.get("stop") is None:
         local.put(f"key {len(written)}", "value")
         written.append(len(written))

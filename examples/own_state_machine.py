@@ -1,4 +1,4 @@
-"""Your own state machine: a queue of jobs for several workers. Each job is given out once."""
+"""Your own state machine: a job queue for several workers. Each job is handed out once."""
 
 from actors import LocalCluster
 
@@ -16,7 +16,7 @@ class JobQueue:
         if command.startswith(b"add "):
             self.jobs.append(command[len(b"add ") :])
             return len(self.jobs)
-        return "no such command"  # never an exception: it would stop every node
+        return "no such command"  # never raise: that would stop every node
 
 
 def main():

@@ -1,4 +1,4 @@
-"""A rate limiter for many servers: token buckets that fill up by log time, which is the same on every member."""
+"""A distributed rate limiter: token buckets that refill by log time, which is the same on every member."""
 
 from dataclasses import dataclass
 
@@ -24,7 +24,7 @@ class RateLimiter(Machine):
         passed_ms = self.now_ms - bucket.filled_ms
         bucket.tokens = min(BURST, bucket.tokens + passed_ms * RATE / 1000)
         bucket.filled_ms = self.now_ms
-        self.alarm(1000 * BURST // RATE, self.forget, user)  # by then it is full, as if it were new
+        self.alarm(1000 * BURST // RATE, self.forget, user)  # a full bucket need not be stored
         if bucket.tokens < 1:
             return False
         bucket.tokens -= 1
@@ -42,7 +42,7 @@ def ask(client):
     limiter, begun, allowed = RateLimiter.on(client), client.now, 0
     while True:
         allowed += yield limiter.take(client.name)
-        # Log time runs no faster than the clocks of leaders. Simulated ones are wrong by up to a fifth.
+        # Log time runs no faster than the leaders' clocks, and simulated clocks drift by up to 20%.
         assert allowed <= BURST + 1.2 * RATE * (client.now - begun), f"{allowed} requests"
         yield client.sleep(client.rng.unit() / 20)
 

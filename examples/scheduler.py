@@ -13,8 +13,8 @@ class Job:
     id: str
     priority: int
     state: State = State.WAITING
-    tries: int = 3  # that are left
-    token: int = 0  # of the last claim; each claim has a greater one
+    tries: int = 3  # attempts left
+    token: int = 0  # fencing token of the latest claim
     result: str | None = None
 
 
@@ -30,7 +30,7 @@ class Scheduler(Machine):
 
     @command
     def claim(self, lease_ms: int = 5000) -> Job | None:
-        """Return the most urgent job, the oldest of these; nobody else gets it until the lease is over."""
+        """Claim the oldest job of the highest priority; nobody else gets it until the lease expires."""
         waiting = [job for job in self.jobs.values() if job.state is State.WAITING]
         if not waiting:
             return None
@@ -43,7 +43,7 @@ class Scheduler(Machine):
     @command
     def renew(self, id: str, token: int, lease_ms: int = 5000) -> None:
         self.held(id, token)
-        self.alarm(lease_ms, self.lease_over, id)  # the same alarm, so it is moved
+        self.alarm(lease_ms, self.lease_over, id)  # setting the same alarm again reschedules it
 
     @command
     def finish(self, id: str, token: int, result: str) -> None:
@@ -80,7 +80,7 @@ def work(client):
         if job is None:
             yield client.sleep(0.1)
             continue
-        yield client.sleep(client.rng.unit())  # sometimes for longer than the lease
+        yield client.sleep(client.rng.unit())  # sometimes longer than the lease
         try:
             yield jobs.finish(job.id, job.token, client.name)
         except Refused:

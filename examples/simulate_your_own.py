@@ -1,7 +1,6 @@
 """Test your own state machine under faults: a shop that must never sell more than it has.
 
-Run this file as it is, and the shop passes. Run it with the argument `buggy`, and the simulator finds a run that shows
-the bug.
+Without arguments, the shop passes. With the argument `buggy`, the simulator finds a run that exposes the bug.
 """
 
 import sys
@@ -12,7 +11,7 @@ from transport_sim import Simulation, SimulationFailed
 class Shop:
     def __init__(self):
         self.stock = 5
-        self.sold = {}  # by customer: how many
+        self.sold = {}  # customer -> quantity
 
     def apply(self, command):
         customer, _, wanted = command.partition(b" ")
@@ -39,7 +38,7 @@ class BuggyShop(Shop):
 
 def buy(client):
     while True:
-        yield client.call(client.name.encode() + b" 1")  # applied exactly once, in spite of all faults
+        yield client.call(client.name.encode() + b" 1")  # applied exactly once, despite all faults
         yield client.sleep(client.rng.unit())
 
 

@@ -13,11 +13,11 @@ class User:
     roles: frozenset[str] = frozenset()
     born: date | None = None
     logins: int = 0
-    revision: int = 0  # grows with each change
+    revision: int = 0  # incremented on each change
 
 
 class Changed(Refused):
-    """Somebody else has changed the user meanwhile: read it again."""
+    """The user was modified concurrently: read it again."""
 
 
 class Users(Machine):

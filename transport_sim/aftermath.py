@@ -1,8 +1,7 @@
-"""The rest of a run in which power loss has taken a committed entry, as the `interval` policy allows (contract D6).
+"""Checks the rest of a run after power loss dropped a committed entry, as the `interval` policy allows (contract D6).
 
-History has forked, so the usual checks no longer apply: they compare every member with one committed log. What still
-must hold is that no member diverges silently. Each one ends with the leader's state, or stops with
-`CommittedEntryConflict`.
+History has forked, so the usual checks, which compare every member with one committed log, no longer apply. But no
+member may diverge silently: each must either reach the leader's state or stop with `CommittedEntryConflict`.
 """
 
 from __future__ import annotations
@@ -17,13 +16,10 @@ from .recovery import HEALING_TIMEOUTS, Recovery
 
 
 class Aftermath:
-    """Takes over a cluster that has raised `CommittedLost`. From then on, its hosts take no requests.
+    """Takes over a cluster that has raised `CommittedLost`; its hosts then accept no more requests.
 
-    A member that stops with a conflict is restarted once. That helps unless its snapshot contains a lost entry.
-
-    Attributes:
-        restarted: the members that have stopped with a conflict.
-        stranded: those that stopped again, and must be replaced.
+    A member that stops with a conflict is restarted once (`restarted`). If its snapshot contains a lost entry, it stops
+    again and must be replaced (`stranded`).
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -33,11 +29,7 @@ class Aftermath:
         cluster.forget_history(self._stopped)
 
     def check(self) -> None:
-        """Run the healed cluster until it has settled.
-
-        Raises:
-            InvariantError: a member has diverged, or there is no leader although there could be one.
-        """
+        """Run the healed cluster until it is stable. Divergence or a missing leader raises `InvariantError`."""
         cluster = self._cluster
         for host in cluster.hosts:
             if host.actor is None and host.starts:
@@ -57,7 +49,7 @@ class Aftermath:
             self._cluster.scheduler.next(lambda: self._restart(self._cluster.host(id)))
 
     def _check_has_lost_entry(self, host: Host) -> None:
-        """Check that a member does not stop although its leader's log has all that it has committed."""
+        """Check that a member that stopped with a conflict really has a committed entry that its leader lacks."""
         index = host.node.log.commit_index
         for other in self._cluster.hosts:
             leads = other.starts and other.node.leads(host.node.term)
@@ -83,14 +75,14 @@ class Aftermath:
         )
 
     def _could_lead(self, host: Host) -> bool:
-        """Whether a voter has a majority of running voters whose logs do not end after its own."""
+        """Whether a voter could win an election among the running voters."""
         configuration = host.node.configuration
         voters = [other.id for other in self._members(host) if other.disk.end <= host.disk.end]
         may_campaign = host.node.eligibility.may_campaign
         return may_campaign and is_quorum(voters, halves_of(configuration))
 
     def _members(self, host: Host) -> list[Host]:
-        """Return the running hosts that are members by a host's configuration."""
+        """Return the running hosts in `host`'s configuration."""
         configuration = host.node.configuration
         running = [other for other in self._cluster.hosts if other.actor is not None]
         return [other for other in running if configuration.has(other.id, other.disk.incarnation)]

@@ -1,7 +1,7 @@
-"""Operators' procedures on the healed cluster at the end of a run, each with one member absent or restarted.
+"""Runs operational procedures on the healed cluster at the end of a run, each with one member down or restarted.
 
-A procedure takes many steps, so among random faults it seldom completes, and the next election hides what it left
-behind. Here nothing else happens: a member that is rejected or not found never catches up (contract M5, M6, M11).
+A procedure takes many steps, so it seldom completes amid random faults, and the next election hides any damage. Here
+nothing else happens, so a member that is wrongly rejected or unreachable never catches up (contract M5, M6, M11).
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from transport_sim.world.host import Host, Reply
 from .cluster import Cluster
 from .recovery import HEALING_TIMEOUTS, Recovery
 
-SHARE = 0.15  # of the runs, for each change of members; moves happen in all runs that allow them
+SHARE = 0.15  # share of runs for each membership procedure; address changes happen in all runs that allow them
 
 
 class Epilogue:
-    """Plays some procedures in random order. Each one leaves all members running and all links repaired."""
+    """Runs some procedures in random order. Each leaves all members running and all links healed."""
 
     def __init__(self, cluster: Cluster, recovery: Recovery) -> None:
         self._cluster = cluster
@@ -29,11 +29,7 @@ class Epilogue:
         self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
 
     def run(self) -> None:
-        """Play the procedures; the logs must converge before each.
-
-        Raises:
-            InvariantError: a promise was broken.
-        """
+        """Run the procedures; raise `InvariantError` if the logs do not converge before each."""
         procedures = [each for each in (self._replace_member, self._retire_new_leader) if self._rng.happens(SHARE)]
         if self._cluster.network.places is not None:
             procedures += [self._move_and_return, self._move_past_new_leader]
@@ -49,7 +45,7 @@ class Epilogue:
             self._recovery.answer()
 
     def _replace_member(self, leader: Host, followers: list[Host]) -> None:
-        """Give a member a new disk of either kind while another is absent; then leave the two alone."""
+        """Replace a member's disk while another member is down, then isolate the two together."""
         if not followers or not self._can_spare(followers[:1]):
             return
         away = followers[:2] if self._can_spare(followers[:2]) else followers[:1]
@@ -74,12 +70,12 @@ class Epilogue:
         network.heal()
 
     def _retire_new_leader(self, leader: Host, followers: list[Host]) -> None:
-        """Let a member that has just joined lead, remove itself, and restart once that is on its disk."""
+        """Make a new member the leader, have it remove itself, and restart it once that entry is on its disk."""
         successor = self._hand_over_to_spare(leader, followers)
         if successor is None:
             return
         self._recovery.converge()
-        # Its attempt to hand over must fail, so that it writes the last entry of the change itself.
+        # Its leadership transfer must fail, so that it writes the last entry of the change itself.
         network, others = self._cluster.network, [host.id for host in self._cluster.hosts if host is not successor]
         network.cut = {(a, b) for a in others for b in others}
         known, disk = successor.node.log.configurations, successor.disk
@@ -90,7 +86,7 @@ class Epilogue:
         network.heal()
 
     def _move_and_return(self, leader: Host, followers: list[Host]) -> None:
-        """Move a few members while the others are away from their first addresses, so that they learn wrong ones."""
+        """Move a few members while the others are at temporary addresses, so that they learn stale ones."""
         members = self._rng.shuffle([leader, *followers])
         few = self._rng.pick((1, 1, 1, 2))
         self._move(members[few:])
@@ -98,7 +94,7 @@ class Epilogue:
         self._move(members[few:], back=True)
 
     def _move_past_new_leader(self, leader: Host, followers: list[Host]) -> None:
-        """Move a member that was down while its leader joined: neither of them looks for the other."""
+        """Move a member that was down while the leader joined, so that neither knows the other's address."""
         if followers:
             followers[0].crash()
             self._hand_over_to_spare(leader, followers)
@@ -112,7 +108,7 @@ class Epilogue:
         return suffices(self._cluster.checker.configurations(), others)
 
     def _hand_over_to_spare(self, leader: Host, followers: list[Host]) -> Host | None:
-        """Add a standby machine and make it the leader; return it, or None if that has failed."""
+        """Add a standby machine and make it the leader. Return it, or None on failure."""
         spares = [host for host in self._cluster.hosts if host is not leader and host not in followers]
         if not spares:
             return None

@@ -1,14 +1,13 @@
-"""A second cluster beside the first: its members have the same names, and some messages reach the wrong cluster.
+"""A second cluster with the same member names as the first; some messages reach the wrong cluster.
 
-This happens when addresses are mixed up, or when a cluster is founded anew while old members still run. Such messages
-must have no effect on a node that knows its cluster (contract M9). The checks of both clusters ignore them, so any
-effect breaks a promise.
+This happens when addresses are mixed up, or when a cluster is bootstrapped again while old members still run. Such
+messages must not affect a node that knows its cluster id (contract M9). The checkers ignore them, so any effect shows
+up as a violation.
 
-The second cluster is either unrelated, or made from the first in the middle of the run: recovered from one member's
-disk or restored from a backup. It must continue from there, and the first cluster must not be affected.
-At the end an older backup is restored too, which must repeat no number of either cluster (M14).
-The product's own code makes it: `raft.members.recovery`. The checker derives its initial state from what it observed in
-the first cluster, not from disks or snapshots.
+The second cluster is either unrelated, or derived from the first mid-run by `raft.members.recovery`: recovered from one
+member's disk, or restored from a backup. It must continue from that state without affecting the first. The checker
+takes that state from what it observed in the first cluster, not from disks or snapshots. Finally an older backup is
+restored too, which must not reissue any number that either cluster has issued (M14).
 """
 
 from __future__ import annotations
@@ -52,11 +51,11 @@ SHARES = {FOUNDED: 0.05, RECOVERED: 0.05, RESTORED: 0.05}
 """Share of the runs with a second cluster, by its origin."""
 
 MEMBERS = 3
-ASTRAY = 0.05  # of all messages
+ASTRAY = 0.05  # share of messages that also reach the other cluster
 PAUSE_US = 200_000  # typical time between two commands
 RESTART_US = 1_500_000  # typical time between two crashes of its leader, which raise its term
 OWN = (b"beside-", b"old-", b"fresh-")  # prefixes of the commands of its own clients
-AGAIN_US = 300_000  # time until a failed step is retried
+AGAIN_US = 300_000  # retry interval
 
 LARGEST_ID = (1 << 53) - 1
 
@@ -67,13 +66,7 @@ WALL_CLOCK_S = EPOCH_S + 200_000_000  # the Unix time at which every run begins
 
 
 def draw_neighbour(first: Cluster, rng: RandomSource, seconds: float) -> Neighbour | None:
-    """Return the second cluster of a run, or None if the run has none.
-
-    Args:
-        first: the first cluster.
-        rng: source of the random decisions.
-        seconds: duration of the faults of the run.
-    """
+    """Return the second cluster of a run whose faults last `seconds`, or None if the run has none."""
     unit = rng.fork("neighbour").unit()
     for origin, share in SHARES.items():
         if unit < share:
@@ -83,17 +76,11 @@ def draw_neighbour(first: Cluster, rng: RandomSource, seconds: float) -> Neighbo
 
 
 class Neighbour:
-    """Creates and drives the second cluster.
-
-    Args:
-        first: the first cluster.
-        rng: source of the random decisions.
-        origin: one of `SHARES`.
-        seconds: duration of the faults of the run.
+    """Creates and drives the second cluster; `origin` is a key of `SHARES`.
 
     Attributes:
         cluster: the second cluster, or None until it exists.
-        strayed: messages delivered to a node of the wrong cluster.
+        strayed: the number of messages delivered to the wrong cluster.
     """
 
     def __init__(self, first: Cluster, rng: RandomSource, origin: str, seconds: float) -> None:
@@ -141,7 +128,6 @@ class Neighbour:
                 host.crash()
 
     def close(self) -> None:
-        """Stop every node."""
         if self.cluster is not None:
             self.cluster.close()
 
@@ -232,11 +218,7 @@ class Neighbour:
     # Final checks
 
     def check(self) -> None:
-        """Check a cluster that was made from the first: it must recover and hold the data it was made from (M9).
-
-        Raises:
-            InvariantError: it does not recover, or holds other data.
-        """
+        """Check that a derived cluster recovers, and holds exactly the data that it was created from (M9)."""
         if self.cluster is None or self._origin == FOUNDED:
             return
         recovery = Recovery(self.cluster)
@@ -260,7 +242,7 @@ class Neighbour:
             self._check_second_restore(self._oldest_backup, [*self._first.hosts, *self.cluster.hosts])
 
     def _check_second_restore(self, backup: bytes, hosts: Sequence[Host]) -> None:
-        """Restore an older backup, or the same one again: it must continue after every number on these hosts (M14)."""
+        """Restore an older backup, or the same one again: it must reissue none of these hosts' numbers (M14)."""
         machine = self._first.setting.application.machine(agrees=False)
         skipped_by(machine, lambda: [backup], SKIPPED, _floor(self._first))
         for host in hosts:
@@ -274,7 +256,7 @@ class Neighbour:
                     )
 
 
-# Clusters made from another one
+# Derived clusters
 
 
 def calm(first: Cluster, ids: Sequence[str]) -> Setting:
@@ -304,7 +286,7 @@ def _heir(first: Cluster, ids: Sequence[str]) -> Setting:
 
 
 def _floor(cluster: Cluster) -> int:
-    """Return what a restore reads from the wall clock now."""
+    """Return the floor for issued numbers that a restore would derive from the wall clock now."""
     return floor_at(WALL_CLOCK_S + cluster.scheduler.now_us / 1_000_000)
 
 
@@ -326,11 +308,7 @@ def may_survive(first: Cluster, host: Host) -> bool:
 def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
     """Return a cluster whose only member has a copy of the survivor's disk; the other hosts are new and can be added.
 
-    Args:
-        first: the cluster of the survivor.
-        rng: source of the random decisions. The copy keeps the incarnation of the disk or gets a new one (contract
-            M6).
-        survivor: the member whose disk is used.
+    The copy keeps the disk's incarnation or gets a new one, at random (contract M6).
     """
     disk = survivor.disk
     incarnation = disk.incarnation if rng.happens(0.5) else rng.between(1, LARGEST_ID)
@@ -370,15 +348,7 @@ def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
 
 
 def restored(first: Cluster, rng: RandomSource, backup: Snapshot, content: bytes, ids: Sequence[str]) -> Cluster:
-    """Return a cluster whose members all start from a backup, like those that `quorate restore` creates.
-
-    Args:
-        first: the cluster that made the backup.
-        rng: source of the random decisions.
-        backup: the metadata of the backup.
-        content: its content.
-        ids: the members of the new cluster.
-    """
+    """Return a cluster of `ids` that all start from a backup of `first`, as after `quorate restore`."""
     incarnations = {id: rng.between(1, LARGEST_ID) for id in ids}
     id = rng.between(1, LARGEST_ID)
     snapshot = found_new_cluster_with_a_backup(backup, incarnations, {}, id, LATEST, SKIPPED)

@@ -33,11 +33,11 @@ UNLIKELY = 1e-9
 
 
 class Told(Protocol):
-    """A client that remembers the answers to its commands.
+    """A client that records the outcomes of its commands.
 
     Attributes:
-        acknowledged: the commands that were answered with a result, each with its result.
-        refused: the commands that certainly did not take effect.
+        acknowledged: the commands that succeeded, each with its result.
+        refused: the commands that definitely had no effect.
     """
 
     acknowledged: list[tuple[bytes, object]]
@@ -47,12 +47,8 @@ class Told(Protocol):
 class Recovery:
     """Checks a healed cluster; every method raises `InvariantError` if a promise is broken.
 
-    Args:
-        cluster: the cluster.
-        gone: hosts that are lost for good and not expected to recover.
-
-    Attributes:
-        settled: the hosts that have every entry, once all logs are equal.
+    Hosts in `gone` are permanently lost and need not recover. After `converge`, `settled` lists the hosts that have
+    every entry.
     """
 
     def __init__(self, cluster: Cluster, gone: Collection[str] = ()) -> None:
@@ -75,24 +71,22 @@ class Recovery:
         pause_us = self._timeout_us // 10
         rng = cluster.rng.fork("fresh")
         fresh = Client("fresh", cluster.scheduler, rng, cluster.hosts, pause_us, cluster.record)
-        # New commands are not progress: a cluster that never answers would otherwise run on for ever.
+        # New commands do not count as progress: a cluster that never replies would otherwise run forever.
         backlog = max(host.node.log.last_index for host in cluster.hosts if host.starts)
         self.run_while_alive(lambda: bool(fresh.acknowledged), "a fresh command is not answered", backlog=backlog)
         fresh.stop()
 
     def raise_level(self, has_versions: bool = False) -> None:
-        """Run until feature level and machine have the highest version that all members support (contract M10, M15).
+        """Run until the feature level and machine version are the highest that all members support (contract M10, M15).
 
-        Args:
-            has_versions: whether the state machine was upgraded; otherwise there is something to do only if programs
-                differ.
+        `has_versions` says whether the state machine was upgraded.
         """
         if not (self._cluster.programs.differ or has_versions):
             return
         self.run_while_alive(self._level_has_risen, "the feature level does not rise", "M10")
         if self._cluster.setting.boards:
-            return  # they never raise the version of their state machine
-        # The leader needs the answers of all members to one question, and pauses before the next one.
+            return  # boards never raise their state machine's version
+        # The leader needs all members to respond to the same query, and backs off between queries.
         messages = 2 * len(self._members())
         self.run_while_alive(
             self._machine_has_risen,
@@ -118,9 +112,9 @@ class Recovery:
         return leader.machine.in_force == min(getattr(host.machine, "version", 0) for host in full)
 
     def answer(self) -> None:
-        """Run until every membership change and transfer is answered; fail if one stays without an answer.
+        """Run until every membership change and transfer has a reply; fail if one never gets it.
 
-        A new voter may have a long log to catch up with, so the wait lasts as long as there is progress.
+        A new voter may have a long log to catch up on, so the wait lasts as long as there is progress.
         """
         cluster = self._cluster
         scheduler, audit = cluster.scheduler, cluster.audit
@@ -133,7 +127,7 @@ class Recovery:
                 return
 
     def expire_leases(self) -> None:
-        """Run until the store has no leases: without clients, the leader itself must let log time pass."""
+        """Run until all leases have expired: with no clients, the leader itself must advance log time."""
 
         def have_expired() -> bool:
             leader = self._cluster.leader()
@@ -153,7 +147,7 @@ class Recovery:
         self.settled = self._members()  # before a pending membership change adds others
 
     def _reunite_moved_members(self) -> None:
-        """Restart members that need not find each other (assumption 4) with a current list, as the manual says."""
+        """Restart members that cannot discover each other (assumption 4) with current addresses, as the manual says."""
         cluster = self._cluster
         scheduler, places = cluster.scheduler, cluster.network.places
         if places is None or scheduler.run_until(scheduler.now_us + 3 * self._timeout_us, self._converged):
@@ -168,11 +162,10 @@ class Recovery:
         self._cluster.network.weather.drop = 0.0
 
     def check_told(self, told: Iterable[Told], at_most_once: Iterable[bytes] = ()) -> None:
-        """Check that the settled hosts applied every acknowledged command exactly once, and no refused one.
+        """Check that every acknowledged command was applied exactly once, and no refused one.
 
-        Args:
-            told: all clients.
-            at_most_once: commands that may have been proposed several times, but must be applied at most once.
+        `told` are the clients. Commands in `at_most_once` may have been proposed repeatedly, but must not be applied
+        twice.
         """
         everybody = list(told)
         once = list(at_most_once)
@@ -181,7 +174,7 @@ class Recovery:
                 _check_told(host, everybody, once)
 
     def _tries(self, messages: int) -> int:
-        """Return after how many tries one succeeds almost certainly, if each needs that many messages to arrive."""
+        """Return how many attempts almost certainly include a success, if each needs `messages` deliveries."""
         in_vain = 1 - (1 - self._cluster.network.weather.drop) ** messages
         return ceil(log(UNLIKELY, in_vain)) if 0 < in_vain < 1 else 0
 
@@ -193,14 +186,12 @@ class Recovery:
         backlog: int | None = None,
         standstill_timeouts: int = STANDSTILL_TIMEOUTS,
     ) -> None:
-        """Run until the condition holds, as long as the cluster makes progress.
+        """Run until `done()`, as long as the cluster makes progress.
 
         Args:
-            done: the condition.
-            complaint: the message if it never holds.
-            promise: the promise that this breaks.
+            complaint, promise: the message and contract id to fail with.
             backlog: the last index that counts as progress; None for no limit.
-            standstill_timeouts: election timeouts that may pass without any progress if few messages are lost.
+            standstill_timeouts: election timeouts allowed without progress, if few messages are lost.
         """
         cluster = self._cluster
         scheduler = cluster.scheduler

@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TextIO
 
-LONGEST_NAME = 100  # characters of the name that the temporary file keeps
+LONGEST_NAME = 100  # characters of the target's name kept in the temporary name
 
 
 @contextmanager

@@ -1,1 +1,1 @@
-"""Compares Quorate with etcd and PySyncObj, in turns on this machine."""
+"""Compares Quorate with etcd and PySyncObj in interleaved runs."""

@@ -1,4 +1,4 @@
-"""Compares Quorate with etcd and PySyncObj, in turns on this machine.
+"""Compares Quorate with etcd and PySyncObj in interleaved runs.
 
 python -m bench.peers --help
 """
@@ -31,22 +31,16 @@ from .system import VALUE_BYTES, Growth, Load, System, home
 PARTS = ("writes", "reads", "unsynced", "failover", "idle", "growth")
 FAILED, INTERRUPTED = 1, 130
 QUORATE, ETCD, PYSYNCOBJ = "Quorate", "etcd", "PySyncObj"
-GROWING = 512  # writes under way while a cluster grows
-FEWEST_KEYS = 20_000  # a tenth of them is timed, and must be several times what is under way
+GROWING = 512  # writes in flight while a cluster grows
+FEWEST_KEYS = 20_000  # a tenth of them is timed, which must be several times the writes in flight
 SLOWEST_RATE = 500  # a slower cluster counts as stuck
-IDLE_TIMES = 5  # an idle member does little, so it is watched for longer
+IDLE_TIMES = 5  # an idle member uses little CPU, so it is measured for longer
 
 T = TypeVar("T")
 
 
 class Peers:
-    """Measures one part after another.
-
-    Args:
-        client: the program that puts load on etcd; None if etcd is not installed.
-        rounds: number of turns of each system.
-        show: called with a line of progress.
-    """
+    """Runs the parts of the comparison. `client` is etcd's load generator, or None if etcd is not installed."""
 
     def __init__(self, client: str | None, rounds: int, show: Show) -> None:
         self._client = client
@@ -62,7 +56,7 @@ class Peers:
         return in_turns(systems, loads, self._rounds, seconds, self._show)
 
     def unsynced(self, loads: list[Load], seconds: float) -> list[Speeds]:
-        """Compare Quorate with PySyncObj, at the better of its settings; nobody syncs."""
+        """Compare Quorate with the faster configuration of PySyncObj; neither syncs."""
         settings: dict[str, dict[str, Any]] = {"at once": pysyncobj.AT_ONCE, "in batches": pysyncobj.IN_BATCHES}
         systems = [System(QUORATE, partial(quorate.start, "--sync", "never"))]
         if pysyncobj.is_installed():
@@ -84,16 +78,15 @@ class Peers:
         return found
 
     def idle(self, seconds: float) -> dict[str, list[list[float]]]:
-        """Measure how much of a core each member takes while no client asks."""
+        """Measure each member's CPU usage without clients."""
         return self._in_turns("idle", lambda cluster: cluster.idle(seconds))
 
     def growth(self, keys: int) -> dict[str, list[Growth]]:
-        """Store many new keys."""
         timeout_s = 60 + keys / SLOWEST_RATE
         return self._in_turns(f"{keys:,} new keys", lambda cluster: cluster.grow(keys, GROWING, timeout_s))
 
     def _in_turns(self, what: str, measure: Callable[[quorate.Quorate | etcd.Etcd], T]) -> dict[str, list[T]]:
-        """Measure something on a new cluster of Quorate and of etcd, in each round."""
+        """In each round, measure a fresh Quorate cluster and a fresh etcd cluster."""
         starts: dict[str, Callable[[], AbstractContextManager[quorate.Quorate | etcd.Etcd]]] = {QUORATE: quorate.start}
         if self._client:
             starts[ETCD] = partial(etcd.start, self._client)
@@ -107,7 +100,7 @@ class Peers:
 
 
 def _with_best(speeds: Speeds) -> Speeds:
-    """Keep only the quickest of the settings of PySyncObj."""
+    """Keep only the fastest configuration of PySyncObj."""
     first, *settings = speeds.found
     best = {PYSYNCOBJ: speeds.found[max(settings, key=speeds.rate)]} if settings else {}
     return Speeds(speeds.load, {first: speeds.found[first], **best})
@@ -137,17 +130,17 @@ def main(
     folder: Path | None,
     as_json: bool,
 ) -> None:
-    """Compare Quorate with etcd and PySyncObj, in turns on this machine.
+    """Compare Quorate with etcd and PySyncObj in interleaved runs.
 
-    Each system runs as three processes, with a client in a process of its own. Only ratios of one run say something:
-    the numbers depend on the machine.
+    Each system runs as three processes, with a client in a process of its own. Only ratios within one run are
+    meaningful: absolute numbers depend on the machine.
 
     \b
       writes    synced writes, compared with etcd and with the same writes without consensus
       reads     linearizable reads, compared with etcd
       unsynced  writes that are not synced, compared with PySyncObj
       failover  the pause in writes after `kill -9` of the leader, compared with etcd
-      idle      the processor time of members without clients, compared with etcd
+      idle      the CPU usage of idle members, compared with etcd
       growth    a million new keys, compared with etcd; minutes for each round, so only when named
 
     \b
@@ -179,7 +172,7 @@ def main(
 
 
 def _client(programs: Path, console: Console) -> str | None:
-    """Return the client of etcd; say what is missing, and how to install it."""
+    """Build etcd's load generator if possible, and print how to install any missing system."""
     for name, module in ((ETCD, etcd), (PYSYNCOBJ, pysyncobj)):
         if not module.is_installed():
             console.print(f"{name} is left out. To install it: {module.INSTALL}", markup=False, soft_wrap=True)

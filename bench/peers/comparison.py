@@ -1,4 +1,4 @@
-"""Measures systems in turns, and what their figures say of each other."""
+"""Measures systems in interleaved rounds, and computes their ratios."""
 
 from __future__ import annotations
 
@@ -16,33 +16,30 @@ Show = Callable[[str], object]
 
 @dataclass(frozen=True)
 class Speeds:
-    """What each system has reached under one load, round by round; the first one is held against the others."""
+    """Each system's results under one load, by round. Ratios compare the first system with the others."""
 
     load: Load
     found: dict[str, list[Measured]]
 
     def rate(self, name: str) -> float:
-        """The median of answers per second."""
+        """The median throughput, in operations per second."""
         return median(each.operations_per_second for each in self.found[name])
 
     def p50_ms(self, name: str) -> float:
-        """The median latency."""
         return median(each.p50_ms for each in self.found[name])
 
     def p99_ms(self, name: str) -> float:
-        """The latency that 99 % of the requests do not exceed."""
         return median(each.p99_ms for each in self.found[name])
 
     def rate_ratio(self, other: str) -> float:
-        """How many times the rate of another system the first one reaches: the median of each round's ratio."""
+        """The first system's throughput relative to `other`: the median of the per-round ratios."""
         return median(a.operations_per_second / b.operations_per_second for a, b in self._pairs(other))
 
     def p50_ratio(self, other: str) -> float:
-        """How many times the latency of another system the first one has."""
+        """The first system's p50 latency relative to `other`."""
         return median(a.p50_ms / b.p50_ms for a, b in self._pairs(other))
 
     def as_object(self) -> dict[str, Any]:
-        """Return the figures as a JSON object."""
         first, *others = self.found
         return {
             "outstanding": self.load.outstanding,
@@ -66,7 +63,7 @@ class Speeds:
 
 
 def in_turns(systems: list[System], loads: list[Load], rounds: int, seconds: float, show: Show) -> list[Speeds]:
-    """Measure each load on each system, with a new cluster for each turn."""
+    """Measure each load on each system, with a fresh cluster in every round."""
     speeds = [Speeds(load, {system.name: [] for system in systems if system.reads or not load.reads}) for load in loads]
     for number in range(rounds):
         for system in systems if number % 2 == 0 else systems[::-1]:

@@ -19,14 +19,14 @@ from quorate.daemon.local_daemons import LOCALHOST, free_ports
 from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
 
 MEMBERS = range(3)
-PACKAGES = Path("/usr/share/gocode")  # where Debian keeps the packages of its client
+PACKAGES = Path("/usr/share/gocode")  # where Debian installs Go packages
 INSTALL = "apt install etcd-server golang-go golang-etcd-server-dev"
 REQUESTS_OF_A_CONNECTION = 16
-MOST_CONNECTIONS = 4  # more are no quicker
+MOST_CONNECTIONS = 4  # more are no faster
 
 
 def is_installed() -> bool:
-    """Return whether there are etcd, Go, and the packages of its client."""
+    """Whether etcd, Go and etcd's client packages are installed."""
     return bool(shutil.which("etcd") and shutil.which("go")) and (PACKAGES / "src/go.etcd.io/etcd/clientv3").exists()
 
 
@@ -37,18 +37,13 @@ def build(folder: Path) -> str:
     environment = {**os.environ, "GO111MODULE": "off", "GOPATH": str(PACKAGES), "GOTMPDIR": str(folder)}
     built = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     if built.returncode:
-        gevent.sleep(0)  # Ctrl-C ends the compiler, too; then it is raised here
+        gevent.sleep(0)  # Ctrl-C also kills the compiler; let KeyboardInterrupt be raised here
         raise BenchmarkFailed(f"go build has failed: {built.stderr}")
     return program
 
 
 class Etcd:
-    """A running cluster. Its clients ask the leader, which is quickest.
-
-    Args:
-        program: the client.
-        folder: for the data.
-    """
+    """A running cluster. The load generator `program` talks directly to the leader, which is fastest."""
 
     def __init__(self, program: str, folder: Path) -> None:
         self._program = program
@@ -84,13 +79,11 @@ class Etcd:
         self._leader()
 
     def close(self) -> None:
-        """End all members."""
         for member in self._members:
             member.kill()
             member.wait()
 
     def measure(self, load: Load, seconds: float) -> Measured:
-        """Measure a load, after a warm-up of a fifth of that time."""
         request = [str(load.outstanding), _connections(load.outstanding), str(seconds), str(VALUE_BYTES)]
         found = answer_of(
             [self._program, self._leader(), "get" if load.reads else "put", *request], seconds + PATIENCE_S
@@ -99,13 +92,11 @@ class Etcd:
         return Measured(load.outstanding, found["rate"], found["p50_ms"], found["p99_ms"], failures)
 
     def grow(self, keys: int, outstanding: int, timeout_s: float) -> Growth:
-        """Store new keys."""
         request = [str(outstanding), _connections(outstanding), str(keys), str(VALUE_BYTES)]
         answer = answer_of([self._program, self._leader(), "fill", *request], timeout_s)
         return growth(answer, [member.pid for member in self._members])
 
     def idle(self, seconds: float) -> list[float]:
-        """See `system.idle_percent`."""
         return idle_percent([member.pid for member in self._members], seconds)
 
     def pause_ms(self) -> float:
@@ -132,7 +123,7 @@ class Etcd:
 
 @contextmanager
 def start(program: str) -> Iterator[Etcd]:
-    """Run a cluster until the context ends."""
+    """Run a cluster for the duration of the `with` block."""
     with home() as folder:
         cluster = Etcd(program, folder)
         try:
@@ -147,7 +138,7 @@ def _connections(outstanding: int) -> str:
 
 
 def _line(descriptor: int) -> None:
-    """Wait for a line of the client."""
+    """Wait for a line of output from the load generator."""
     wait_read(descriptor, PATIENCE_S, BenchmarkFailed("the client of etcd gets no answers"))
     if not os.read(descriptor, 100):
         raise BenchmarkFailed("the client of etcd has failed")

@@ -1,4 +1,4 @@
-"""Stores new keys in Quorate, and prints at which pace it takes them. It runs in a process of its own.
+"""Writes new keys to Quorate from a separate process, and prints the throughput.
 
 python -m bench.peers.fill ENDPOINTS KEYS OUTSTANDING BYTES
 """
@@ -20,7 +20,7 @@ PATIENCE_S = 60.0
 
 
 class _Filling:
-    """Each answer begins the next write."""
+    """A closed loop: each reply starts the next write."""
 
     def __init__(self, pipeline: Pipeline, keys: int, value: bytes) -> None:
         self.answered_s = [time.perf_counter()]

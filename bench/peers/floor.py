@@ -15,13 +15,12 @@ from .system import PATIENCE_S, VALUE_BYTES, Load, answer_of, home, measured
 
 
 class Floor:
-    """Its running processes."""
+    """The running processes of the floor."""
 
     def __init__(self, client_port: int) -> None:
         self._client_port = client_port
 
     def measure(self, load: Load, seconds: float) -> Measured:
-        """Measure writes, after a warm-up of a fifth of that time."""
         settings = [str(self._client_port), str(load.outstanding), str(seconds), str(VALUE_BYTES)]
         buckets = answer_of([sys.executable, "-m", "bench.floor", "client", *settings], seconds + PATIENCE_S)
         return measured(load, Histogram(buckets), seconds, failed=0)
@@ -29,7 +28,6 @@ class Floor:
 
 @contextmanager
 def start() -> Iterator[Floor]:
-    """Run the processes until the context ends."""
     client_port, peer_port = free_ports(2)
     with home() as folder, floor.processes(folder, client_port, peer_port):
         yield Floor(client_port)

@@ -1,12 +1,12 @@
-// The load on etcd, through its official client, in a process of its own.
+// A load generator for etcd that uses its official client.
 //
 //	load ENDPOINTS leader                                          the endpoint of the leader
-//	load ENDPOINTS put|get OUTSTANDING CONNECTIONS SECONDS BYTES   the answers that come in that time
-//	load ENDPOINTS fill OUTSTANDING CONNECTIONS KEYS BYTES         the pace at which it takes new keys
+//	load ENDPOINTS put|get OUTSTANDING CONNECTIONS SECONDS BYTES   throughput and latency
+//	load ENDPOINTS fill OUTSTANDING CONNECTIONS KEYS BYTES         throughput for new keys
 //	load ENDPOINTS probe                                           whether writes succeed again
 //
-// Each prints one line of JSON. `probe` prints a line when it has begun, reads a line, and prints another when a write
-// is acknowledged that began after that.
+// Each prints one line of JSON. `probe` prints a line when it is ready, reads a line, and prints another once a write
+// that started after that is acknowledged.
 package main
 
 import (
@@ -51,7 +51,7 @@ func main() {
 	}
 }
 
-// measure keeps a number of requests under way, and returns the seconds that it took and those of each answer.
+// measure keeps a fixed number of requests in flight, and returns the elapsed seconds and each request's latency.
 func measure(clients []*clientv3.Client, reads bool, outstanding int, seconds float64, value string) interface{} {
 	key := func(i int64) string { return fmt.Sprintf("%d-%d", outstanding, i%keys) }
 	ask := func(client *clientv3.Client, i int64) error { return put(client, key(i), value) }
@@ -93,7 +93,7 @@ func measure(clients []*clientv3.Client, reads bool, outstanding int, seconds fl
 	}
 }
 
-// fill writes new keys, and returns the rates of the first and the last tenth, and the longest time without an answer.
+// fill writes new keys, and returns the rates of the first and the last tenth, and the longest time without a reply.
 func fill(clients []*clientv3.Client, outstanding int, count int, value string) interface{} {
 	answers := make(chan time.Time, outstanding)
 	go together(clients, outstanding, func(client *clientv3.Client, _ int, i int64) bool {
@@ -116,7 +116,7 @@ func fill(clients []*clientv3.Client, outstanding int, count int, value string) 
 	return map[string]float64{"first_rate": rate(tenth), "last_rate": rate(count), "gap_ms": 1000 * longest}
 }
 
-// together calls `step` in as many goroutines as requests are to be under way, with the next number, while it is true.
+// together calls `step` with consecutive numbers, from one goroutine per request in flight, while it returns true.
 func together(clients []*clientv3.Client, outstanding int, step func(*clientv3.Client, int, int64) bool) {
 	var begun int64
 	var workers sync.WaitGroup
@@ -131,7 +131,7 @@ func together(clients []*clientv3.Client, outstanding int, step func(*clientv3.C
 	workers.Wait()
 }
 
-// probe begins a write at each member every few milliseconds, since one that reaches a lost leader gets no answer.
+// probe starts a write on each member every few milliseconds, since one sent to a dead leader never gets a reply.
 func probe(endpoints []string) {
 	acknowledged := make(chan time.Time)
 	for _, endpoint := range endpoints {
@@ -191,7 +191,7 @@ func leader(endpoints []string) string {
 
 func connect(endpoints []string, connections int) []*clientv3.Client {
 	log := zap.NewProductionConfig()
-	log.Level.SetLevel(zap.FatalLevel) // members that have not started yet are no news
+	log.Level.SetLevel(zap.FatalLevel) // errors from members that have not started yet are expected
 	clients := make([]*clientv3.Client, connections)
 	for i := range clients {
 		client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: patience, LogConfig: &log})

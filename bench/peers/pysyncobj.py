@@ -23,22 +23,16 @@ from .system import PATIENCE_S, VALUE_BYTES, Load, home, measured
 
 MEMBERS = range(3)
 INSTALL = "pip install pysyncobj"
-AT_ONCE = {"appendEntriesUseBatch": False}  # quickest with few writes under way
-IN_BATCHES = {"appendEntriesPeriod": 0.01, "autoTickPeriod": 0.005}  # quickest with many
+AT_ONCE = {"appendEntriesUseBatch": False}  # fastest with few writes in flight
+IN_BATCHES = {"appendEntriesPeriod": 0.01, "autoTickPeriod": 0.005}  # fastest with many
 
 
 def is_installed() -> bool:
-    """Return whether the library is installed."""
     return find_spec("pysyncobj") is not None
 
 
 class PySyncObj:
-    """A running cluster.
-
-    Args:
-        folder: for the journals, which it never syncs.
-        settings: of `SyncObjConf`.
-    """
+    """A running cluster with the given `SyncObjConf` settings. It never syncs its journals in `folder`."""
 
     def __init__(self, folder: Path, settings: dict[str, Any]) -> None:
         self._folder = folder
@@ -46,7 +40,6 @@ class PySyncObj:
         self._members: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
-        """Start all members."""
         addresses = [f"{LOCALHOST}:{port}" for port in free_ports(len(MEMBERS))]
         for own in addresses:
             others = [address for address in addresses if address != own]
@@ -60,13 +53,11 @@ class PySyncObj:
                 )
 
     def close(self) -> None:
-        """End all members."""
         for member in self._members:
             member.kill()
             member.communicate()
 
     def measure(self, load: Load, seconds: float) -> Measured:
-        """Measure a load, after a warm-up of a fifth of that time."""
         found = _ask(self._leader(), [load.outstanding, seconds, VALUE_BYTES])
         return measured(load, Histogram(found["buckets"]), seconds, found["failed"])
 
@@ -83,7 +74,6 @@ class PySyncObj:
 
 @contextmanager
 def start(settings: dict[str, Any]) -> Iterator[PySyncObj]:
-    """Run a cluster until the context ends."""
     with home() as folder:
         cluster = PySyncObj(folder, settings)
         try:

@@ -1,6 +1,6 @@
-"""One member with PySyncObj. It is a library, so the load comes from inside of the leader.
+"""One PySyncObj member. PySyncObj is a library, so the load is generated inside the leader's process.
 
-python -m bench.peers.pysyncobj_member SETTINGS: each line of standard input is a JSON list; the answers are JSON, too.
+python -m bench.peers.pysyncobj_member SETTINGS: each line of standard input is a JSON list; the replies are JSON, too.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from pysyncobj.batteries import ReplDict
 from quorate.cli.bench.histogram import Histogram
 from quorate.cli.bench.load import KEYS, WARM_UP_PART
 
-LOST_S = 5.0  # an answer that takes longer is lost
+LOST_S = 5.0  # a reply that takes longer counts as lost
 
 
 class _Load:
-    """The closed loop: each answer begins the next write."""
+    """A closed loop: each reply starts the next write."""
 
     def __init__(self, values: Any, outstanding: int, seconds: float, value_bytes: int) -> None:
         self._values = values

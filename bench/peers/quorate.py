@@ -24,27 +24,20 @@ class Quorate:
             client.put("begin", "", PATIENCE_S)
 
     def measure(self, load: Load, seconds: float) -> Measured:
-        """Measure a load, after a warm-up of a fifth of that time."""
         return measure(self._endpoints, load.outstanding, seconds=seconds, value_bytes=VALUE_BYTES, reads=load.reads)
 
     def grow(self, keys: int, outstanding: int, timeout_s: float) -> Growth:
-        """Store new keys."""
         settings = [self._endpoints, str(keys), str(outstanding), str(VALUE_BYTES)]
         answer = answer_of([sys.executable, "-m", "bench.peers.fill", *settings], timeout_s)
         return growth(answer, [daemon.pid for daemon in self._daemons])
 
     def idle(self, seconds: float) -> list[float]:
-        """See `system.idle_percent`."""
         return idle_percent([daemon.pid for daemon in self._daemons], seconds)
 
 
 @contextmanager
 def start(*options: str) -> Iterator[Quorate]:
-    """Run a cluster until the context ends.
-
-    Args:
-        options: of `quorate serve`, besides names and addresses.
-    """
+    """Run a cluster for the duration of the `with` block, passing extra `options` to `quorate serve`."""
     with home() as folder:
         daemons = three(folder)
         try:

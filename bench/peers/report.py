@@ -1,4 +1,4 @@
-"""Shows what was found: tables in Markdown, and bars."""
+"""Formats the results as Markdown tables and bar charts."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def of_pauses(pauses_ms: dict[str, list[float]]) -> Iterator[str]:
 
 
 def of_idle(percents: dict[str, list[list[float]]]) -> Iterator[str]:
-    """Return a table of what idle members take of a core, from the shares of all members in each round."""
+    """Return a table of the CPU usage of idle members, given every member's usage in each round."""
     rows = [
         (name, f"{median(map(min, rounds)):.2f} %", f"{median(map(max, rounds)):.2f} %")
         for name, rounds in percents.items()
@@ -66,7 +66,7 @@ def of_idle(percents: dict[str, list[list[float]]]) -> Iterator[str]:
 
 
 def of_growth(keys: int, found: dict[str, list[Growth]]) -> Iterator[str]:
-    """Return a table of how clusters grow, and bars."""
+    """Return a table and bars of the throughput while clusters grow."""
     tenth = f"{keys // 10:,}"
     medians = {name: Growth(*map(median, zip(*rounds, strict=True))) for name, rounds in found.items()}
     rows = [

@@ -20,16 +20,11 @@ from quorate.cli.bench.load import WARM_UP_PART
 from quorate.cli.bench.run import BenchmarkFailed, Measured
 
 VALUE_BYTES = 128
-PATIENCE_S = 60.0  # after this time a step counts as failed
+PATIENCE_S = 60.0  # timeout of each step
 
 
 class Load(NamedTuple):
-    """What clients do.
-
-    Attributes:
-        outstanding: number of requests under way.
-        reads: whether they are linearizable reads; otherwise they are writes.
-    """
+    """A workload: `outstanding` requests in flight, which are either linearizable reads or writes."""
 
     outstanding: int
     reads: bool
@@ -39,18 +34,12 @@ class Cluster(Protocol):
     """A running cluster of three members."""
 
     def measure(self, load: Load, seconds: float) -> Measured:
-        """Measure a load, after a warm-up of a fifth of that time."""
+        """Measure a load for `seconds`, after a warm-up of a fifth of that time."""
 
 
 @dataclass(frozen=True)
 class System:
-    """A system to compare.
-
-    Attributes:
-        name: for people.
-        start: returns a cluster that runs until the context ends.
-        reads: whether it has linearizable reads.
-    """
+    """A system to compare. `start` returns a context manager for a cluster; `reads` means linearizable reads."""
 
     name: str
     start: Callable[[], AbstractContextManager[Cluster]]
@@ -58,12 +47,12 @@ class System:
 
 
 class Growth(NamedTuple):
-    """How a cluster took many new keys.
+    """How a cluster performed while storing many new keys.
 
     Attributes:
-        first_rate, last_rate: writes per second, of the first and the last tenth.
-        gap_ms: the longest time without an answer.
-        peak_mb: the most memory that a member took, in millions of bytes.
+        first_rate, last_rate: writes per second for the first and the last tenth of the keys.
+        gap_ms: the longest time without a reply.
+        peak_mb: the highest peak RSS of any member, in MB.
     """
 
     first_rate: float
@@ -74,13 +63,13 @@ class Growth(NamedTuple):
 
 @contextmanager
 def home() -> Iterator[Path]:
-    """Return a folder that is deleted when the context ends."""
+    """Yield a temporary directory."""
     with tempfile.TemporaryDirectory(prefix="quorate-peers-", ignore_cleanup_errors=True) as folder:
         yield Path(folder)
 
 
 def answer_of(command: list[str], timeout_s: float) -> Any:
-    """Run a program that generates load, and return the JSON value that it prints."""
+    """Run a load generator, and return the JSON value that it prints."""
     late = BenchmarkFailed(f"{command[0]} has not ended within {timeout_s:g} s")
     with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as program:
         assert program.stdout is not None
@@ -95,7 +84,7 @@ def answer_of(command: list[str], timeout_s: float) -> Any:
 
 
 def measured(load: Load, latencies: Histogram, seconds: float, failed: int) -> Measured:
-    """Return what a client has measured in this time."""
+    """Summarize the latencies that a client recorded in `seconds`."""
     p50_s, p99_s = latencies.percentile_s(50), latencies.percentile_s(99)
     if p50_s is None or p99_s is None:
         raise BenchmarkFailed(f"no answers within {seconds:g} s")
@@ -104,14 +93,14 @@ def measured(load: Load, latencies: Histogram, seconds: float, failed: int) -> M
 
 
 def growth(answer: dict[str, float], pids: list[int]) -> Growth:
-    """Return the answer of a program that has stored new keys, with the memory of the members."""
+    """Combine a load generator's output with the members' peak memory."""
     lines = [line.split() for pid in pids for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
     peaks = [int(words[1]) for words in lines if words[0] == "VmHWM:"]
     return Growth(**answer, peak_mb=max(peaks) * 1024 / 1e6)
 
 
 def idle_percent(pids: list[int], seconds: float) -> list[float]:
-    """Return how much of a core each member takes while no client asks, the least first."""
+    """Return each idle member's CPU usage in percent of a core, in ascending order."""
     gevent.sleep(seconds * WARM_UP_PART)
     before_s = [processor_s(pid) for pid in pids]
     gevent.sleep(seconds)

@@ -1,1 +1,1 @@
-"""What is checked of a run: the promises of the contract, and which rare situations it came to."""
+"""The checkers: the contract's invariants, and coverage of rare situations."""

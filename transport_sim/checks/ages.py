@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 
 
 class Known:
-    """The heartbeat rounds known to one run of a node.
+    """The heartbeat rounds that a node has seen since it last started.
 
     Attributes:
         moments_ms: when it sent or received each round, by its own clock.
         since_us: for each round, the true time up to which the round covers all commits.
-        heard: heartbeats that it has received and not yet handled.
-        round: the last recorded round of those that it sent.
-        current_ms: the time as of which it last reported to be current.
+        heard: heartbeats received but not yet handled.
+        round: the last round that it sent.
+        current_ms: the time at which it last claimed to be up to date.
     """
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Known:
         self.current_ms: int | None = None
 
     def add(self, moment_ms: int, since_us: int) -> None:
-        """Record a round; of several in one millisecond, the one that covers less."""
+        """Record a round. Of several in the same millisecond, keep the one that covers the least."""
         if self.moments_ms and self.moments_ms[-1] == moment_ms:
             self.since_us[-1] = min(self.since_us[-1], since_us)
         else:
@@ -46,12 +46,10 @@ class Known:
 
 
 class Ages:
-    """Checks the reported staleness of all nodes; raises `InvariantError` if a node is more stale than it reports.
+    """Raises `InvariantError` if a node is more stale than it reports.
 
-    Args:
-        now_us: returns the true time.
-        committed: grows with every committed index, starting with index 0.
-        timeout_ms: the election timeout: a deposed leader may not know of it for that long.
+    `committed` is the checker's live list of committed prefixes. A deposed leader may take up to `timeout_ms` to
+    notice.
     """
 
     def __init__(self, now_us: Callable[[], int], committed: Sequence[int], timeout_ms: int) -> None:
@@ -60,20 +58,15 @@ class Ages:
         self._timeout_ms = timeout_ms
         self._committed_us = [0]  # when each index was committed
         self._known: dict[str, Known] = {}
-        self._rounds: dict[
-            int, tuple[list[int], list[int]]
-        ] = {}  # by term: times on the leader's clock, and true times
+        self._rounds: dict[int, tuple[list[int], list[int]]] = {}  # term -> (leader's times, true times)
 
     def started(self, host: Host) -> None:
-        """Forget what an earlier run of the node knew."""
         self._known[host.id] = Known()
 
     def heard(self, host: Host, heartbeat: Heartbeat) -> None:
-        """Record a heartbeat that was put in a node's mailbox."""
         self._known[host.id].heard.append(heartbeat)
 
     def turn_ended(self, host: Host) -> None:
-        """Check a node at the end of its turn."""
         while len(self._committed_us) < len(self._committed):
             self._committed_us.append(self._now_us())
         known = self._known[host.id]
@@ -113,8 +106,8 @@ class Ages:
         known.heard.clear()
 
     def _told_by(self, heartbeat: Heartbeat) -> int:
-        """Return the time up to which a heartbeat covers all commits: its leader had heard a quorum shortly before."""
-        # A leader that steps down in the turn in which it sends a round was not recorded; then the round before counts.
+        """Return the time up to which a heartbeat covers all commits: when its leader last heard from a quorum."""
+        # A round is not recorded if its leader steps down in the same batch; the previous round then counts.
         moments_ms, true_us = self._rounds.get(heartbeat.term, ([0], [0]))
         heard_ms = moments_ms[min(heartbeat.round, len(moments_ms)) - 1] - self._timeout_ms
         return true_us[bisect_right(moments_ms, heard_ms)]
@@ -125,7 +118,7 @@ class Ages:
         if position < 0:
             raise InvariantError("L5", f"{host.id} reports its staleness without having heard a leader")
         since_us = known.since_us[position] + host.lasts_us(moment_ms - known.moments_ms[position])
-        since_us = min(since_us, self._now_us())  # it may lie in the future after a jump of the clock
+        since_us = min(since_us, self._now_us())  # a clock jump can put it in the future
         owed = bisect_left(self._committed_us, since_us) - 1
         applied = host.node.log.applied_index
         if applied < owed:

@@ -25,14 +25,9 @@ Reply = Callable[[Exception | None, object], None]
 
 
 class Audit:
-    """Checks all reports of the nodes; every method raises `InvariantError` if one is wrong.
+    """Routes messages, events and replies to the checkers that audit them. Violations raise `InvariantError`.
 
-    Args:
-        now_us: returns the true time.
-        hosts: all hosts; the list may grow.
-        checker: knows what is committed.
-        timeout_ms: the election timeout.
-        longest_pause_ms: the longest silence of a quiescent leader.
+    `longest_pause_ms` is the longest interval between a quiescent leader's heartbeats.
     """
 
     def __init__(
@@ -48,7 +43,7 @@ class Audit:
         self._requests = MembershipRequests(checker.memberships)
         self._transfers = Transfers(timeout_ms)
         self._health = Health(hosts, timeout_ms, longest_pause_ms)
-        self._owed: dict[int, tuple[Host, int, str]] = {}  # open requests: the node, its run, and the promise
+        self._owed: dict[int, tuple[Host, int, str]] = {}  # pending requests: host, start count, promise
         self._asked = 0
         self._by_message: dict[type[Message], Callable[[Host, Any], None]] = {
             Heartbeat: self._ages.heard,
@@ -63,40 +58,35 @@ class Audit:
         }
 
     def started(self, host: Host) -> None:
-        """Start to observe a new run of a node."""
         self._ages.started(host)
         self._evidence.started(host)
         self._transfers.started(host)
 
     def sent(self, host: Host, receiver: str, message: Message) -> None:
-        """Look at a message that a node sends."""
         self._evidence.sent(host, receiver, message)
 
     def delivered(self, host: Host, message: Message) -> None:
-        """Look at a message that was put in a node's mailbox."""
         self._evidence.delivered(host, message)
         look = self._by_message.get(type(message))
         if look is not None:
             look(host, message)
 
     def observe(self, host: Host, event: Event) -> None:
-        """Check an event that a node reports."""
         look = self._by_event.get(type(event))
         if look is not None:
             look(host, event)
 
     def turn_ended(self, host: Host) -> None:
-        """Check a node at the end of its turn, after the checker."""
+        """Check a node after a batch. Must run after `Checker.turn_ended`."""
         self._evidence.turn_ended(host)
         self._ages.turn_ended(host)
         self._requests.turn_ended()
         self._transfers.turn_ended(host)
         self._health.turn_ended(host)
 
-    # Requests: each method returns the callback for the answer
+    # Requests: each method wraps the reply callback
 
     def read(self, host: Host, consistency: str, reply: Reply) -> Reply:
-        """Observe a read."""
         if consistency != STALE:
             return reply if host.actor is None else self._evidence.read(host, consistency, reply)
 
@@ -109,8 +99,6 @@ class Audit:
         return answered
 
     def transfer(self, host: Host, target: str | None, reply: Reply) -> Reply:
-        """Observe a request to transfer leadership."""
-
         def answered(error: Exception | None, leader: object) -> None:
             self._transfers.answered(host, target, error, leader)
             reply(error, leader)
@@ -118,7 +106,6 @@ class Audit:
         return self._once(host, "L3", answered)
 
     def change(self, host: Host, changes: list[Change], reply: Reply) -> Reply:
-        """Observe a request to change the membership."""
         request = self._requests.asked(host, changes)
 
         def answered(error: Exception | None, index: object) -> None:
@@ -128,7 +115,7 @@ class Audit:
         return self._once(host, "M1", answered)
 
     def _once(self, host: Host, promise: str, reply: Reply) -> Reply:
-        """Expect exactly one answer, unless the node crashes."""
+        """Expect exactly one reply, unless the node crashes."""
         self._asked += 1
         number = self._asked
         self._owed[number] = (host, host.starts, promise)
@@ -141,11 +128,10 @@ class Audit:
         return answered
 
     def owes_nothing(self) -> bool:
-        """Whether all transfers and membership changes are answered."""
+        """Whether no transfer or membership change is pending."""
         return not any(host.actor is not None and host.starts == run for host, run, _ in self._owed.values())
 
     def check_answered(self) -> None:
-        """Check that no request is left without an answer."""
         for host, run, promise in self._owed.values():
             if host.actor is not None and host.starts == run:
                 what = "a transfer" if promise == "L3" else "a membership change"

@@ -33,7 +33,7 @@ class Chains:
         return self.add(chain, entry, host.id)
 
     def add(self, chain: int, entry: Entry, owner: str) -> int:
-        """Extend the log of a full member."""
+        """Like `extend`, for a full member's log."""
         ids = self._ids
         extended = ids.setdefault((chain, entry.term, entry.kind, entry.stamp_ms, entry.data), len(ids) + 1)
         self._before[extended] = chain

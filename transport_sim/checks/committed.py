@@ -1,6 +1,6 @@
 """The committed log of a cluster, recorded from the first leader that committed each entry.
 
-A cluster that was made from another one starts with that cluster's entries (contract M9).
+A cluster that was recovered or restored from another starts with that cluster's entries (contract M9).
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from .session_model import SessionModel
 
 @dataclass(frozen=True)
 class Heritage:
-    """The initial state of a cluster that was made from another one.
+    """The initial state of a recovered or restored cluster.
 
     Attributes:
-        entries: the inherited entries, which count as committed, starting with index 1.
-        start: index and term of the snapshot with which all members start, if that is not the last of these entries.
-        membership: the members at the start; None if the last entries define them.
-        skipped: how many numbers the state machine has skipped (contract M14).
-        floor: the least number after which it continues.
+        entries: the inherited entries, from index 1; they count as committed.
+        start: index and term of the snapshot that all members start from, if that is not the last of these entries.
+        membership: the initial members; None if the entries define them.
+        skipped: how many numbers the state machine skips, so that it issues none twice (contract M14).
+        floor: the lowest number that it may continue after.
     """
 
     entries: Sequence[Entry] = ()
@@ -40,18 +40,12 @@ NOTHING = Heritage()
 
 
 class CommittedLog:
-    """The committed log, which only grows.
-
-    Args:
-        configuration: the initial configuration.
-        sessions: decides which commands must reach the state machine.
-        heritage: the initial state.
+    """The committed log, which is append-only.
 
     Attributes:
         known: the chains of all log prefixes in the cluster.
-        chains: the chains of the committed prefixes, starting with index 0.
+        chains: the chains of the committed prefixes, from index 0.
         terms: the term of the first leader that committed each index; 0 for inherited entries.
-        memberships: the members at each index.
         commands: the commands that the state machine must have applied, in order.
         commands_at: how many of them belong to each prefix.
     """
@@ -75,16 +69,7 @@ class CommittedLog:
             self.memberships.begin(len(self.chains) - 1, heritage.membership)
 
     def add(self, entry: Entry, chain: int, term: int) -> None:
-        """Add the next entry.
-
-        Args:
-            entry: the entry.
-            chain: the chain of the prefix that ends with it.
-            term: the term of the leader that committed it.
-
-        Raises:
-            InvariantError: the log time decreases.
-        """
+        """Append an entry that the leader of `term` committed, and check that log time does not decrease."""
         if entry.stamp_ms < self._stamp_ms:
             raise InvariantError("C1", f"log time decreases from {self._stamp_ms} ms at entry {len(self.chains)}")
         self._stamp_ms = entry.stamp_ms
@@ -97,7 +82,7 @@ class CommittedLog:
         self.commands_at.append(len(self.commands))
 
     def _go_on_at(self, index: int, term: int) -> None:
-        """Skip all indexes up to that of a snapshot, which represents the whole log so far."""
+        """Skip ahead to the index of a snapshot that stands for the whole log so far."""
         left_out = index + 1 - len(self.chains)
         self.chains += [self.known.snapshot(self.chains[-1], index, term)] * left_out
         self.terms += [0] * left_out

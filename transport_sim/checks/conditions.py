@@ -22,13 +22,7 @@ MOST_LATE = 0.02
 
 
 class Conditions:
-    """The working conditions of the members of a cluster.
-
-    Args:
-        network: the network between them.
-        hosts: all hosts.
-        timeout_us: the election timeout.
-    """
+    """Decides from the state of the network, hosts and disks which members must make progress."""
 
     def __init__(self, network: Network, hosts: Sequence[Host], timeout_us: int) -> None:
         self._network = network
@@ -53,7 +47,7 @@ class Conditions:
         return changes + self._disks_changed, newest_index
 
     def able(self) -> list[Host]:
-        """Return members that must be able to make progress on their own, see P1 in the contract, or an empty list."""
+        """Return members that together must be able to make progress (contract P1), or an empty list."""
         if not self._messages_arrive():
             return []
         fit = [host for host in self._hosts if self._works(host) and self._has_good_disk(host)]
@@ -69,7 +63,7 @@ class Conditions:
         return []
 
     def _messages_arrive(self) -> bool:
-        """Whether the running members hear each other, and nobody else: late heartbeats keep followers from voting."""
+        """Whether the network is healthy and carries no stray messages: late heartbeats keep followers from voting."""
         weather = self._network.weather
         round_trip_us = 2 * (weather.least_us + 5 * weather.usual_us)
         return (
@@ -85,7 +79,7 @@ class Conditions:
         )
 
     def _works(self, host: Host) -> bool:
-        """Whether a member runs and could lead, which it cannot during a restore of its state machine (contract N7)."""
+        """Whether a member is up and could lead, which it cannot while restoring its state machine (contract N7)."""
         return host.actor is not None and host.node.snapshots.restoring is None
 
     def _has_good_disk(self, host: Host) -> bool:
@@ -106,7 +100,7 @@ class Conditions:
         for other in others:
             heard = [host for host in together if self._linked(host, other)]
             if len(heard) < len(together):
-                # These hosts connect two groups; the rest may do without them.
+                # These hosts bridge two groups; the rest may form a quorum without them.
                 together = [host for host in together if host not in heard]
         outside = [host for host in self._hosts if host.actor is not None and host not in together]
         for host in together:
@@ -121,7 +115,7 @@ class Conditions:
     # Votes
 
     def _voters(self, hosts: Sequence[Host]) -> list[Host]:
-        """Return the voters among these hosts if they can elect a leader and commit, whoever leads; else nothing."""
+        """Return the voters among these hosts if they can elect a leader and commit, whoever leads."""
         if not hosts:
             return []
         end = max(_end_of(host) for host in hosts)
@@ -142,7 +136,7 @@ def _counts(configuration: Configuration, host: Host) -> bool:
 
 
 def _suffice(configuration: Configuration, hosts: Sequence[Host]) -> bool:
-    """Whether these hosts are a majority of each half, with at least one full voter in each."""
+    """Whether these hosts are a majority of each voter set, with at least one full voter in each."""
     ids = [host.id for host in hosts if _counts(configuration, host)]
     full = [id for id in ids if id not in configuration.witnesses]
     halves = halves_of(configuration)

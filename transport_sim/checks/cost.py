@@ -1,4 +1,4 @@
-"""Measures the cost of the checks in a run. Without a meter, nothing is measured or slowed down."""
+"""Profiles the checkers. A run without a `Meter` pays nothing for this."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ _RECORDER = ("record", "started", "turn_ended", "written", "asked")
 
 
 class Meter:
-    """Measures how long each part of a run takes, excluding nested parts, see `Stopwatch`.
+    """Measures the self time of each part of a run.
 
     Attributes:
-        seconds: seconds by part; `WHOLE` is the total, and `REST` the time outside all checks.
+        seconds: time by part; `WHOLE` is the total, and `REST` the time outside all checks.
     """
 
     def __init__(self) -> None:
@@ -44,7 +44,7 @@ class Meter:
         self.seconds = self._stopwatch.seconds
 
     def install(self, cluster: Cluster) -> None:
-        """Measure the checks of a cluster. Call this before anything else binds its methods."""
+        """Instrument a cluster's checkers. Call this before anything else binds their methods."""
         checker = cluster.checker
         for method, part in _CHECKER.items():
             self._measure(checker, method, part)
@@ -58,12 +58,11 @@ class Meter:
             self._measure(owner, method, "digest")
 
     def install_recorder(self, recorder: object) -> None:
-        """Measure the recorder of the trace."""
         for method in _RECORDER:
             self._measure(recorder, method, "recorder")
 
     def run(self, action: Callable[[], None]) -> None:
-        """Measure a whole run, excluding everything before and after it; may be called once."""
+        """Measure a run, excluding setup and teardown. Call this only once."""
         self.seconds.clear()
         try:
             self._stopwatch.run(REST, action)

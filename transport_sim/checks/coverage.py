@@ -1,7 +1,4 @@
-"""Recognizes rare situations from events, messages and answers.
-
-It only observes: a run is the same with and without it.
-"""
+"""Detects rare situations in events, messages and replies, without affecting the run."""
 
 from __future__ import annotations
 
@@ -72,13 +69,7 @@ _OUTCOMES = {EXPIRED: "session-expired", AHEAD: "session-full", FULL: "session-f
 
 
 class Coverage:
-    """Observes the hosts of one cluster.
-
-    Args:
-        hosts: all hosts.
-        found: counts the situations.
-        timeout_ms: the election timeout.
-    """
+    """Observes the hosts of one cluster and counts the situations that they reach in `found`."""
 
     def __init__(self, hosts: Sequence[Host], found: Situations, timeout_ms: int) -> None:
         self._hosts = hosts
@@ -87,16 +78,14 @@ class Coverage:
         self._leaders: dict[int, str] = {}  # by term
         self._candidates: dict[int, set[str]] = {}  # by term
         self._died_quiet: dict[int, Host] = {}  # quiescent leaders that crashed, by term
-        self._started: dict[str, tuple[int, str | None, int]] = {}  # term, vote and time at the start of each node
-        self._refused: dict[str, tuple[int, int]] = {}  # term and time at which each member's leader first refused it
+        self._started: dict[str, tuple[int, str | None, int]] = {}  # term, vote and time at each node's last start
+        self._refused: dict[str, tuple[int, int]] = {}  # by follower: term and time of the first refused connection
         self._committed = 0
         self._commands: set[bytes] = set()  # session and sequence number of every committed command
         self._joint_term = 0  # term of the last joint configuration that was committed
         self._promoting: set[str] = set()  # leaders whose new voters have caught up
-        self._removed: dict[str, bool] = {}  # by leader in a transfer: whether it is being removed
-        self._offers: dict[
-            tuple[str, str], int
-        ] = {}  # by leader and follower: index of the snapshot that is being sent
+        self._removed: dict[str, bool] = {}  # by transferring leader: whether it is being removed
+        self._offers: dict[tuple[str, str], int] = {}  # (leader, follower) -> index of the snapshot in flight
         self._chunks: dict[str, int] = {}  # by follower: arrival of the last chunk
         self._by_event: dict[type[Event], Callable[[Host, Any], None]] = {
             CampaignBegun: self._campaign_begun,
@@ -125,26 +114,23 @@ class Coverage:
     # Observed events
 
     def observe(self, host: Host, event: Event) -> None:
-        """Look at an event of a node."""
         look = self._by_event.get(type(event))
         if look is not None:
             look(host, event)
 
     def received(self, host: Host, message: Message) -> None:
-        """Look at a message that is put in a node's mailbox."""
         look = self._by_message.get(type(message))
         if look is not None:
             look(host, message)
 
     def started(self, host: Host) -> None:
-        """Look at a node that was just started."""
         node = host.node
         self._started[host.id] = (node.term, node.vote, node.now)
         if node.log.base_index == node.log.last_index > 0:
             self._reach("restart-from-snapshot-alone")
 
     def crashed(self, host: Host) -> None:
-        """Look at a node that is about to crash."""
+        """Call this just before the node crashes."""
         leading = host.node.leading
         if leading is not None and leading.deadline is not None and self._is_quiet(leading.deadline, host):
             self._died_quiet[host.node.term] = host
@@ -154,7 +140,7 @@ class Coverage:
             self._reach("crash-behind-overtaken")
 
     def told_down(self, host: Host, member: str) -> None:
-        """Look at the report that a member refuses connections."""
+        """Observe a report that `member` refuses connections."""
         if any(other.id == member and other.actor is not None for other in self._hosts):
             self._reach("live-leader-reported-down")
         elif self._refused.get(host.id, (0, 0))[0] != host.node.term:
@@ -164,7 +150,6 @@ class Coverage:
         return deadline - host.node.now > self._timeout_ms
 
     def asked_to_read(self, host: Host, consistency: str) -> None:
-        """Look at a request to read."""
         leading = host.node.leading
         if consistency != LEASE or leading is None or not leading.has_committed:
             return
@@ -176,7 +161,6 @@ class Coverage:
             self._reach("lease-at-its-end")
 
     def answered(self, error: Exception | None, result: object) -> None:
-        """Look at the answer to a request."""
         if error is None:
             name = _OUTCOMES.get(result.outcome) if isinstance(result, Reply) else None
             if isinstance(result, Reply) and result.value == NOT_KEPT:
@@ -245,7 +229,7 @@ class Coverage:
             self._promised(host)
 
     def _promised(self, host: Host) -> None:
-        """Look at a vote refused because of a lease promise; before any new promise, it is the one from the start."""
+        """Count a vote refused because of the lease promise that a node assumes when it restarts."""
         node = host.node
         _, _, started_ms = self._started[host.id]
         if node.eligibility.promised_until_ms == started_ms + node.config.lease_promise_ms:
@@ -307,7 +291,7 @@ class Coverage:
                 self._reach("witness-decided-commit")
 
     def _truncated(self, host: Host, event: Truncated) -> None:
-        disk = host.disk  # still holds the truncated entries, as far as they were written
+        disk = host.disk  # still holds those truncated entries that were written
         lost = disk.entries[event.first - 1 - disk.base[0] :]
         if not lost:
             return

@@ -2,9 +2,9 @@
 
 This includes the disks of nodes that are down, because they may come back.
 
-If entries are synced at intervals, power loss may take acknowledged entries (contract D6). A committed entry may then
-be lost, but only if a leader without it needs the votes of members that lost it in this way. `CommittedLost` reports
-this, and `aftermath.py` checks the rest of the run.
+With interval syncing, a power loss may drop acknowledged entries (contract D6). A committed entry may then be lost, but
+only if a leader without it needed the votes of members that lost it this way. `CommittedLost` reports this, and
+`aftermath.py` checks the rest of the run.
 """
 
 from __future__ import annotations
@@ -42,20 +42,14 @@ class Election:
     chain: Sequence[int]
 
     def has(self, index: int, committed: Sequence[int]) -> bool:
-        """Whether the leader's log has this committed entry."""
         return index < len(self.chain) and self.chain[index] == committed[index]
 
 
 class Durability:
-    """Follows the content of every disk in a cluster.
+    """Tracks the contents of every disk in a cluster.
 
-    Args:
-        chains: identifies log prefixes.
-        committed: chains of the committed prefixes, starting with index 0; the list grows.
-        memberships: the members at each committed index; it grows.
-        states: the checker's records, by host.
-        hosts: hosts that were ever started; the mapping grows.
-        inherited: number of entries from another cluster, whose members do not take part in this one (contract M9).
+    The collections passed in are the checker's own, and grow during the run. `inherited` is the number of entries taken
+    over from another cluster, whose members play no part in this one (contract M9).
     """
 
     def __init__(
@@ -78,12 +72,9 @@ class Durability:
     # Leaders
 
     def elected(self, host: Host, election: Election, committed_in: Sequence[int]) -> None:
-        """Check that a new leader has everything that was committed in earlier terms (contract S4).
+        """Check that a new leader has everything committed in earlier terms (contract S4).
 
-        Args:
-            host: the leader.
-            election: its election.
-            committed_in: the term of the first leader that committed each index.
+        `committed_in` holds, for each index, the term of the first leader that committed it.
         """
         term = host.node.term
         self._elections[term] = election
@@ -95,7 +86,7 @@ class Durability:
             raise self._missing(election, self._committed[index], message)
 
     def committed_in(self, term: int, index: int, chain: Sequence[int]) -> None:
-        """Check that the leaders of later terms have the entry of a chain that is committed only now (contract S4)."""
+        """Check that leaders already elected in later terms have an entry that only now commits (contract S4)."""
         for later in sorted(self._elections):
             election = self._elections[later]
             if later > term and not election.has(index, chain):
@@ -103,16 +94,17 @@ class Durability:
                 raise self._missing(election, chain[index], message)
 
     def _missing(self, election: Election, prefix: int, message: str) -> InvariantError:
-        """Return the error for a leader that lacks a committed prefix, depending on what power loss explains."""
+        """Return the error for a leader that lacks a committed prefix: `CommittedLost` if power loss explains it."""
         trusty = [voter for voter in election.votes if prefix not in self._states[voter].lost_power]
         if any(is_quorum(trusty, halves) for halves in election.in_force):
             return InvariantError("S4", message)
         return CommittedLost(message)
 
     def check_somebody_may_lead(self) -> None:
-        """Raise `CommittedLost` if no leader is possible because of entries that power loss took.
+        """Raise `CommittedLost` if power loss has left no electable member.
 
-        Every full voter may lack a committed entry, or one that a witness has acknowledged and needs in a leader.
+        That happens when every full voter lacks a committed entry, or an entry that a witness holds and therefore
+        requires of a candidate.
         """
         index = len(self._committed) - 1
         membership = self._memberships.newest
@@ -130,7 +122,7 @@ class Durability:
     # Disks
 
     def began(self, host: Host, known: MembershipHistory | None) -> None:
-        """Record the disk of a node at its first start, with the members known to it, if any."""
+        """Record a node's disk at its first start, with the membership that it knows, if any."""
         state, disk = self._states[host.id], host.disk
         state.disk_term = disk.term
         state.disk_vote = disk.vote
@@ -154,7 +146,7 @@ class Durability:
             state.disk_vote = write.vote
         last = len(state.disk_chain) - 1
         if write.term is not None or write.cluster:
-            state.synced_index = last  # a ballot is synced together with everything written before it
+            state.synced_index = last  # syncing the hard state also syncs all earlier writes
         if write.entries:
             self._follow_disk(host, state, write)
             if write.entries[0].index <= last or any(entry.kind == CONFIGURATION for entry in write.entries):
@@ -196,13 +188,13 @@ class Durability:
             state.disk_memberships.append(entry)
 
     def _check_lost(self, first: int, lost: list[int]) -> None:
-        """Check entries that a disk no longer has: no leader may be elected without a committed one."""
+        """Check entries that a disk has dropped: no leader may be electable without a committed one."""
         committed = self._committed[first : first + len(lost)]
         if committed and lost[: len(committed)] == committed:
             self._check_nobody_is_elected_without(len(self._committed) - 1)
 
     def cut(self, host: Host, index: int) -> None:
-        """Check a power loss that left only the entries up to an index on a disk."""
+        """Check a power loss that cut a disk's log back to `index`."""
         state = self._states[host.id]
         if host.disk.policy is ALWAYS:
             raise InvariantError("D1", f"entry {index + 1} of {host.id} was not on the disk and is lost with the power")
@@ -216,7 +208,7 @@ class Durability:
         self._check_lost(index + 1, taken)
 
     def lost(self, host: Host, known: MembershipHistory | None) -> None:
-        """Record the replacement of a disk; the node starts again with the members known to it, if any."""
+        """Record that a disk was replaced; the node restarts with the membership that it knows, if any."""
         state = self._states[host.id]
         state.lost_chain = state.disk_chain
         state.disk_chain = [0]
@@ -226,10 +218,10 @@ class Durability:
         state.disk_memberships = known
 
     def check_committed(self, host: Host, index: int, in_force: Sequence[Halves]) -> None:
-        """Check a leader that has just committed: a quorum must have stored the entry durably.
+        """Check that a quorum has durably stored the entry that a leader just committed.
 
-        Each half needs a full voter among them; in_force are the quorum systems that the leader may have used. Members
-        that have lost the entry since, with their disk or in a power loss, count: their acknowledgement was true.
+        `in_force` are the quorum systems that the leader may have used; each voter set needs a full voter among the
+        holders. Members that have since lost the entry count, because their acknowledgement was true when sent.
         """
         membership = self._states[host.id].memberships.newest
         holders = [
@@ -254,7 +246,7 @@ class Durability:
         return self._committed[index] in self._states[id].lost_power
 
     def _check_nobody_is_elected_without(self, index: int) -> None:
-        """Check that every possible leader has this entry, unless it needs votes of members that lost it with power."""
+        """Check that every electable member has this entry, unless it needs voters that lost it in a power loss."""
         ends = {id: host.disk.end for id, host in self._hosts.items()}
         for id, host in self._hosts.items():
             known = self._states[id].disk_memberships
@@ -280,7 +272,7 @@ class Durability:
                 )
 
     def _would_count(self, configuration: Membership, voter: Host) -> bool:
-        """Whether a candidate can get and count a vote. Empty disks may found a second cluster (assumption 3)."""
+        """Whether a candidate would count this vote. Wiped disks may bootstrap a second cluster (assumption 3)."""
         if not configuration.cluster and self._states[voter.id].lost_chain:
             return False
         return configuration.counts(voter.id, voter.disk.incarnation)

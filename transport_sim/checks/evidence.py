@@ -43,8 +43,8 @@ class _Term:
     """What a leader has sent and received in its term. Times are true times in microseconds."""
 
     rounds: dict[int, int] = field(default_factory=dict)  # when each round of heartbeats was sent
-    echoed: dict[str, int] = field(default_factory=dict)  # when the newest round that a member echoed was sent
-    promised: dict[str, int] = field(default_factory=dict)  # until when a member elects nobody else
+    echoed: dict[str, int] = field(default_factory=dict)  # send time of the last round each member answered
+    promised: dict[str, int] = field(default_factory=dict)  # when each member's lease promise expires
     acknowledged: dict[str, int] = field(default_factory=dict)  # the highest index, by member
     acknowledged_by: dict[tuple[str, int], int] = field(default_factory=dict)  # by member and incarnation
     timeout_now_us: int = FOREVER
@@ -56,16 +56,16 @@ class _Run:
     def __init__(self, host: Host) -> None:
         node = host.node
         self.terms: defaultdict[int, _Term] = defaultdict(_Term)
-        self.leaders: set[tuple[str, int]] = set()  # who has spoken to it as a leader, and in which term
-        self.candidates: dict[tuple[str, int], tuple[int, int]] = {}  # the end of each one's log
+        self.leaders: set[tuple[str, int]] = set()  # the (leader, term) pairs that it has heard from
+        self.candidates: dict[tuple[str, int], tuple[int, int]] = {}  # (candidate, term) -> end of its log
         self.may_commit = node.log.commit_index
-        self.confirmed_us = NEVER  # a quorum has confirmed the reads that arrived until then
-        self.leased_us = NEVER  # a lease has covered the reads that arrived until then
+        self.confirmed_us = NEVER  # a quorum has confirmed the reads that arrived up to this time
+        self.leased_us = NEVER  # a lease covered the reads that arrived up to this time
         self.open_reads = 0
-        # In the current turn:
+        # In the current batch:
         self.acknowledgers: list[str] = []
         self.got_entries = False
-        # At the end of the previous turn:
+        # At the end of the previous batch:
         self.led: int | None = None
         self.configuration = node.configuration
         self.ballot = (node.term, node.vote)
@@ -75,13 +75,7 @@ class _Run:
 
 
 class Evidence:
-    """Follows the messages of a cluster; raises `InvariantError` at a step that they do not justify.
-
-    Args:
-        now_us: returns the true time.
-        hosts: all hosts; the list may grow.
-        memberships: the members at each committed index.
-    """
+    """Tracks a cluster's messages, and raises `InvariantError` at a step that they do not justify."""
 
     def __init__(self, now_us: Callable[[], int], hosts: Sequence[Host], memberships: MembershipHistory) -> None:
         self._now_us = now_us
@@ -100,13 +94,11 @@ class Evidence:
         }
 
     def started(self, host: Host) -> None:
-        """Forget what an earlier run of the node knew."""
         self._runs[host.id] = _Run(host)
 
     # Messages
 
     def sent(self, host: Host, receiver: str, message: Message) -> None:
-        """Record a message that a node sends."""
         run = self._runs[host.id]
         if type(message) is Heartbeat:
             run.terms[message.term].rounds.setdefault(message.round, self._now_us())
@@ -123,7 +115,6 @@ class Evidence:
             term.timeout_now_us = min(term.timeout_now_us, self._now_us())
 
     def delivered(self, host: Host, message: Message) -> None:
-        """Record a message that was put in a node's mailbox."""
         record = self._on_delivery.get(type(message))
         if record is not None:
             record(self._runs[host.id], message)
@@ -165,14 +156,14 @@ class Evidence:
     # Reads
 
     def read(self, host: Host, consistency: str, reply: Reply) -> Reply:
-        """Return a callback that checks the answer to a read against the echoes received so far (L1, L2)."""
+        """Wrap `reply` to check that heartbeat responses or a lease justify serving the read (L1, L2)."""
         run = self._runs[host.id]
         run.open_reads += 1
         arrived_us = self._now_us()
 
         def answered(error: Exception | None, result: object) -> None:
             run.open_reads -= 1
-            reply(error, result)  # first, because a stale result says more than a missing proof
+            reply(error, result)  # first, because a stale result is a better diagnosis than a missing proof
             if error is not None:
                 return
             self._count_echoes(host, run)
@@ -191,10 +182,9 @@ class Evidence:
             run.confirmed_us = max(run.confirmed_us, min(now_us, _reached(host, run, term.echoed)))
             run.leased_us = max(run.leased_us, min(now_us, _reached(host, run, term.promised), term.timeout_now_us))
 
-    # Turns
+    # Batches
 
     def turn_ended(self, host: Host) -> None:
-        """Check what a node has concluded in its turn."""
         run = self._runs[host.id]
         node = host.node
         log_end = (node.log.last_term, node.log.last_index)
@@ -217,7 +207,7 @@ class Evidence:
         run.installing = node.snapshots.installing
 
     def _check_snapshot(self, host: Host, run: _Run) -> None:
-        """A snapshot has the configuration as of its last entry, even if nobody ever installs it (N4)."""
+        """A snapshot must carry the configuration as of its last entry, even if it is never installed (N4)."""
         snapshot = run.snapshot = host.node.snapshots.newest
         assert snapshot is not None
         membership = self._memberships.at(snapshot.index)
@@ -262,7 +252,7 @@ def _check_vote(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
     """A vote goes only to a candidate whose log is up to date (paper section 5.4.1)."""
     node = host.node
     run.ballot = (node.term, node.vote)
-    if node.vote is None or run.got_entries:  # then it is unknown which log the node compared
+    if node.vote is None or run.got_entries:  # we cannot tell which log the node compared
         return
     theirs = run.candidates.get((node.vote, node.term))
     if theirs is not None and theirs < min(run.log_end, log_end):
@@ -272,7 +262,7 @@ def _check_vote(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
 
 
 def _check_installation(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
-    """An installation deletes the log, so the log must not hold or gain entries that a leader may count (N3)."""
+    """Installing a snapshot deletes the log, so it must not hold or gain entries that a leader may count (N3)."""
     snapshot = host.node.snapshots.installing
     assert snapshot is not None
     if snapshot is run.installing and log_end != run.log_end:
@@ -282,13 +272,13 @@ def _check_installation(host: Host, run: _Run, log_end: tuple[int, int]) -> None
 
 
 def _terms_led(host: Host, run: _Run) -> list[_Term]:
-    """Return the terms that a node has led at some time in this turn."""
+    """Return the terms that a node led at any point in this batch."""
     leads = None if host.node.leading is None else host.node.term
     return [run.terms[term] for term in {run.led, leads} if term is not None]
 
 
 def _reached(host: Host, run: _Run, values: Mapping[str, int]) -> int:
-    """Return the highest value that a quorum has reached, in a configuration of this turn. The leader has them all."""
+    """Return the highest value that a quorum reached in any configuration of this batch; the leader always counts."""
 
     def by_majority(half: Sequence[str]) -> int:
         ranked = sorted(FOREVER if voter == host.id else values.get(voter, NEVER) for voter in half)

@@ -8,9 +8,9 @@ from transport_sim.world.host import Host
 
 
 def check_campaign_slot(host: Host, down: str) -> None:
-    """Check that a follower which cuts its election timeout short leaves time to each member that precedes it.
+    """Check that a follower that shortens its election timeout leaves a slot for each member ranked before it.
 
-    The planned time is checked, not the outcome: lost messages and drifting clocks may spoil any single election.
+    This checks the planned time, not the outcome: lost messages and clock drift may spoil any single election.
     """
     node = host.node
     role = node.role

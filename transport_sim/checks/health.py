@@ -38,16 +38,14 @@ class Follower:
 
 
 class Reign:
-    """The leadership of one node in one term.
+    """One node's leadership in one term.
 
     Attributes:
-        term: the term.
         round: the last observed round of heartbeats.
         last_index: the end of the leader's log at that time.
-        configuration: the current one at that time.
-        followers: by id.
-        answers: answers that have arrived and are not yet handled.
-        answered: the followers whose answers the leader takes in this turn.
+        configuration: the configuration at that time.
+        answers: responses received but not yet handled.
+        answered: the followers whose responses the leader handles in this batch.
     """
 
     def __init__(self, term: int) -> None:
@@ -61,12 +59,10 @@ class Reign:
 
 
 class Health:
-    """Checks the follower health that leaders report; raises `InvariantError` if it is wrong.
+    """Raises `InvariantError` if a leader misreports the health of a follower.
 
-    Args:
-        hosts: all hosts; the list may grow.
-        timeout_ms: the election timeout: a follower without progress for that long is stuck.
-        longest_pause_ms: the longest silence of a quiescent leader.
+    A follower is stuck after `timeout_ms` without progress. `longest_pause_ms` is the longest interval between a
+    quiescent leader's heartbeats.
     """
 
     def __init__(self, hosts: Sequence[Host], timeout_ms: int, longest_pause_ms: int) -> None:
@@ -76,7 +72,6 @@ class Health:
         self._reigns: dict[str, Reign] = {}  # by leader
 
     def answers(self, host: Host, message: AppendAccepted | SnapshotReceived) -> None:
-        """Record a follower's answer that was put in a leader's mailbox."""
         reign = self._reigns.get(host.id)
         if reign is not None and message.term == reign.term:
             reign.answers.append(message)
@@ -95,7 +90,7 @@ class Health:
         if progress.has_lost:
             return  # its acknowledgements are counted with a delay
         if event.follower in reign.answered and progress.advanced_ms == host.node.now:
-            return  # the leader reported it, and then took its answer in the same turn
+            return  # the leader reported it, then handled its response in the same batch
         if event.stuck and since_ms is not None and host.node.now - since_ms < self._timeout_ms:
             raise InvariantError(
                 "R8",
@@ -103,7 +98,6 @@ class Health:
             )
 
     def turn_ended(self, host: Host) -> None:
-        """Check a leader at the end of its turn."""
         node = host.node
         leading = node.leading
         if leading is None:
@@ -125,8 +119,7 @@ class Health:
             return
         reign.round = leading.round
         for id in node.configuration.members:
-            # Witnesses receive entries only when the leader needs them; members that lost entries are reported for
-            # that.
+            # Witnesses get entries only on demand, and members that lost entries are reported separately.
             if id != host.id and id not in node.configuration.witnesses and not leading.progress[id].has_lost:
                 self._check(host, reign, id)
         reign.last_index = node.log.last_index
@@ -138,7 +131,7 @@ class Health:
         for answer in reign.answers:
             reign.answered.add(answer.sender)
             if answer.sender not in members or bound.get(answer.sender, answer.incarnation) != answer.incarnation:
-                continue  # possibly a late answer of a removed member that may be added again
+                continue  # may be a late response from a removed member that is later added again
             follower = reign.followers.setdefault(answer.sender, Follower(now_ms))
             if isinstance(answer, SnapshotReceived):
                 follower.advanced_ms = now_ms
@@ -163,6 +156,5 @@ class Health:
         follower.seen_index = follower.match_index
 
     def _installs(self, id: str) -> bool:
-        """Whether a node is installing a snapshot."""
         host = next(host for host in self._hosts if host.id == id)
         return host.actor is not None and host.node.snapshots.installing is not None

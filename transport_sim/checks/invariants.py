@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from transport_sim.world.host import Host
 
 _REQUESTS = (PreVoteRequest, VoteRequest, Append, Heartbeat, SnapshotChunk)
-_RECOUNT_EVERY = 16  # turns of a node between two recounts of its pending bytes, which take linear time
+_RECOUNT_EVERY = 16  # batches between recounts of a node's pending bytes, which take linear time
 
 
 class Checker:
@@ -59,16 +59,12 @@ class Checker:
 
     Args:
         sessions: decides which committed commands must reach the state machine.
-        heritage: the initial state of the cluster.
-        heartbeat_interval_ms: needed only if nodes are told that a process has ended.
+        heartbeat_interval_ms: needed only if nodes are notified that a process has exited.
 
     Attributes:
-        elections: number of leaders elected.
-        installs: number of snapshots installed.
-        committed: chains of the committed prefixes, starting with index 0.
-        memberships: the members at each committed index.
+        committed: chains of the committed prefixes, from index 0.
         commands: the commands that the state machine must have applied.
-        inherited: the entries with which the cluster started.
+        inherited: the entries that the cluster started with.
     """
 
     def __init__(
@@ -104,7 +100,7 @@ class Checker:
         self._votes: dict[tuple[str, int], str] = {}  # (voter, term) -> the candidate that got the vote
 
     def chain_of(self, host: Host) -> int:
-        """Return the chain of a node's whole log at the end of its last turn."""
+        """Return the chain of a node's whole log as of its last batch."""
         return self._states[host.id].chain[-1]
 
     def on_disk(self, host: Host) -> tuple[list[Entry], Membership | None]:
@@ -114,7 +110,6 @@ class Checker:
         return self._chains.entries(state.disk_chain[-1]), None if memberships is None else memberships.newest
 
     def entries_up_to(self, index: int) -> list[Entry]:
-        """Return the committed entries up to an index."""
         return self._chains.entries(self.committed[index])
 
     # Starts
@@ -160,7 +155,6 @@ class Checker:
     # Received messages
 
     def delivered(self, host: Host, message: Message) -> None:
-        """Record a message that was put in a node's mailbox."""
         state = self._states[host.id]
         if not isinstance(message, _REQUESTS) or not message.cluster or message.cluster != state.membership.cluster:
             state.refusable.add(message.sender)
@@ -168,7 +162,7 @@ class Checker:
             state.asked.add(message.campaign)
             return
         if isinstance(message, VoteRequest):
-            # One sent in a leadership transfer may override stickiness (contract L3).
+            # A request that is part of a leadership transfer overrides leader stickiness (contract L3).
             (state.other_terms if message.transfer else state.vote_terms).add(message.term)
             return
         if message.term > state.term and not (isinstance(message, PreVoteReply) and message.granted):
@@ -184,14 +178,13 @@ class Checker:
             state.echoes[message.sender] = max(host.now_ms, host.node.now)
 
     def told_down(self, host: Host, member: str) -> None:
-        """Record that a node is told that the process of a member has ended (contract E13)."""
+        """Record that a node was notified that `member`'s process exited, which shortens stickiness (contract E13)."""
         state = self._states[host.id]
         state.down, state.down_spoke = member, False
 
-    # Turns
+    # Batches
 
     def turn_ended(self, host: Host) -> None:
-        """Check everything that may have changed in a node's turn."""
         node = host.node
         state = self._states[host.id]
         node.check()
@@ -222,7 +215,7 @@ class Checker:
             self._check_pending(host, state)
 
     def stopped(self, host: Host) -> None:
-        """Check a node that stopped within a turn: it may have committed entries, and told its followers."""
+        """Check a node that stopped mid-batch: it may have committed entries and notified its followers."""
         if host.node.log.commit_index >= len(self.committed):
             self._follow_turn(host, self._states[host.id])
 
@@ -235,7 +228,7 @@ class Checker:
             self._check_term(host, state)
         leads = node.term if isinstance(node.role, Leader) else None
         if state.leads is not None and leads != state.leads:
-            state.chain = list(state.chain)  # the old list remains that of the leader of its term
+            state.chain = list(state.chain)  # the old list stays on record as that term's leader log
         if log.base_index != state.base_index:
             self._check_base(host, state)
         length = len(state.entries)
@@ -245,7 +238,7 @@ class Checker:
             if isinstance(state.role, Follower) and not isinstance(node.role, Follower):
                 check_may_campaign(host, state, self.memberships)
             state.role = node.role
-        led = state.leads  # a leader that steps down may have committed entries in the same turn
+        led = state.leads  # a leader that steps down may have committed entries in the same batch
         if leads != led:
             state.leads = leads
             if leads is not None:
@@ -298,14 +291,14 @@ class Checker:
         return host.node.now - state.heard_ms < patience_ms
 
     def _check_pending(self, host: Host, state: CheckerState) -> None:
-        """Check the bytes that count against the limit: entries not committed, or not on the node's own disk."""
+        """Check the bytes that count against the limit: entries that are uncommitted, or not yet on the local disk."""
         log = host.node.log
         pending = sum(entry.size_bytes for entry in state.entries[log.appliable_index :] if entry is not None)
         if log.pending_bytes != pending:
             raise InvariantError("R7", f"{host.id} counts {log.pending_bytes} pending bytes, but has {pending}")
 
     def _check_base(self, host: Host, state: CheckerState) -> None:
-        """Check a log whose beginning was dropped: after a snapshot of applied entries, or by an installed snapshot."""
+        """Check a log whose prefix was dropped, by compaction or by installing a snapshot."""
         node = host.node
         base = node.log.base_index
         state.base_index = base
@@ -335,8 +328,7 @@ class Checker:
                 raise InvariantError("S2", f"leader {host.id} of term {state.leads} changed its entry {same + 1}")
             if same < state.commit_index:
                 raise InvariantError("R1", f"{host.id} truncates entry {same + 1} below its commit index")
-            # Appends of two leaders in one turn may replace an entry and restore it, so this is checked within a term
-            # only.
+            # Appends from two leaders in one batch may replace an entry and restore it, so check only within a term.
             if same_term and (log.last_index == same or log.entry(same + 1) == state.entries[same]):
                 raise InvariantError("R1", f"{host.id} truncates entry {same + 1} without a conflict")
             del state.entries[same:]
@@ -395,7 +387,7 @@ class Checker:
         if index < len(self.committed) and state.chain[index] == self.committed[index]:
             return
         if led is not None and log.term_at(index) == led:
-            # First, because a later leader that power loss left without the entry explains all that may be found below.
+            # Check this first: a later leader that lost the entry in a power loss explains every failure below.
             self._durability.committed_in(led, index, state.chain)
         if index < len(self.committed):
             raise InvariantError("S5", f"{host.id} commits entry {index}, which differs from the one committed before")
@@ -436,24 +428,20 @@ class Checker:
     # Disks
 
     def disk_changed(self, host: Host, write: Write) -> None:
-        """Check a write that took effect on a node's disk."""
         self._durability.changed(host, write)
 
     def disk_cut(self, host: Host, index: int) -> None:
-        """Check a power loss that left only the entries up to an index on a node's disk."""
         self._durability.cut(host, index)
 
     def disk_lost(self, host: Host) -> None:
-        """Record the replacement of a node's disk; the node no longer knows its votes."""
+        """Record that a node's disk was replaced, so that it has forgotten its votes."""
         self._durability.lost(host, self._known_at_first(host))
         self._votes = {key: vote for key, vote in self._votes.items() if key[0] != host.id}
 
     def check_somebody_may_lead(self) -> None:
-        """See `Durability.check_somebody_may_lead`."""
         self._durability.check_somebody_may_lead()
 
     def configurations(self) -> list[Membership]:
-        """See `Durability.configurations`."""
         return self._durability.configurations()
 
     # Sent messages
@@ -484,7 +472,7 @@ class Checker:
             ):
                 raise InvariantError("R2", f"{host.id} acknowledges entry {index}, which differs from its leader's")
         elif isinstance(message, HeartbeatEcho):
-            # Checked at the end of the turn, because entries may still be committed in it.
+            # Checked at the end of the batch, which may still commit entries.
             state.reported.append((message.commit, state.disk_chain[message.commit : message.commit + 1]))
         elif isinstance(message, PreVoteReply) and message.granted and message.campaign in state.asked:
             self._check_stickiness(host, state, receiver)

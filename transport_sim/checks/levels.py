@@ -1,4 +1,4 @@
-"""The promise about feature levels (contract M10), checked after every event."""
+"""Checks feature levels after every event (contract M10)."""
 
 from __future__ import annotations
 
@@ -17,11 +17,7 @@ if TYPE_CHECKING:
 
 
 class Levels:
-    """Checks the feature levels of a cluster; `turn_ended` raises `InvariantError` if the promise is broken.
-
-    Args:
-        hosts: all hosts; the list may be filled later.
-    """
+    """Raises `InvariantError` if a feature level decreases, or is used before it is committed and supported."""
 
     def __init__(self, hosts: Sequence[Host]) -> None:
         self._hosts = hosts
@@ -30,7 +26,6 @@ class Levels:
         self._highest = BASE_LEVEL  # the highest of these
 
     def turn_ended(self, host: Host) -> None:
-        """Check a node at the end of its turn."""
         node = host.node
         log = node.log
         newest = log.configurations.newest
@@ -59,7 +54,7 @@ class Levels:
         self._seen[host.id] = (node, in_force, newest)
 
     def stopped(self, host: Host, level: int) -> None:
-        """Check a node that stopped because it received too high a level: nothing of that level may be on its disk."""
+        """Check that a node that stopped at an unsupported level has stored nothing of that level."""
         stored = [
             Membership.read(entry.data).feature_level for entry in host.disk.entries if entry.kind == CONFIGURATION
         ]

@@ -1,7 +1,7 @@
 """Checks that the cluster makes progress while faults last (contract P1, P2).
 
-As long as no machine, link or disk changes, the members that are able to work must make progress, whatever is wrong
-with the others. The checker looks several times per election timeout.
+As long as no machine, link or disk changes state, a healthy quorum must make progress, whatever is wrong with the other
+members. The checker samples the cluster several times per election timeout.
 """
 
 from __future__ import annotations
@@ -28,19 +28,7 @@ LOOKS = 4  # per election timeout
 
 
 class Liveness:
-    """Checks whether a cluster makes progress.
-
-    Args:
-        scheduler: virtual time.
-        network: the network between the members.
-        hosts: all hosts; the list may be filled later.
-        checker: knows what is committed, and who was elected.
-        config: the config of every node.
-        situations: counts the situations in which the promises were tested.
-
-    Attributes:
-        due_us: time of the next look.
-    """
+    """Checks that a cluster makes progress. The caller runs `look` when `due_us` is reached."""
 
     def __init__(
         self,
@@ -66,18 +54,14 @@ class Liveness:
         self._since_us = 0  # when the conditions last changed
         self._advanced_us = 0  # when there was last progress, or nothing to do
         self._committed = 0
-        self._applied = 0  # by leaders that are not among the able members
+        self._applied = 0  # applied index of a leader outside the healthy quorum
         self._elections = 0
         self._leader: Host | None = None
-        self._periods = 0  # how many periods have passed without a change, at most 2
+        self._periods = 0  # periods without a change, at most 2
         self._reached: dict[str, tuple[int, int, int, int]] = {}
 
     def look(self) -> None:
-        """Check the progress since the last look.
-
-        Raises:
-            InvariantError: there is no progress, or one election follows another.
-        """
+        """Raise `InvariantError` if the cluster has stalled, or keeps holding elections."""
         now_us = self._scheduler.now_us
         self.due_us = now_us + self._pause_us
         state = self._conditions.state()
@@ -108,7 +92,6 @@ class Liveness:
         self._reached.clear()
 
     def _patience_us(self) -> int:
-        """Return the time limit for progress."""
         config = self._config
         timeout_us = max(host.lasts_us(config.election_timeout_ms) for host in self._able)
         slowest_us = max(host.disk.delays.slowest_us for host in self._able)
@@ -116,7 +99,7 @@ class Liveness:
         return STEPS * (timeout_us + slowest_us) + quiet_us
 
     def _leading(self) -> Host | None:
-        """Return the leader that the able members follow in their highest term, or None."""
+        """Return the leader that the healthy members follow in their highest term, or None."""
         term = max([host.node.term for host in self._able], default=0)
         followed = [host.node.role.leader for host in self._able if host.node.term == term]
         for host in self._hosts:
@@ -125,7 +108,7 @@ class Liveness:
         return None
 
     def _count(self) -> None:
-        """Count the situations in which the promises were tested in the period that ends."""
+        """Count the situations covered by the period that just ended."""
         if self._periods > 1:
             self._situations.reach("settled-for-long")
             return
@@ -138,17 +121,17 @@ class Liveness:
         if not is_quorum([id for id in ids if id not in configuration.witnesses], halves_of(configuration)):
             self._situations.reach("able-by-witness")
 
-    # P1
+    # P1: progress
 
     def _gets_on(self) -> bool:
-        """Whether there was progress since the last look, or nothing is left to do."""
+        """Whether there was progress since the last sample, or nothing is left to do."""
         committed, self._committed = self._committed, len(self._checker.committed)
         leader = self._leading()
         if leader is None:
             return self._committed > committed
         log = leader.node.log
         if leader not in self._able:
-            # A leader can commit by the disks of others, but clients get no answer before its own disk has the entry.
+            # A leader can commit on its followers' disks, but replies only once its own disk has the entry.
             applied, self._applied = self._applied, max(self._applied, log.applied_index)
             is_done = log.applied_index == log.last_index and not leader.disk.space.is_full
             return is_done or self._applied > applied
@@ -158,9 +141,9 @@ class Liveness:
         return any(further)
 
     def _got_further(self, host: Host, leader: Host) -> bool:
-        """Whether a member durably has more than ever before in this term of what it needs first.
+        """Whether a member is closer to catching up than ever before in this term.
 
-        This is a snapshot, or the log up to the first entry of the term; entries behind that may be added for ever.
+        Only a snapshot and the log up to the term's first entry count, because later entries may keep coming forever.
         """
         role = leader.node.leading
         assert role is not None
@@ -172,7 +155,7 @@ class Liveness:
         self._reached[host.id] = max(before, reached)
         return reached > before
 
-    # P2
+    # P2: stable leadership
 
     def _look_at_elections(self, is_settled: bool) -> None:
         elections, self._elections = self._elections, self._checker.elections
@@ -188,7 +171,7 @@ class Liveness:
         ago = self._seconds(self._since_us)
         raise InvariantError("P2", f"{self._told()}: {who} was elected, although nothing has changed for {ago}")
 
-    # Messages
+    # Error messages
 
     def _told(self) -> str:
         slowest_us = max(host.disk.delays.slowest_us for host in self._able)
@@ -210,7 +193,7 @@ class Liveness:
 
 
 def _shared(disk: SimDisk, log: Log) -> int:
-    """Return the last entry up to which a disk matches a leader's log: as far as the terms are equal (contract S3)."""
+    """Return the last index at which a disk matches a leader's log. Equal terms imply equal prefixes (contract S3)."""
     low = max(disk.base[0], log.base_index)
     high = min(disk.end[1], log.last_index)
     if high < low:

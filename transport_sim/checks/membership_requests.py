@@ -1,4 +1,4 @@
-"""Checks that membership changes happen as requested, and as reported to those who requested them (contract M1, M2).
+"""Checks that membership changes happen as requested and as reported (contract M1, M2).
 
 Every committed change must have been requested, and the request must not have been refused. A change that is reported
 as done must be in the committed configuration at the reported index.
@@ -23,10 +23,9 @@ class MembershipRequest:
 
     Attributes:
         parts: the requested role of each member.
-        host: the node that was asked.
-        run: the number of its run.
-        since: index of the last committed configuration at the time of the request.
-        waits: whether there is no answer yet.
+        run: the host's start count when it was asked.
+        since: index of the last committed configuration at that time.
+        waits: whether the request is pending.
     """
 
     def __init__(self, changes: Sequence[Change], host: Host, since: int) -> None:
@@ -48,20 +47,15 @@ class MembershipRequest:
 
 
 class MembershipRequests:
-    """All requests that may still take effect; raises `InvariantError` if another change happens.
-
-    Args:
-        memberships: the members at each committed index; it grows.
-    """
+    """Tracks the requests that may still take effect; any other change raises `InvariantError`."""
 
     def __init__(self, memberships: MembershipHistory) -> None:
         self._memberships = memberships
         self._seen = memberships.newest
         self._open: list[MembershipRequest] = []
-        self._told: list[tuple[Host, Sequence[Change], MembershipRequest, int]] = []  # reported as done in this turn
+        self._told: list[tuple[Host, Sequence[Change], MembershipRequest, int]] = []  # successes in this batch
 
     def asked(self, host: Host, changes: Sequence[Change]) -> MembershipRequest:
-        """Record a request."""
         request = MembershipRequest(changes, host, self._memberships.newest_index)
         self._open.append(request)
         return request
@@ -69,7 +63,6 @@ class MembershipRequests:
     def answered(
         self, host: Host, changes: Sequence[Change], request: MembershipRequest, error: Exception | None, index: object
     ) -> None:
-        """Record the answer to a request."""
         request.waits = False
         if error is None:
             assert isinstance(index, int)
@@ -82,7 +75,7 @@ class MembershipRequests:
             raise InvariantError("M2", f"a change at {host.id} ends with {error!r}")
 
     def turn_ended(self) -> None:
-        """Check the changes that were committed or reported in a turn."""
+        """Check the changes that were committed or reported in this batch."""
         if self._memberships.newest is not self._seen:
             for membership in self._memberships.behind(self._seen):
                 self._check_asked_for(self._seen, membership)
@@ -90,7 +83,7 @@ class MembershipRequests:
         for host, changes, request, index in self._told:
             self._check_done(host, changes, index)
             if index > request.since and request in self._open:
-                # Earlier requests whose nodes have finished with them have taken effect by now, or never will.
+                # Earlier requests that are no longer pending have taken effect by now, or never will.
                 asked = self._open.index(request)
                 self._open = [one for one in self._open[:asked] if not one.is_over] + self._open[asked:]
         self._told.clear()

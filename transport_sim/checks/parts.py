@@ -1,4 +1,4 @@
-"""The contract's promises about members (M1 to M8, M17), checked against the checker's own decoding of the log."""
+"""Checks the membership promises (contract M1 to M8, M17) against the checker's own decoding of the log."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
 
 
 def in_force(state: CheckerState) -> list[Halves]:
-    """Return the quorum systems that were in force at any time during the turn: usually one."""
+    """Return the quorum systems in force at any point in this batch; usually there is one."""
     memberships = state.memberships
     if memberships.newest is state.membership:
         return [state.membership.halves]
@@ -61,7 +61,7 @@ def in_force(state: CheckerState) -> list[Halves]:
 
 
 def votes_for(host: Host, state: CheckerState) -> list[str]:
-    """Return the voters that elected a node, by the members that it knew before its own first entries (E2, M6)."""
+    """Return the voters that elected a node, under the configuration before its own first entry (E2, M6)."""
     log = host.node.log
     membership = state.memberships.at(log.last_at_most(log.last_index, host.node.term - 1))
     granted = [(voter, incarnation) for voter, term, incarnation in state.granted if term == host.node.term]
@@ -71,10 +71,10 @@ def votes_for(host: Host, state: CheckerState) -> list[str]:
 
 
 def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHistory) -> None:
-    """Check a campaign against the history of the cluster, not against the configurations that the node consults.
+    """Check a campaign against the cluster's history rather than the node's own view of the configuration.
 
-    The node's disk must hold commands (M8). This very disk must have been made a voter at some time (M4, M6), and the
-    node must not have seen that taken back for good (M5).
+    The node must not be a witness (M8). Its current disk must have been made a voter at some point (M4, M6), and the
+    node must not know of a committed demotion (M5).
     """
     if host.disk.is_witness:
         raise InvariantError("M8", f"{host.id} campaigns with the disk of a witness")
@@ -92,7 +92,7 @@ def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHis
 
 
 def check_finishes_removal(host: Host, state: CheckerState) -> None:
-    """Check that a restarted voter still campaigns if the last configuration in its log takes its vote (M5).
+    """Check that a restarted voter still campaigns if the last configuration in its log demotes it (M5).
 
     That entry may be in no other log, and then nobody else can be elected.
     """
@@ -104,7 +104,7 @@ def check_finishes_removal(host: Host, state: CheckerState) -> None:
 
 
 def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout_ms: int) -> None:
-    """Check that a leader has just heard a majority of the voters that its entry brings, and a full one (M17)."""
+    """Check that a leader recently heard from a majority of the new voter set, including a full voter (M17)."""
     before, after = state.memberships.at(index - 1), state.memberships.at(index)
     if after.voters == before.voters:
         return

@@ -15,12 +15,12 @@ Halves: TypeAlias = tuple[tuple[str, ...], ...]
 
 
 def halves_of(configuration: Configuration) -> Halves:
-    """Return the sets of voters; a quorum needs a majority of each."""
+    """Return the voter sets; a quorum needs a majority of each."""
     return (configuration.voters, configuration.outgoing) if configuration.outgoing else (configuration.voters,)
 
 
 def is_quorum(members: Collection[str], halves: Halves) -> bool:
-    """Whether these members are a majority of each half."""
+    """Whether these members are a majority of each voter set."""
     for half in halves:
         count = 0
         for voter in half:

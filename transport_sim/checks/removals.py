@@ -1,4 +1,4 @@
-"""The promise about removed members (contract M13), checked after every event: no member considers itself removed."""
+"""Checks that no current member believes it was removed (contract M13)."""
 
 from __future__ import annotations
 
@@ -13,17 +13,12 @@ if TYPE_CHECKING:
 
 
 class Removals:
-    """Checks nodes that consider themselves removed; `turn_ended` raises `InvariantError` if one is still a member.
-
-    Args:
-        checker: knows what is committed.
-    """
+    """Raises `InvariantError` if a node considers itself removed although every committed configuration has it."""
 
     def __init__(self, checker: Checker) -> None:
         self._checker = checker
 
     def turn_ended(self, host: Host) -> None:
-        """Check a node at the end of its turn."""
         node = host.node
         if not node.identity.removal.was_told or not node.identity.removal.is_known:
             return

@@ -1,7 +1,7 @@
-"""A simple model of client sessions (C1, C5): it decides which commands of a log reach the state machine.
+"""A reference model of client sessions (C1, C5), which decides which commands reach the state machine.
 
-It goes through all sessions for every entry. That is slow, but short enough to be compared with the contract. The
-checker compares every node's state machine with it.
+It scans all sessions for every entry: slow, but short enough to compare with the contract. The checker compares every
+node's state machine with it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class _Client:
         self.used_ms = used_ms
         self.lowest = 1
         self.applied: set[int] = set()  # sequence numbers from `lowest` on
-        self.kept: dict[int, int] = {}  # stored replies: the bytes that each counts, by sequence number
+        self.kept: dict[int, int] = {}  # sequence number -> bytes charged for its cached reply
 
     @property
     def kept_bytes(self) -> int:
@@ -38,14 +38,10 @@ class _Client:
 
 
 class SessionModel:
-    """Processes a committed log from the start.
+    """Replays a committed log from the start.
 
-    Args:
-        limits: the initial limits of the cluster.
-        machine: applies the same commands as the nodes; a list of commands if None.
-
-    Attributes:
-        applied: the commands that the state machine must have applied, in order.
+    `machine` must behave like the nodes' state machine; by default it only records commands. `applied` lists the
+    commands that the nodes must have applied, in order.
     """
 
     def __init__(self, limits: SessionLimits, machine: Machine | None = None) -> None:
@@ -58,7 +54,7 @@ class SessionModel:
         self._clients: dict[int, _Client] = {}
 
     def skip_numbers(self, count: int, floor: int) -> None:
-        """Let the machine skip numbers, if it assigns any: the cluster starts from a backup."""
+        """Make the machine skip numbers, if it issues any, as it does after a restore."""
         skip = getattr(self._machine, "skip_numbers", None)
         if skip is not None:
             skip(count, floor)
@@ -118,7 +114,7 @@ class SessionModel:
             self._make_room()
 
     def _make_room(self) -> None:
-        """Drop replies of sessions with over half of an equal share, idle longest first, until a quarter is free."""
+        """Evict replies of sessions above half their fair share, least recently used first, until 25% is free."""
         limits = self._limits
         if not self._is_agreed or self._kept_bytes <= limits.reply_bytes:
             return
@@ -137,7 +133,7 @@ class SessionModel:
         result = self._machine.apply(command)
         try:
             return len(self._machine.encode_result(result))
-        except result_codec.UnsupportedResult as problem:  # its text is stored instead
+        except result_codec.UnsupportedResult as problem:  # the error message is cached instead
             return len(str(problem))
 
     def _is_first(self, client: _Client, sequence: int) -> bool:

@@ -1,7 +1,7 @@
 """Rare situations that some runs must reach: a promise is tested only if the situation it covers occurs.
 
-An invariant says "never", a situation says "sometimes". Each is counted, and a series of runs in which one never occurs
-is not hard enough. `coverage.py` recognizes them.
+An invariant says "never", a situation says "sometimes". A series of runs that never reaches one of them is too easy.
+`coverage.py` detects them.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ SITUATIONS = {
     "wrong-incarnation": "a message from another incarnation was refused (M6)",
     "witness-decided-election": "an election needed the vote of a witness (M8)",
     "witness-decided-commit": "a commit needed the disk of a witness (M8)",
-    # Clusters made from another one
+    # Recovered and restored clusters
     "recovered-beside-old": "a cluster recovered from one member's disk worked while the old one was running (M9)",
     "restored-beside-old": "a cluster restored from a backup worked while the old one was running (M9)",
     "session-outlived-cluster": "a session of the old cluster continued in one made from it (C1)",
@@ -82,25 +82,17 @@ SITUATIONS = {
     "reply-dropped": "a command was repeated after its reply was dropped, because its session used too much (C5)",
     "session-full": "a command was refused because its session was full: too many commands or stored replies (C1)",
 }
-"""Every situation with its description, in the order of tables."""
+"""Every situation with its description, in the order that reports list them."""
 
 
 class Situations:
-    """Counts the situations that a run reaches.
-
-    Attributes:
-        reached: how often each situation occurred.
-    """
+    """Counts how often a run reaches each situation."""
 
     def __init__(self) -> None:
         self.reached: Counter[str] = Counter()
 
     def reach(self, name: str) -> None:
-        """Count a situation.
-
-        Raises:
-            ValueError: it is not in `SITUATIONS`.
-        """
+        """Count a situation; raise `ValueError` if it is not in `SITUATIONS`."""
         if name not in SITUATIONS:
             raise ValueError(f"unknown situation {name!r}: add it to SITUATIONS with a description")
         self.reached[name] += 1

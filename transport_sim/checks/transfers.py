@@ -15,13 +15,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Begun:
-    """A transfer in progress.
-
-    Attributes:
-        term: the term in which it began.
-        target: the successor.
-        until_ms: when it must be over, by the node's clock.
-    """
+    """A transfer in progress, which must end by `until_ms` on the node's clock."""
 
     term: int
     target: str
@@ -29,49 +23,37 @@ class Begun:
 
 
 class Transfers:
-    """Checks every leadership transfer; raises `InvariantError` if the reported result is wrong.
-
-    Args:
-        timeout_ms: the election timeout.
-    """
+    """Raises `InvariantError` if a transfer outlasts the election timeout or its result is misreported."""
 
     def __init__(self, timeout_ms: int) -> None:
         self._leaders: dict[int, str] = {}  # the leader of each term
         self._timeout_ms = timeout_ms
         self._begun: dict[str, Begun] = {}  # by node
-        self._ended: dict[str, tuple[Begun, TransferEnded]] = {}  # by node, in the current turn
-        self._told: dict[
-            str, tuple[object, Exception | None, object]
-        ] = {}  # likewise: the requested target and the answer
+        self._ended: dict[str, tuple[Begun, TransferEnded]] = {}  # by node, in the current batch
+        self._told: dict[str, tuple[object, Exception | None, object]] = {}  # target and reply, in the current batch
 
     def started(self, host: Host) -> None:
-        """Forget the transfers of an earlier run of the node."""
         self._begun.pop(host.id, None)
         self._ended.pop(host.id, None)
         self._told.pop(host.id, None)
 
     def won(self, host: Host, event: CampaignWon) -> None:
-        """Record the leader of a term."""
         self._leaders[event.term] = host.id
 
     def begun(self, host: Host, event: TransferBegun) -> None:
-        """Record the start of a transfer."""
         self._begun[host.id] = Begun(event.term, event.target, host.node.now + self._timeout_ms)
 
     def ended(self, host: Host, event: TransferEnded) -> None:
-        """Record the end of a transfer."""
         begun = self._begun.pop(host.id, None)
         if begun is None or begun.target != event.target:
             raise InvariantError("L3", f"{host.id} reports the end of a transfer that has not begun: {event!r}")
         self._ended[host.id] = (begun, event)
 
     def answered(self, host: Host, target: object, error: Exception | None, leader: object) -> None:
-        """Record the answer to a requested transfer."""
         if error is None or isinstance(error, TransferFailed):
             self._told[host.id] = (target, error, leader)
 
     def turn_ended(self, host: Host) -> None:
-        """Check the transfers that ended in a turn."""
         if host.id not in self._begun and host.id not in self._ended:
             if host.id in self._told:
                 self._check_told(host, None, *self._told.pop(host.id))
@@ -94,7 +76,7 @@ class Transfers:
         error: Exception | None,
         leader: object,
     ) -> None:
-        """Check that an answer matches the transfer that ended in this turn."""
+        """Check that a reply matches the transfer that ended in this batch."""
         if ended is None or ended[1].succeeded != (error is None):
             raise InvariantError("L3", f"{host.id} answers {error or leader!r}, but its transfer ended differently")
         if error is None and (leader != ended[0].target or target not in (None, leader)):

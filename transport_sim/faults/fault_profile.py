@@ -1,7 +1,7 @@
 """Fault profiles: how frequent and severe the faults of a run are.
 
-A run draws a climate, unless one is given, and then its own profile within it: latency and loss of the network, speed
-of the disks, time between faults, and the kinds of faults. Omitting some kinds at random finds more bugs than always
+A run picks a preset (a `Climate`), unless one is given, and draws its own profile from it: network latency and loss,
+disk speed, time between faults, and the kinds of faults. Omitting some kinds at random finds more bugs than always
 mixing all of them, because faults can mask each other (Groce et al., Swarm Testing, ISSTA 2012).
 """
 
@@ -32,28 +32,27 @@ LASTING = 0.3
 """Share of the runs with periods of constant conditions, among those without lease attacks."""
 
 THEMES = ("elections", "replication", "snapshots", "reads", "membership")
-"""The parts of the protocol whose races a run may aim at, see `targeted_faults.py`."""
+"""The parts of the protocol whose races a run may target, see `targeted_faults.py`."""
 
 RACING = 0.6
-"""Share of the runs that aim at races, among those without periods of constant conditions."""
+"""Share of the runs that target races, among those without periods of constant conditions."""
 
 
 @dataclass(frozen=True)
 class Climate:
-    """The range of fault profiles: a run draws one value of each tuple.
+    """A preset of fault profiles: a run draws one value from each tuple.
 
     Attributes:
         weight: how often it is drawn, relative to the others.
         usual_us, drop, duplicate, reorder, late_us: see `Weather`.
         disk_us, stall: see `DiskSpeed`.
         busy: see `World`.
-        pace_us: typical time between two faults; empty if there are none.
-        share: probability of each kind in `STRUCK`, 0 to 1.
+        pace_us: typical time between faults; empty for no faults.
+        share: probability that each kind in `STRUCK` is enabled.
         worst_moments: probability of a fault during an election.
         tearing: probability that a crash tears the pending write.
         rot: probability that a disk is corrupt after a restart.
-        past: probability that the disks start with logs from earlier terms (`initial_state.py`), where that is
-            possible.
+        past: probability that the disks start with logs from earlier terms (`initial_state.py`).
         usurper: probability of lease attacks.
     """
 
@@ -76,9 +75,8 @@ class Climate:
 
 
 CLIMATES = {
-    # No faults during the run, whose elections might hide a problem. It starts with any combination of logs and terms
-    # that
-    # Raft allows, and a member that cannot win the election then never will.
+    # No faults, because the elections they cause could hide a bug. The run starts from any combination of logs and
+    # terms that Raft allows, so a member that cannot win the first election never will.
     "calm": Climate(
         weight=12,
         usual_us=(200, 800, 3_000),
@@ -174,25 +172,22 @@ CLIMATES = {
         usurper=0.5,
     ),
 }
-"""All climates by name, from the mildest to the worst."""
+"""All presets by name, from the mildest to the worst."""
 
 
 @dataclass
 class FaultProfile:
-    """The faults of one run, drawn from its climate.
+    """The faults of one run, drawn from the preset named `climate`.
 
     Attributes:
-        climate: the name of the climate.
-        weather: quality of the network.
-        disk_speed: speed of every disk.
-        busy: see `World`.
-        struck: the kinds in `STRUCK` that occur.
-        pace_us: typical time between two faults, 0 if there are none.
-        worst_moments, tearing, rot: see `Climate`.
-        past: whether the disks start with logs from earlier terms, where that is possible.
-        usurper: whether there are lease attacks, where they are possible.
+        weather: network conditions.
+        struck: the kinds in `STRUCK` that are enabled.
+        pace_us: typical time between faults; 0 for no faults.
+        busy, worst_moments, tearing, rot: see `Climate`.
+        past: whether the disks start with logs from earlier terms, where possible.
+        usurper: whether there are lease attacks, where possible.
         lasting: whether there are periods of constant conditions, see `lasting.py`.
-        themes: the `THEMES` that the run aims at.
+        themes: the `THEMES` that the run targets.
     """
 
     climate: str
@@ -211,7 +206,7 @@ class FaultProfile:
 
 
 def draw_climate(rng: RandomSource) -> str:
-    """Draw the name of a climate according to the weights."""
+    """Draw the name of a preset, by weight."""
     at = rng.between(1, sum(climate.weight for climate in CLIMATES.values()))
     for name, climate in CLIMATES.items():
         at -= climate.weight
@@ -221,13 +216,10 @@ def draw_climate(rng: RandomSource) -> str:
 
 
 def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: bool = True) -> FaultProfile:
-    """Draw the fault profile of a run.
+    """Draw a run's fault profile from the preset `name`, using only the enabled `kinds`.
 
-    Args:
-        rng: source of the random decisions; each part of the profile has its own fork.
-        name: the name of the climate.
-        kinds: the kinds of faults that are enabled.
-        may_race: whether the run may aim at races of the protocol, which say nothing about a user's machine.
+    Each part of the profile uses its own fork of `rng`. `may_race` allows targeting races in the protocol, which reveal
+    nothing about a user's state machine.
     """
     climate = CLIMATES[name]
     profile = FaultProfile(name, _draw_weather(rng.fork("weather"), climate, kinds))
@@ -254,7 +246,7 @@ def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: b
             themes = [theme for theme in THEMES if theme != "membership" or theme in kinds]
             profile.themes = tuple(sorted(races.shuffle(themes)[: races.between(1, 3)]))
             profile.usurper = False  # a lease attack suspends all other faults for most of a run
-            if races.happens(0.7):  # a cluster that cannot get on reaches few moments
+            if races.happens(0.7):  # a cluster that makes no progress triggers few races
                 profile.weather.drop = min(profile.weather.drop, 0.01)
                 profile.pace_us *= 3
     return profile

@@ -9,12 +9,7 @@ from transport_sim.world.scheduler import Scheduler
 
 
 class IdlePeriods:
-    """Starts idle periods from time to time.
-
-    Args:
-        timeout_us: the election timeout.
-        silence: called with True at the start of an idle period, and with False at its end.
-    """
+    """Schedules idle periods: calls `silence(True)` when one starts, and `silence(False)` when it ends."""
 
     def __init__(
         self, scheduler: Scheduler, rng: RandomSource, timeout_us: int, silence: Callable[[bool], None]
@@ -30,7 +25,7 @@ class IdlePeriods:
         self._stopped = True
 
     def begin(self) -> None:
-        """Start the first one after some election timeouts; idle periods and pauses last several, too."""
+        """Schedule the first idle period."""
         self._scheduler.after(self._timeout_us * self._rng.between(2, 12), self._fall_silent)
 
     def _fall_silent(self) -> None:

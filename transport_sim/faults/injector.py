@@ -31,17 +31,9 @@ _HAS_STRANGERS = 4  # minimum number of members for a ring
 
 
 class Injector:
-    """Crashes hosts, cuts links and breaks disks, also while a node campaigns or right after its election.
+    """Crashes hosts, cuts links and breaks disks, including during and right after elections.
 
-    Args:
-        hosts: all hosts, in order.
-        profile: the fault profile.
-        timeout_us: the election timeout.
-        leader: returns the leading host, or None.
-        replacement: replaces machines with a corrupt disk.
-
-    Attributes:
-        held: whether no new faults are injected for a while.
+    Setting `held` suspends new faults.
     """
 
     def __init__(
@@ -106,11 +98,11 @@ class Injector:
             self._again()
 
     def stop(self, configurations: Sequence[Membership], is_changing: bool = False) -> None:
-        """Stop injecting, repair every link, and run all hosts, or only as many as are needed to elect a leader.
+        """Stop injecting, heal all links, and start either all hosts or just enough to elect a leader.
 
         Args:
             configurations: all configurations that may be in force.
-            is_changing: whether a requested change may still bring another one, whose majority is not known yet.
+            is_changing: whether a pending change may still add a configuration whose quorum is not known yet.
         """
         self._stopped = True
         self._rolling.stop()
@@ -127,7 +119,7 @@ class Injector:
             host.disk.fails = False
             host.disk.make_space()
             host.disk.tearing = 0.0
-            if host in down or host.disk.has_failed:  # its node would stop later, when nobody restarts it
+            if host in down or host.disk.has_failed:  # otherwise it would fail later, with nobody to restart it
                 host.crash()
             if host not in down and host.actor is None and host.starts:
                 host.start()
@@ -143,11 +135,11 @@ class Injector:
         self._refusals.process_ended(host)
         self._scheduler.after(self._duration(), self._restart, host)
 
-    # Faults at the worst moments
+    # Targeted faults
 
     @property
     def is_stopped(self) -> bool:
-        """Whether all faults have ended for good."""
+        """Whether injection has stopped permanently."""
         return self._stopped
 
     @property
@@ -161,7 +153,7 @@ class Injector:
             self._cut(links, duration_us or self._duration())
 
     def switch_off(self, host: Host, duration_us: int | None = None) -> None:
-        """Switch off a machine, by default for a random time."""
+        """Crash a machine, and restart it after `duration_us` or a random time."""
         if self.is_active:
             self._switch_off(host, duration_us or self._duration())
 
@@ -250,7 +242,7 @@ class Injector:
     def _crash(self) -> None:
         victims = [self._victim()]
         if self._rng.happens(0.1):
-            victims = list(self._hosts)  # the power fails everywhere
+            victims = list(self._hosts)  # a cluster-wide power failure
         durations_us = [self._duration() for _ in victims]
         if self._rng.strikes("crash"):
             for host, duration_us in zip(victims, durations_us, strict=True):
@@ -273,7 +265,7 @@ class Injector:
             self._scheduler.after(duration_us, self._restart, host)
 
     def _crash_at_work(self) -> None:
-        """Crash a machine in the middle of its disk's next sync, or of a rarer operation."""
+        """Crash a machine in the middle of its next file sync, directory sync or rename."""
         victim = self._victim()
         kind = self._rng.pick((SYNC, SYNC_DIRECTORY, RENAME))
         share = self._rng.unit()
@@ -295,7 +287,7 @@ class Injector:
         self._scheduler.after(duration_us, self._restart, host)
 
     def _forgotten(self, host: Host) -> None:
-        """Crash a machine whose disk will be lost, so that it must be replaced (contract D6)."""
+        """Crash a machine whose storage is volatile, so that it must be replaced (contract D6)."""
         if self._replacement.may_begin(host):
             host.crash()
             self._replacement.begin(host, comes_back=self._rng.happens(0.5))
@@ -329,7 +321,7 @@ class Injector:
             victim.pause(duration_us)
 
     def _jump(self) -> None:
-        """Let a clock jump; back only a little, because the node waits until its clock has caught up."""
+        """Make a clock jump. Backward jumps are small, because the node stalls until its clock catches up."""
         victim = self._victim()
         timeout_us = self._timeout_us
         by_us = self._rng.pick((-timeout_us // 4, timeout_us // 2, 2 * timeout_us, 10_000_000, 3_600_000_000))
@@ -339,17 +331,17 @@ class Injector:
     # Disks
 
     def _lose_disk(self) -> None:
-        """Wipe a key member. If the others trusted it, they could elect a leader without committed entries (M6)."""
+        """Wipe a pivotal member. If the others trusted it, they could elect a leader without committed entries (M6)."""
         self._hit_key_member(self._replacement.may_begin, self._come_back)
 
     def _lose_power(self) -> None:
-        """Cut the power of a key member that syncs at intervals, so that committed entries may be lost (D6)."""
+        """Cut the power of a pivotal member that syncs at intervals, so that committed entries may be lost (D6)."""
         self._hit_key_member(lambda host: True, self._power_cycle)
 
     def _hit_key_member(
         self, may_hit: Callable[[Host], bool], hit: Callable[[Host, partitions.Links, int], None]
     ) -> None:
-        """Let a bare majority commit entries, then hit one of its members and connect it only to those without them."""
+        """Let a bare majority commit entries, hit one of its members, and connect that one only to the minority."""
         order = self._rng.shuffle(self._hosts)
         learning_us = self._rng.between(self._timeout_us // 2, 2 * self._timeout_us)
         duration_us = self._rng.between(2 * self._timeout_us, 6 * self._timeout_us)

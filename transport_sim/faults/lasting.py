@@ -1,4 +1,4 @@
-"""Faults that last while nothing else changes: the members that are able to work must make progress (P1, P2)."""
+"""Persistent faults under otherwise constant conditions: the healthy members must make progress (P1, P2)."""
 
 from __future__ import annotations
 
@@ -27,16 +27,9 @@ HANGS_US = 3_600_000_000
 
 
 class Lasting:
-    """Creates periods of constant conditions, in which some machines have a lasting fault: usually a minority.
+    """Creates periods in which some machines, usually a minority, have a persistent fault.
 
-    Args:
-        scheduler: virtual time.
-        rng: source of the random decisions.
-        network: the network between the hosts.
-        hosts: all hosts.
-        leader: returns the leading host, or None.
-        timeout_us: the election timeout.
-        hold: suspends or resumes all other faults.
+    `hold` suspends or resumes all other faults.
     """
 
     def __init__(
@@ -71,7 +64,7 @@ class Lasting:
         if self._is_under_way:
             self._end()
         for host in self._hosts:
-            # A job of many syncs that began on a slow disk would outlast the time that a healed cluster gets.
+            # A job with many syncs that began on a slow disk would outlast the healed cluster's recovery deadline.
             if isinstance(host.disk, ByteDisk) and host in self._slowed:
                 host.disk.retime()
 
@@ -167,7 +160,7 @@ class Lasting:
         self._cut({(other, host.id) for other in self._others(host)})
 
     def _strand_favourite(self) -> bool:
-        """Link the voter of the highest priority only to the next one, which hands over to it in vain."""
+        """Connect the highest-priority voter only to the runner-up, whose transfers to it then keep failing."""
         leader = self._leader()
         if leader is None or not leader.node.configuration.priorities or len(leader.node.configuration.voters) < 2:
             return False

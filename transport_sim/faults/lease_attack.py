@@ -1,12 +1,12 @@
-"""An attack on leases: another leader is elected early, without the old one's knowledge.
+"""An attack on leases: a new leader is elected early, without the old one knowing.
 
-Stickiness and check-quorum hide most bugs in leases, because the old leader steps down before another one can be
-elected. So the attack first cuts one voter off from its leader until it wants to campaign. Then it cuts off the leader,
-delays the messages on their way to it, and restarts all other voters, so that they forget whom they follow. Now only
-the promises protect the old leader's lease (contract L2), including those from before the restart (E10).
+Leader stickiness and check-quorum hide most lease bugs, because the old leader steps down before another can be
+elected. So the attack first cuts one voter off from the leader until it is ready to campaign. It then isolates the
+leader, delays the messages in flight to it, and restarts all other voters so that they forget their leader. Only their
+lease promises now protect the old lease (contract L2), including those made before the restart (E10).
 
-In the other variant, the leader is asked to transfer leadership, and is cut off once it has told its successor to
-campaign. No promise prevents that election, so the leader must give up its lease first.
+In a second variant, the leader is asked to transfer leadership and is isolated once it has sent `TimeoutNow`. No
+promise prevents that election, so the leader must give up its lease first.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from raft.quorum import majority
 from transport_sim.cluster import Cluster
 from transport_sim.world.host import Host
 
-LOOK_US = 2_000  # interval between two looks for the right moment
+LOOK_US = 2_000  # polling interval
 READS = 100  # lease reads at the old leader per attack
 
 
@@ -25,9 +25,8 @@ class LeaseAttack:
     """Attacks the leader from time to time.
 
     Args:
-        cluster: the cluster.
         read: sends a lease read to a host.
-        propose: starts to propose commands to a host; returns the function that ends it.
+        propose: starts proposing commands to a host, and returns a function that stops it.
         pause: pauses or resumes all proposals, because a voter that lacks entries cannot be elected.
         hold: suspends or resumes all other faults.
     """
@@ -54,7 +53,6 @@ class LeaseAttack:
         self._again()
 
     def stop(self) -> None:
-        """Attack no more."""
         self._stopped = True
 
     def _again(self) -> None:
@@ -94,13 +92,9 @@ class LeaseAttack:
         self._scheduler.after(2 * self._timeout_us, self._await_campaign, leader, usurper, aim_us, patience_us)
 
     def _await_campaign(self, leader: Host, usurper: Host, aim_us: int, patience_us: int) -> None:
-        """Strike so that the new leader campaigns at about the time when the promises of the restarted voters end.
+        """Time the attack so that the usurper campaigns about when the restarted voters' promises expire.
 
-        Args:
-            leader: the old leader.
-            usurper: the new leader.
-            aim_us: time between the strike and the campaign.
-            patience_us: how long to wait for such a moment.
+        `aim_us` is the desired delay from attack to campaign; `patience_us` limits the wait for such a moment.
         """
         role = usurper.node.role
         left_us = 0 if role.deadline is None else usurper.lasts_us(role.deadline - usurper.now_ms)
@@ -138,7 +132,7 @@ class LeaseAttack:
         self._read_at(leader, usurper)
 
     def _await_order(self, leader: Host, usurper: Host, latest_us: int) -> None:
-        """Cut off the leader once it has told its successor to campaign (contract L3)."""
+        """Isolate the leader once it has sent `TimeoutNow` to its successor (contract L3)."""
         leading = leader.node.leading
         if self._stopped or leader.actor is None or leading is None or self._scheduler.now_us > latest_us:
             self._end(leader)

@@ -1,4 +1,4 @@
-"""The operator of a simulated cluster: changes the members and the leader at random moments and under faults."""
+"""A simulated operator, who changes the membership and transfers leadership at random, during faults."""
 
 from __future__ import annotations
 
@@ -14,19 +14,16 @@ BREAKS_DOWN = 0.1  # probability that a joining machine crashes at once, so that
 
 
 class Operator(Repeated):
-    """Requests membership changes and leadership transfers from the leader, one at a time, and counts the results.
+    """Requests membership changes and leadership transfers, one at a time, and counts the successes.
 
     Args:
         hosts: all hosts, members or not.
         kinds: the enabled actions: "membership", "transfer".
-        leader: returns the leading host, or None.
-        record: called with every answer.
+        record: called with every reply.
 
     Attributes:
-        paused, held: whether it makes no new requests for a while.
-        is_busy: whether it is replacing a machine, and changes no other members.
-        changes: number of completed membership changes.
-        transfers: number of successful transfers.
+        paused, held: whether new requests are suspended.
+        is_busy: whether a machine is being replaced, which blocks other changes.
     """
 
     def __init__(
@@ -46,7 +43,7 @@ class Operator(Repeated):
         self._record = record
         self.held = False
         self.is_busy = False
-        # Open requests, by number: the host that was asked, the number of its run, and the members named.
+        # Pending requests by number: the host asked, its start count, and the members named.
         self._asked: dict[int, tuple[Host, int, set[str]]] = {}
         self._number = 0
         actions = {"membership": self._change, "transfer": self._transfer}
@@ -95,15 +92,14 @@ class Operator(Repeated):
 
     @property
     def waits(self) -> bool:
-        """Whether a change has no answer yet, and its host has not crashed since."""
+        """Whether a change is pending on a host that has not crashed since."""
         return bool(self._under_way())
 
     def _under_way(self) -> list[set[str]]:
-        """Return the members named in each open change."""
+        """Return the members named in each pending change."""
         return [named for host, run, named in self._asked.values() if host.actor is not None and host.starts == run]
 
     def ask(self, leader: Host, changes: list[Change]) -> None:
-        """Request changes from a leader and count the successful ones."""
         self._number += 1
         number = self._number
 

@@ -20,14 +20,7 @@ def between(*groups: Sequence[str]) -> Links:
 
 
 def split(rng: RandomSource, ids: Sequence[str], victim: str, leader: str | None) -> Links:
-    """Draw two disconnected groups.
-
-    Args:
-        rng: decides between a random split, the victim alone, and the leader with a minority or a bare majority.
-        ids: at least two members.
-        victim: one of them.
-        leader: the leader, or None.
-    """
+    """Split at least two members: at random, `victim` alone, or `leader` with a minority or a bare majority."""
     shape = rng.between(0, 3)
     one, other = rng.split(ids)
     if shape == 1:
@@ -58,7 +51,7 @@ def bridge(rng: RandomSource, ids: Sequence[str]) -> Links:
 
 
 def ring(rng: RandomSource, ids: Sequence[str]) -> Links:
-    """Draw a ring in which each member is connected only to its two neighbours; has an effect from four members on."""
+    """Draw a ring in which each member reaches only its two neighbours; cuts nothing below four members."""
     order = rng.shuffle(ids)
     size = len(order)
     return {

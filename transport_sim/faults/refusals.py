@@ -1,4 +1,4 @@
-"""Refused connections, by which followers learn that their leader's process has ended (contract E13)."""
+"""Refused connections, from which followers learn that their leader's process has exited (contract E13)."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from transport_sim.world.network import Network
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
-RECONNECT_US = 100_000  # ZeroMQ's pause between two attempts to connect
+RECONNECT_US = 100_000  # ZeroMQ's reconnect interval
 LATE = 0.1  # share of the reports that are delayed, possibly until the process runs again
-KILLED_LEADERS, KILLED_OTHERS = 0.5, 0.1  # share of the crashes that end only the process
+KILLED_LEADERS, KILLED_OTHERS = 0.5, 0.1  # share of crashes that kill only the process
 
 
 class Refusals:
@@ -27,7 +27,7 @@ class Refusals:
         self._timeout_us = timeout_us
 
     def crash(self, host: Host) -> None:
-        """Kill a host's process, or cut its power; a machine without power refuses nothing."""
+        """Kill a host's process or cut its power. Only a machine that is still up refuses connections."""
         if self._rng.strikes("kill", KILLED_OTHERS if host.node.leading is None else KILLED_LEADERS):
             host.crash(loses_power=False)
             self.process_ended(host)
@@ -35,7 +35,7 @@ class Refusals:
             host.crash()
 
     def process_ended(self, ended: Host) -> None:
-        """Let the other members try to reconnect to a host whose process has ended."""
+        """Make the other members try to reconnect to a host whose process has exited."""
         for host in self._hosts:
             if host is not ended:
                 self._scheduler.after(self._rng.between(0, RECONNECT_US), self._reconnect, host, ended, ended.starts)
@@ -59,7 +59,7 @@ class Refusals:
         if not _follows(host, leader):  # the transport reports only the leader
             return
         if leader.actor is not None:
-            self._network.changes += 1  # refusing a live member is a fault of the link, and may cause an election (P2)
+            self._network.changes += 1  # a false refusal counts as a link fault, so it may cause an election (P2)
         host.learn_of_end(leader.id)
 
 

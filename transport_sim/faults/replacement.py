@@ -1,8 +1,8 @@
-"""Replacement of machines with a corrupt or lost disk: the member is removed and added again with a new disk.
+"""Replaces machines whose disk is corrupt or lost: the member is removed and added again with a new disk.
 
-Raft does not need this for safety: a member that cannot read its promises does not take part. But it must not return as
-if nothing had happened (contract M6). This is tested, too: some machines get a new disk first and return with their old
-id, and the others must not trust them. The numbered assumptions are those of docs/contract.md.
+Raft does not need this for safety, since a member that cannot read its state does not take part. But it must not rejoin
+as if nothing had happened (contract M6). To test that, some machines return with an empty disk under their old id, and
+the others must not trust them. The numbered assumptions are those of docs/contract.md.
 """
 
 from __future__ import annotations
@@ -20,18 +20,7 @@ from .operator import Operator
 
 
 class Replacement:
-    """Replaces machines, one at a time.
-
-    Args:
-        hosts: all hosts.
-        checker: knows which configurations the hosts use.
-        operator: changes the members; makes no other changes during a replacement.
-        leader: returns the leading host, or None.
-        timeout_us: the election timeout.
-
-    Attributes:
-        waiting: the machine that is being replaced, or None.
-    """
+    """Replaces machines one at a time; `waiting` is the one being replaced, or None."""
 
     def __init__(
         self,
@@ -62,12 +51,7 @@ class Replacement:
         return bool(known[0].cluster) and suffices(known, others)
 
     def begin(self, host: Host, comes_back: bool) -> None:
-        """Replace a machine that cannot start.
-
-        Args:
-            host: the machine.
-            comes_back: whether it gets a new disk at once and returns with its old id before it is removed.
-        """
+        """Replace a machine that cannot start. With `comes_back`, it first returns with a new disk and its old id."""
         self.waiting = host
         self._lost = host.disk.incarnation
         self._operator.is_busy = True
@@ -81,7 +65,7 @@ class Replacement:
         self._scheduler.after(self._timeout_us // 2, self._look, host)
 
     def _is_bound(self, host: Host) -> bool:
-        """Whether its id has a disk; if not, a leader binds the next one, which must be of its kind (assumption 7)."""
+        """Whether its id is bound to a disk. If not, the next disk is bound, and must be of its kind (assumption 7)."""
         return all(
             host.id in membership.incarnations
             for membership in self._checker.configurations()
@@ -89,7 +73,7 @@ class Replacement:
         )
 
     def _may_bootstrap(self, host: Host) -> bool:
-        """Whether an empty disk may start as on the first day: such disks must stay a minority (assumption 3)."""
+        """Whether an empty disk may start as an initial member: such disks must stay a minority (assumption 3)."""
         empty = [other for other in self._hosts if other is host or not (other.joins or other.disk.cluster)]
         return not host.joins and 2 * len(empty) <= len(self._checker.memberships.all[0].voters)
 

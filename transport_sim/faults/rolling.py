@@ -1,4 +1,4 @@
-"""A rolling restart: all machines restart one after another, with the next program version if there is one."""
+"""A rolling restart, which upgrades each machine to the next version if there is one."""
 
 from __future__ import annotations
 
@@ -9,15 +9,7 @@ from transport_sim.world.scheduler import Scheduler
 
 
 class RollingRestart:
-    """Restarts machines one after another.
-
-    Args:
-        hosts: all hosts.
-        timeout_us: the election timeout, which is the time limit for a leadership transfer.
-
-    Attributes:
-        is_under_way: whether a rolling restart is in progress.
-    """
+    """Restarts machines one after another, allowing `timeout_us` for a leadership transfer."""
 
     def __init__(self, scheduler: Scheduler, hosts: Sequence[Host], timeout_us: int) -> None:
         self._scheduler = scheduler
@@ -31,15 +23,14 @@ class RollingRestart:
         self.is_under_way = False
 
     def stop(self) -> None:
-        """Restart no more machines."""
         self._stopped = True
 
     def begin(self, order: Sequence[Host], in_good_order: bool, down_us: int, pause_us: int) -> None:
-        """Start a rolling restart; the previous one must be over.
+        """Start a rolling restart; the previous one must have finished.
 
         Args:
-            order: the machines; those that are down at their turn are skipped.
-            in_good_order: whether nodes shut down cleanly: leaders transfer leadership, and all writes become durable.
+            order: the machines; one that is already down is skipped.
+            in_good_order: whether to shut down gracefully, transferring leadership and syncing all writes.
             down_us: how long each machine is down.
             pause_us: pause before the next machine.
         """

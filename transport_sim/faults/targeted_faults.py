@@ -1,9 +1,9 @@
-"""Injects faults at moments that random faults seldom hit, because they last only as long as a message or a write.
+"""Injects faults in windows that random faults seldom hit, because they last only as long as a message or a write.
 
-A *moment* is a state that a node has just entered: it campaigns, has a vote to write, leads a joint configuration,
-installs a snapshot. A *race* pairs a moment with what happens then: chosen messages are held back or replayed, the disk
-stalls, the node restarts, the leader is deposed. Each run draws its own races from those of its themes, because races
-mask each other as faults do. All of it is within Raft's fault model: no message is forged or changed.
+A *moment* is a state that a node has just entered: it campaigns, has an unsynced vote, leads a joint configuration, or
+installs a snapshot. A *race* pairs a moment with a fault: chosen messages are delayed or replayed, the disk stalls, the
+node restarts, or the leader is deposed. Each run draws a subset of its themes' races, because races mask each other as
+faults do. All of this is within Raft's fault model: no message is forged or altered.
 """
 
 from __future__ import annotations
@@ -44,18 +44,18 @@ LEASE_READS = 30  # around the end of a lease
 READS = 8  # during any other race
 
 Steps = Iterator[float]
-"""A fault of several steps: it yields the pause before the next one, in election timeouts."""
+"""A multi-step fault: it yields the delay before each next step, in election timeouts."""
 
 
 @dataclass
 class Race:
-    """What happens at a moment.
+    """A fault, and the moment that triggers it.
 
     Attributes:
         moment: see `TargetedFaults._moments_of`.
-        strike: called with the host that has reached it.
-        rest: the most election timeouts until it may happen again, so that the cluster gets on in between.
-        likely: the probability that it happens.
+        strike: injects the fault on the host that reached the moment.
+        rest: maximum cooldown in election timeouts, which lets the cluster make progress in between.
+        likely: the probability that it triggers.
     """
 
     moment: str
@@ -66,15 +66,11 @@ class Race:
 
 
 class TargetedFaults:
-    """Looks for such moments after each turn.
+    """Checks for these moments after each batch, and injects their faults while `injector` is active.
 
     Args:
-        cluster: the cluster.
-        profile: the themes of the run, and the probability of the faults that need no theme.
-        injector: crashes hosts and cuts links; nothing strikes while it is inactive.
-        operator: changes the members and the leader.
-        read: sends a read of some consistency to a host.
-        propose: starts to propose commands to a host; returns the function that ends it.
+        read: sends a read with the given consistency to a host.
+        propose: starts proposing commands to a host, and returns a function that stops it.
     """
 
     def __init__(
@@ -97,7 +93,7 @@ class TargetedFaults:
         self._propose = propose
         self._read_in = 0  # the last term in which lease reads were sent
         self._moments: dict[str, dict[str, object]] = {host.id: {} for host in cluster.hosts}
-        self._starved: dict[str, Hold] = {}  # the appends that each follower was last denied
+        self._starved: dict[str, Hold] = {}  # the appends last withheld from each follower
         races = [
             Race("joint", self._part_halves, likely=profile.worst_moments),
             Race("download", self._hold_up_install, likely=profile.worst_moments),
@@ -187,7 +183,6 @@ class TargetedFaults:
     # Moments
 
     def turn_ended(self, host: Host) -> None:
-        """Look at a host at the end of its turn."""
         before = self._moments[host.id]
         moments = self._moments[host.id] = self._moments_of(host)
         if moments == before or not self._injector.is_active:
@@ -202,7 +197,7 @@ class TargetedFaults:
                     self._scheduler.after(0, self._strike, race, host)
 
     def _moments_of(self, host: Host) -> dict[str, object]:
-        """Return a value for each moment: false if the node is not in it, and a new one for each new occasion."""
+        """Return a value for each moment: falsy if the node is not in it, and different for each new occurrence."""
         node = host.node
         log = node.log
         leading = node.leading
@@ -260,12 +255,12 @@ class TargetedFaults:
     def _hold(
         self, links: list[tuple[str, str]], types: tuple[type[Message], ...], least: float = 0.2, most: float = 2.5
     ) -> None:
-        """Hold back messages for some election timeouts, on each link for a time of its own."""
+        """Delay messages by some election timeouts, independently on each link."""
         for link in links:
             self._scheduler.after(self._lasts_us(least, most), self._network.release, self._network.hold([link], types))
 
     def _replay(self, types: tuple[type[Message], ...], host: Host) -> None:
-        """Deliver again, of each type, the latest message and any earlier one."""
+        """Redeliver the latest message of each type, and a random earlier one."""
         for kind in types:
             past = self._network.past(host.id, kind)
             if past:
@@ -273,12 +268,12 @@ class TargetedFaults:
                 self._network.replay(self._rng.pick(past))
 
     def _delay_acknowledgements(self, leader: Host) -> None:
-        """Let the followers get ahead of what the leader knows, so that it sends them entries again."""
+        """Let the followers get ahead of what the leader knows, so that it retransmits entries."""
         self._hold([(other, leader.id) for other in self._all_but(leader)], (AppendAccepted, AppendRejected))
         self._write(leader)
 
     def _starve(self, leader: Host) -> None:
-        """Hold back the appends to a follower while the others get on, so that it needs a snapshot."""
+        """Withhold appends from one follower while the others advance, so that it needs a snapshot."""
         followers = [member for member in leader.node.configuration.members if member != leader.id]
         if followers:
             follower = self._rng.pick(followers)
@@ -288,7 +283,7 @@ class TargetedFaults:
             self._scheduler.after(duration_us // 2, self._propose(leader))
 
     def _feed(self, host: Host) -> None:
-        """Deliver the appends that were held back from a follower, now that it has a snapshot instead."""
+        """Deliver the withheld appends to a follower that is now receiving a snapshot instead."""
         if host.id in self._starved:
             self._network.release(self._starved.pop(host.id))
         self._replay((Append,), host)
@@ -360,7 +355,7 @@ class TargetedFaults:
             self._operator.ask(leader, changes)
 
     def _favour_one_half(self, candidate: Host) -> None:
-        """Hold back the votes of those who are in only one half of a joint configuration."""
+        """Delay the votes from outside one voter set of a joint configuration."""
         configuration = candidate.node.configuration
         half = self._rng.pick(configuration.halves)
         self._hold([(other, candidate.id) for other in self._all_but(candidate) if other not in half], (VoteReply,))
@@ -372,7 +367,7 @@ class TargetedFaults:
         self._restart(leader)
 
     def _part_halves(self, host: Host) -> None:
-        """Cut the links between the joint configuration's halves, or crash the leader."""
+        """Partition the old voters of a joint configuration from the new ones, or crash the leader."""
         configuration = host.node.configuration
         leaving = [id for id in configuration.outgoing if id not in configuration.voters]
         coming = [id for id in configuration.voters if id not in configuration.outgoing]
@@ -386,7 +381,7 @@ class TargetedFaults:
     # Machines
 
     def _restart(self, host: Host) -> None:
-        """Crash a machine, and start it again while the messages for its previous run are still in flight."""
+        """Crash a machine, and restart it while messages to its previous process are still in flight."""
         self._injector.switch_off(host, self._lasts_us(0.01, 0.2))
 
     def _hold_up_install(self, host: Host) -> Steps:

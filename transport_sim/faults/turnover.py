@@ -1,7 +1,7 @@
-"""Faults around the times at which an id gets a disk: the bootstrap, and the replacement of a machine (contract M6).
+"""Faults around the moments when an id is bound to a disk: bootstrap and machine replacement (contract M6).
 
-Members disagree about who is a member only if some of them miss these entries, and it shows only in an election. So
-each of these plots keeps a member away, and then forces one.
+Members disagree about the membership only if some of them miss these entries, and that shows only in an election. So
+each scenario keeps a member away and then forces an election.
 """
 
 from __future__ import annotations
@@ -16,17 +16,11 @@ from .replacement import Replacement
 
 LATE_STARTS = 0.25  # share of the runs in which some initial members miss the first election
 REPLACEMENTS = 0.5  # share of the runs in which healthy machines are replaced
-MAX_TIMEOUTS = 20  # election timeouts after which a plot that does not advance is given up
+MAX_TIMEOUTS = 20  # election timeouts after which a stalled scenario is abandoned
 
 
 class Turnover:
-    """Starts initial members late, and replaces machines while another member is away.
-
-    Args:
-        injector: says when faults are allowed, and takes leaders down.
-        replacement: removes a member and adds it again.
-        loses_disks: whether machines may be replaced.
-    """
+    """Starts initial members late and, if `loses_disks`, replaces machines while another member is down."""
 
     def __init__(
         self, cluster: Cluster, rng: RandomSource, injector: Injector, replacement: Replacement, loses_disks: bool
@@ -60,7 +54,7 @@ class Turnover:
                 self._scheduler.after(self._rng.between(0, self._timeout_us // 4), self._depose)
 
     def _depose(self) -> None:
-        """Force an election that the leader may, or may not, take part in."""
+        """Force an election, with or without the old leader."""
         leader = self._cluster.leader()
         restarts = self._rng.happens(0.5)
         if leader is None or not self._injector.is_active or not self._rng.strikes("crash"):
@@ -98,7 +92,7 @@ class Turnover:
         return partitions.between(ids, [host.id for host in self._cluster.hosts if host.id not in ids])
 
     def _wait_for_promotion(self, host: Host, away: list[str], links: partitions.Links, deadline_us: int) -> None:
-        """Once the new disk votes, let it campaign: right after a restart, and with only the absent member to ask."""
+        """Once the new disk is a voter, make it campaign right after a restart, reaching only the absent member."""
         is_voter = host.actor is not None and host.node.configuration.votes(host.id)
         is_voter = is_voter and host.node.configuration.incarnations.get(host.id) == host.disk.incarnation
         if not is_voter and self._scheduler.now_us < deadline_us and not self._injector.is_stopped:
