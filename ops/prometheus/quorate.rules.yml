@@ -1,10 +1,10 @@
-# Alerts for clusters of Quorate. The jobs that scrape them have names that begin with `quorate`, one for each cluster.
-# Each `runbook_url` is a page of this repository: put before it where your team reads the repository.
+# Alerts for Quorate. Use one scrape job per cluster, with a name that starts with `quorate`.
+# Each `runbook_url` is relative to this repository: prefix it with the URL where your team browses it.
 groups:
   - name: quorate
     rules:
       - alert: QuorateNoLeader
-        # A member that cannot be scraped knows of no leader either.
+        # A member that cannot be scraped counts as having no leader.
         expr: >-
           max by (job) (
             quorate_server_has_leader or on (job, instance) 0 * up{job=~"quorate.*"}
@@ -23,12 +23,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} changes its leader again and again"
-          description: The leader has changed {{ $value | humanize }} times in 15 minutes. Writes wait at each change.
+          summary: "{{ $labels.job }} has frequent leader changes"
+          description: The leader has changed {{ $value | humanize }} times in 15 minutes. Each change pauses writes.
           runbook_url: docs/runbook.md#flapping-leadership
 
       - alert: QuorateQuorumAtRisk
-        # Clusters of one or two voters never survive a failure, so they are left out.
+        # Clusters of one or two voters never survive a failure, so they are excluded.
         expr: >-
           min by (job) (quorate_cluster_failure_tolerance) == 0
           and max by (job) (sum without (kind) (quorate_cluster_members{kind=~"voter|witness"})) > 2
@@ -37,11 +37,11 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} is one failure away from losing its quorum"
-          description: The leader hears no more voters than a quorum needs.
+          description: The leader can reach only a bare quorum of voters.
           runbook_url: docs/runbook.md#one-failure-from-losing-the-quorum
 
       - alert: QuorateFollowerLags
-        # Without the labels of the leader: a change of the leader does not end the alert.
+        # Drops the leader's labels, so that a leader change does not resolve the alert.
         expr: >-
           max by (job, follower) (quorate_raft_follower_stuck) == 1
           or max by (job, follower) (quorate_raft_follower_lag_entries) > 10000
@@ -49,8 +49,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.follower }} of {{ $labels.job }} lags behind the leader"
-          description: It makes no progress, or lacks more than 10,000 entries.
+          summary: "Follower {{ $labels.follower }} in {{ $labels.job }} is lagging"
+          description: The follower is making no progress, or is more than 10,000 entries behind.
           runbook_url: docs/runbook.md#follower-lag
 
       - alert: QuorateSlowSyncs
@@ -59,12 +59,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.node }} of {{ $labels.job }} is slow"
-          description: One sync in a hundred takes longer than {{ $value | humanizeDuration }}.
+          summary: "High fsync latency on {{ $labels.node }} in {{ $labels.job }}"
+          description: The p99 fsync latency is {{ $value | humanizeDuration }}.
           runbook_url: docs/runbook.md#slow-syncs
 
       - alert: QuorateDiskFilling
-        # Nearly full; or half full, and without space in four hours if it goes on like this.
+        # Nearly full, or half full and predicted to run out of space within four hours.
         expr: >-
           quorate_disk_free_bytes / quorate_disk_size_bytes < 0.1
           or (
@@ -75,12 +75,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.node }} of {{ $labels.job }} fills up"
-          description: "{{ $value | humanizePercentage }} of it are free. A member with a full disk accepts no commands."
+          summary: "Disk is filling up on {{ $labels.node }} in {{ $labels.job }}"
+          description: "{{ $value | humanizePercentage }} of the disk is free. A member with a full disk accepts no commands."
           runbook_url: docs/runbook.md#disk-filling
 
       - alert: QuorateReplicasDiverged
-        # Only the leader reports it, and a new one needs a minute to find out.
+        # Only the leader reports it, and a new leader takes a minute to detect it.
         expr: max by (job) (max_over_time(quorate_machine_diverged_members[5m])) > 0
         labels:
           severity: critical
@@ -91,12 +91,12 @@ groups:
 
       - alert: QuorateFramesRefused
         expr: increase(quorate_network_frames_refused_total[5m]) > 0
-        for: 10m # whoever tries once is no reason to get up
+        for: 10m # a single attempt should not page anyone
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} of {{ $labels.job }} refuses frames or connections"
-          description: "The reason: {{ $labels.reason }}."
+          summary: "{{ $labels.node }} in {{ $labels.job }} is refusing frames or connections"
+          description: "Reason: {{ $labels.reason }}."
           runbook_url: docs/runbook.md#refused-frames
 
       - alert: QuorateLoopLag
@@ -105,6 +105,6 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The event loop of {{ $labels.node }} of {{ $labels.job }} is held up"
-          description: One timer in a hundred is more than {{ $value | humanizeDuration }} late.
+          summary: "High event loop lag on {{ $labels.node }} in {{ $labels.job }}"
+          description: The p99 event loop lag is {{ $value | humanizeDuration }}.
           runbook_url: docs/runbook.md#event-loop-lag

@@ -1,10 +1,10 @@
 variable "name" {
-  description = "Name of the cluster, unique in the account and region: prod"
+  description = "Name of the cluster, unique in the account and region, such as prod."
   type        = string
 }
 
 variable "region" {
-  description = "AWS region: eu-central-1"
+  description = "AWS region, such as eu-central-1."
   type        = string
 
   validation {
@@ -14,13 +14,13 @@ variable "region" {
 }
 
 variable "members" {
-  description = "Members, each with the number of its zone. An id is used once: a member that is gone for good is replaced by a new one."
+  description = "Map of member IDs to zone numbers. Never reuse an ID: replace a permanently lost member with a new one."
   type        = map(number)
   default     = { n1 = 1, n2 = 2, n3 = 3 }
 }
 
 variable "clients" {
-  description = "Who may use the cluster: {ann = {key = \"PUBLIC KEY\", roles = [\"client\", \"admin\"]}}"
+  description = "Authorized clients: {ann = {key = \"PUBLIC KEY\", roles = [\"client\", \"admin\"]}}"
   type = map(object({
     key   = string
     roles = optional(set(string), ["client"])
@@ -29,19 +29,19 @@ variable "clients" {
 }
 
 variable "client_cidrs" {
-  description = "Addresses from which clients connect; empty for those of the cluster's own network."
+  description = "CIDR blocks allowed to connect as clients; empty for the cluster's own VPC."
   type        = set(string)
   default     = []
 }
 
 variable "cidr" {
-  description = "Private addresses of the network. They cannot change while there is a cluster."
+  description = "CIDR block of the VPC. It cannot change while the cluster exists."
   type        = string
   default     = "10.71.0.0/16"
 }
 
 variable "instance_type" {
-  description = "Type of the machines. Those that run keep theirs until they are replaced."
+  description = "EC2 instance type. Running instances keep their type until they are replaced."
   type        = string
   default     = "t4g.small"
 }
@@ -53,19 +53,19 @@ variable "volume_gb" {
 }
 
 variable "backup_days" {
-  description = "Days after which backups are deleted."
+  description = "Backup retention, in days."
   type        = number
   default     = 30
 }
 
 variable "log_days" {
-  description = "Days after which logs are deleted."
+  description = "Log retention, in days."
   type        = number
   default     = 30
 }
 
 variable "alarm_email" {
-  description = "Address that gets the alarms; null for none."
+  description = "Email address for alarms; null for none."
   type        = string
   default     = null
 }

@@ -1,7 +1,7 @@
 """Writes the Grafana dashboard from the list below: `python -m tests.ops.dashboard`.
 
-In a query, `NAME{}` is a metric of the catalogue for the members that are chosen at the top of the dashboard, and
-`NAME{all}` for the whole cluster. What the catalogue says of the first metric is the help of the panel.
+In a query, `NAME{}` is a metric of the catalogue for the members selected at the top of the dashboard, and
+`NAME{all}` for the whole cluster. A panel's description defaults to the catalogue's help text for its first metric.
 """
 
 import json
@@ -25,17 +25,7 @@ HISTOGRAM_SERIES = re.compile(r"_(bucket|sum|count)$")
 
 
 class Panel(NamedTuple):
-    """One panel.
-
-    Attributes:
-        title: above it.
-        unit: as Grafana calls it.
-        queries: {legend: query}.
-        kind: as Grafana calls it.
-        options: what else it has, by the names of Grafana.
-        defaults: what else holds for its fields.
-        width: of 24 columns.
-    """
+    """A Grafana panel. `queries` maps legends to queries; `width` is in columns, out of 24."""
 
     title: str
     unit: str
@@ -47,12 +37,12 @@ class Panel(NamedTuple):
 
 
 def steps(*colors):
-    """Thresholds: (from which value on, color)."""
+    """Thresholds, from (lower bound, color) pairs."""
     return {"mode": "absolute", "steps": [{"value": value, "color": color} for value, color in colors]}
 
 
 def number(title, query, unit="none", legend="", thresholds=((None, "text"),), text="value"):
-    """A small panel that shows the present value, or its legend."""
+    """A small panel that shows the current value, or its legend."""
     options = {
         "reduceOptions": {"calcs": ["lastNotNull"], "fields": "", "values": False},
         "textMode": text,
@@ -73,23 +63,41 @@ def quantile(share, metric, by=""):
 
 ROLES = {
     "0": {"text": "no leader", "color": "red", "index": 0},
-    "1": {"text": "follows", "color": "blue", "index": 1},
-    "2": {"text": "leads", "color": "green", "index": 2},
+    "1": {"text": "follower", "color": "blue", "index": 1},
+    "2": {"text": "leader", "color": "green", "index": 2},
 }
 GOOD_FROM_1 = ((None, "red"), (1, "green"))
 BAD_FROM_1 = ((None, "green"), (1, "red"))
 SHARE = {"min": 0, "max": 1}
 
+# For panels that show something other than their first metric.
+DESCRIPTIONS = {
+    "Leader": "The member that currently reports itself as the leader.",
+    "Members up": "Members that Prometheus can scrape.",
+    "Firing alerts": "Alerts currently firing for this cluster.",
+    "Commit rate": "Entries committed per second.",
+    "Member roles": "Whether each member is the leader, is a follower, or knows of no leader.",
+    "Apply backlog": "Entries that are committed but not yet applied to the state machine.",
+    "WAL fsync rate": "Log syncs per second.",
+    "Session usage": "Client sessions as a share of the session limit.",
+    "CPU usage (cores)": "CPU seconds used per second. Near 1, the member is CPU-bound.",
+    "File descriptor usage": "Open file descriptors as a share of the limit.",
+    "Network traffic": "Bytes per second sent to and received from members and clients.",
+    "Snapshots": "Snapshots taken, sent, installed and refused since the member started.",
+    "Start time": "When the member's process started.",
+    "Version": "The versions of Quorate and Python that each member runs.",
+}
+
 ROWS = {
     "Overview": (
         number("Leader", "server_is_leader{all} == 1", legend="{{node}}", text="name"),
-        number("Members that answer", 'sum(up{job="$job"})'),
-        number("Failures it can survive", "max(cluster_failure_tolerance{all})", thresholds=GOOD_FROM_1),
-        number("Alerts", 'count(ALERTS{alertstate="firing", job="$job"}) or vector(0)', thresholds=BAD_FROM_1),
+        number("Members up", 'sum(up{job="$job"})'),
+        number("Failure tolerance", "max(cluster_failure_tolerance{all})", thresholds=GOOD_FROM_1),
+        number("Firing alerts", 'count(ALERTS{alertstate="firing", job="$job"}) or vector(0)', thresholds=BAD_FROM_1),
         number("Term", "max(raft_term{all})"),
-        number("Commits", "max(rate(server_proposals_committed_total{all}[$__rate_interval]))", "ops"),
+        number("Commit rate", "max(rate(server_proposals_committed_total{all}[$__rate_interval]))", "ops"),
         Panel(
-            "Who leads",
+            "Member roles",
             "none",
             {"{{node}}": "server_has_leader{} + server_is_leader{}"},
             "state-timeline",
@@ -97,26 +105,26 @@ ROWS = {
             {"mappings": [{"type": "value", "options": ROLES}]},
             width=12,
         ),
-        Panel("Changes of the leader", "none", {"{{node}}": "server_leader_changes_seen_total{}"}, width=6),
-        Panel("Campaigns", "ops", {"{{node}} {{kind}}": rate("raft_elections_total{}", "node, kind")}, width=6),
+        Panel("Leader changes", "none", {"{{node}}": "server_leader_changes_seen_total{}"}, width=6),
+        Panel("Elections started", "ops", {"{{node}} {{kind}}": rate("raft_elections_total{}", "node, kind")}, width=6),
     ),
     "Replication": (
-        Panel("Commits", "ops", {"{{node}}": rate("server_proposals_committed_total{}")}),
+        Panel("Commit rate", "ops", {"{{node}}": rate("server_proposals_committed_total{}")}),
         Panel(
-            "Time to commit",
+            "Commit latency",
             "s",
             {
-                "half of them": quantile(0.5, "raft_commit_duration_seconds"),
-                "99 of 100": quantile(0.99, "raft_commit_duration_seconds"),
+                "p50": quantile(0.5, "raft_commit_duration_seconds"),
+                "p99": quantile(0.99, "raft_commit_duration_seconds"),
             },
         ),
-        Panel("Not committed yet", "none", {"{{node}}": "server_proposals_pending{}"}),
-        Panel("Lag of followers", "none", {"{{follower}}": "max by (follower) (raft_follower_lag_entries{all})"}),
-        Panel("Silence of followers", "s", {"{{follower}}": "max by (follower) (raft_follower_silent_seconds{all})"}),
-        Panel("Age of what members serve", "s", {"{{node}}": "server_staleness_seconds{}"}),
-        Panel("Committed, but not applied", "none", {"{{node}}": "raft_commit_index{} - raft_applied_index{}"}),
+        Panel("Pending proposals", "none", {"{{node}}": "server_proposals_pending{}"}),
+        Panel("Follower lag", "none", {"{{follower}}": "max by (follower) (raft_follower_lag_entries{all})"}),
+        Panel("Follower last contact", "s", {"{{follower}}": "max by (follower) (raft_follower_silent_seconds{all})"}),
+        Panel("Read staleness", "s", {"{{node}}": "server_staleness_seconds{}"}),
+        Panel("Apply backlog", "none", {"{{node}}": "raft_commit_index{} - raft_applied_index{}"}),
         Panel(
-            "Mean batch",
+            "Average batch size",
             "none",
             {"{{node}}": f"{rate('raft_batch_entries_sum{}')} / {rate('raft_batch_entries_count{}')}"},
         ),
@@ -131,25 +139,25 @@ ROWS = {
     ),
     "Storage": (
         Panel(
-            "Time to sync, 99 of 100", "s", {"{{node}}": quantile(0.99, "disk_wal_fsync_duration_seconds", ", node")}
+            "WAL fsync latency (p99)", "s", {"{{node}}": quantile(0.99, "disk_wal_fsync_duration_seconds", ", node")}
         ),
-        Panel("Syncs", "ops", {"{{node}}": rate("disk_wal_fsync_duration_seconds_count{}")}),
+        Panel("WAL fsync rate", "ops", {"{{node}}": rate("disk_wal_fsync_duration_seconds_count{}")}),
         Panel("Free disk space", "percentunit", {"{{node}}": "disk_free_bytes{} / disk_size_bytes{}"}, defaults=SHARE),
-        Panel("Data directory", "bytes", {"{{node}}": "disk_data_bytes{}"}),
-        Panel("Log", "bytes", {"{{node}}": "disk_log_bytes{}"}),
-        Panel("Entries in the log", "none", {"{{node}}": "raft_log_entries{}"}),
+        Panel("Data directory size", "bytes", {"{{node}}": "disk_data_bytes{}"}),
+        Panel("Log size", "bytes", {"{{node}}": "disk_log_bytes{}"}),
+        Panel("Log entries", "none", {"{{node}}": "raft_log_entries{}"}),
     ),
     "Clients": (
-        Panel("Requests", "reqps", {"{{node}}": rate("client_requests_total{}")}),
-        Panel("Errors", "ops", {"{{node}} {{error}}": rate("client_requests_failed_total{}", "node, error")}),
+        Panel("Request rate", "reqps", {"{{node}}": rate("client_requests_total{}")}),
+        Panel("Error rate", "ops", {"{{node}} {{error}}": rate("client_requests_failed_total{}", "node, error")}),
         Panel(
-            "Waiting requests",
+            "Requests in flight",
             "none",
             {"{{node}} all": "client_requests_pending{}", "{{node}} watches": "client_watches{}"},
         ),
         Panel("Connections", "none", {"{{node}}": "client_connections{}"}),
         Panel(
-            "Sessions, of those that fit",
+            "Session usage",
             "percentunit",
             {"{{node}}": "client_sessions{} / client_sessions_limit{}"},
             defaults=SHARE,
@@ -161,27 +169,25 @@ ROWS = {
         ),
     ),
     "Runtime": (
+        Panel("Event loop lag (p99)", "s", {"{{node}}": quantile(0.99, "event_loop_lag_seconds", ", node")}),
+        Panel("Mailbox depth", "none", {"{{node}}": "mailbox_messages{}"}),
+        Panel("CPU usage (cores)", "none", {"{{node}}": rate("process_cpu_seconds_total{}")}),
+        Panel("Memory (RSS)", "bytes", {"{{node}}": "process_resident_memory_bytes{}"}),
         Panel(
-            "Lag of the event loop, 99 of 100", "s", {"{{node}}": quantile(0.99, "event_loop_lag_seconds", ", node")}
-        ),
-        Panel("Mailbox", "none", {"{{node}}": "mailbox_messages{}"}),
-        Panel("Processors in use", "none", {"{{node}}": rate("process_cpu_seconds_total{}")}),
-        Panel("Memory", "bytes", {"{{node}}": "process_resident_memory_bytes{}"}),
-        Panel(
-            "Open files, of those allowed",
+            "File descriptor usage",
             "percentunit",
             {"{{node}}": "process_open_fds{} / process_max_fds{}"},
             defaults=SHARE,
         ),
         Panel(
-            "Traffic",
+            "Network traffic",
             "Bps",
             {
                 "{{node}} sent": rate("network_sent_bytes_total{}"),
                 "{{node}} received": rate("network_received_bytes_total{}"),
             },
         ),
-        Panel("Running since", "dateTimeAsIso", {"{{node}}": "process_start_time_seconds{} * 1000"}, "stat", width=12),
+        Panel("Start time", "dateTimeAsIso", {"{{node}}": "process_start_time_seconds{} * 1000"}, "stat", width=12),
         Panel(
             "Version",
             "none",
@@ -200,14 +206,13 @@ def series_of(query):
 
 
 def written(query):
-    """A query with the full names of metrics, and with what the user has chosen."""
+    """Expand a query's metric names and label selectors."""
     return METRIC.sub(lambda found: f"{PREFIX}{found[1]}{{{ALL if found[2] else CHOSEN}}}", query)
 
 
 def help_of(panel):
-    """What the catalogue says of the first metric; empty if there is none."""
     names = [name for query in panel.queries.values() for name, _ in series_of(query)]
-    return METRICS[names[0]].meaning if names else ""
+    return DESCRIPTIONS.get(panel.title) or METRICS[names[0]].meaning
 
 
 def panel_json(id, panel, x, y):
@@ -253,7 +258,7 @@ def panels_json():
 
 
 def variable(name, label, query, **more):
-    """What can be chosen at the top."""
+    """A dashboard variable."""
     return {
         "name": name,
         "label": label,

@@ -19,7 +19,7 @@ __all__ = ["in_namespaces"]
 JOB = "quorate"
 CHOICE = {"$job": JOB, "$node": ".*", "$__rate_interval": "5m"}
 DIVERGED = "QuorateReplicasDiverged"
-ONLY_IN_TROUBLE = {"Errors", "Refused frames and connections"}
+ONLY_IN_TROUBLE = {"Error rate", "Refused frames and connections"}
 
 
 @pytest.fixture(scope="module")

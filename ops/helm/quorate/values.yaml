@@ -1,13 +1,13 @@
-# docs/kubernetes.md says how to install, scale, upgrade and restore.
+# docs/kubernetes.md explains how to install, scale, upgrade and restore.
 
-# Members of the cluster. Three survive the loss of one, five the loss of two. `helm upgrade` adds and removes members;
-# `kubectl scale` does not tell the cluster.
+# Number of members. Three survive the loss of one, five the loss of two. `helm upgrade` adds and removes members;
+# `kubectl scale` does not change the cluster's membership.
 replicas: 3
 
 image:
-  repository: quorate # put your registry before it: registry.example/quorate
-  tag: latest # a tag for each build makes an upgrade visible
-  digest: "" # sha256:…; counts instead of the tag
+  repository: quorate # prefix it with your registry: registry.example/quorate
+  tag: latest # use a unique tag per build, so that Kubernetes notices an upgrade
+  digest: "" # sha256:…; overrides the tag
   pullPolicy: IfNotPresent
 imagePullSecrets: [] # [{name: my-registry}]
 
@@ -19,23 +19,23 @@ imagePullSecrets: [] # [{name: my-registry}]
 settings: {}
 
 encryption:
-  # Members and clients have keys (CurveZMQ). Without, whoever reaches the ports can read and change everything.
+  # Authenticate and encrypt with CurveZMQ. If disabled, anyone who reaches the ports can read and change everything.
   enabled: true
-  # A Secret with the key of each member, as PODNAME.key, also of those that may come later: members read the keys of
-  # others only when they start. If empty, one is created, and never changed.
+  # A Secret with each member's key as PODNAME.key. Include future members: members read each other's keys only at
+  # startup. If empty, the chart creates a Secret and never changes it.
   existingSecret: ""
-  # Further clients, with the public key that `quorate keys generate` prints:
+  # Additional clients, with the public key that `quorate keys generate` prints:
   #   ann: {key: "PUBLIC KEY", roles: [client, admin]}
   clients: {}
 
 persistence:
-  enabled: true # without, a member that moves loses its data; for tests only
+  enabled: true # disable only for tests: a rescheduled member would lose its data
   size: 8Gi
-  storageClass: "" # the default one of the cluster
+  storageClass: "" # empty for the default StorageClass
   accessModes: [ReadWriteOnce]
   annotations: {}
 
-# A member holds all data in memory. There is no CPU limit: a leader that is held back loses its leadership.
+# A member holds all data in memory. There is no CPU limit: a throttled leader may lose its leadership.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {memory: 1Gi}
@@ -46,15 +46,15 @@ service:
 
 networkPolicy:
   enabled: true
-  # Who may connect, as `from` of a NetworkPolicy; all if empty. Members reach each other in any case.
+  # Allowed sources, as in a NetworkPolicy's `from`; empty allows all. Members can always reach each other.
   clients: []
-  http: # it has neither keys nor encryption, and shows no data
+  http: # unauthenticated and unencrypted; exposes no stored data
     - namespaceSelector: {}
 
 podDisruptionBudget:
   enabled: true
 
-# Members are on different hosts: `preferred`, `required` or `off`.
+# Pod anti-affinity, which puts members on different nodes: `preferred`, `required` or `off`.
 antiAffinity: preferred
 topologySpreadConstraints: [] # by default, members are spread over zones as far as possible
 affinity: {} # replaces `antiAffinity`
@@ -62,24 +62,24 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 
-serviceAccount: # of the members, which have no rights in Kubernetes
+serviceAccount: # for the members, which need no Kubernetes permissions
   create: true
   name: ""
   annotations: {}
 jobs:
-  # The account of the jobs that create keys and change the members. If empty, the chart creates accounts with just the
-  # rights that they need.
+  # The account for the jobs that create keys and change the members. If empty, the chart creates accounts with only the
+  # permissions that they need.
   serviceAccountName: ""
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}
 
 extraEnv: [] # for example a statsd daemon on each host: HOST_IP by fieldRef, and QUORATE_STATSD: $(HOST_IP):8125
-extraVolumes: [] # for example with your own state machine; PYTHONPATH and `settings.machine` lead to it
+extraVolumes: [] # for example with your own state machine; PYTHONPATH and `settings.machine` point to it
 extraVolumeMounts: []
 podAnnotations: {}
 podLabels: {}
-terminationGracePeriodSeconds: 30 # more than `stop-timeout-ms`
+terminationGracePeriodSeconds: 30 # must exceed `stop-timeout-ms`
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -89,34 +89,34 @@ podSecurityContext:
   seccompProfile: {type: RuntimeDefault}
 
 monitoring:
-  serviceMonitor: # needs the Prometheus Operator, and so does prometheusRule
+  serviceMonitor: # requires the Prometheus Operator, as does prometheusRule
     enabled: false
     labels: {}
     interval: 15s
   prometheusRule:
     enabled: false
     labels: {}
-  dashboard: # a ConfigMap, which the sidecar of Grafana finds by its label
+  dashboard: # a ConfigMap, which Grafana's sidecar discovers by its label
     enabled: false
     labels: {grafana_dashboard: "1"}
 
-# A program that copies backups to a store and back. This one is for S3 and what speaks like it.
+# The tool that uploads and downloads backups. The default works with S3 and S3-compatible stores.
 transfer:
   image: docker.io/amazon/aws-cli:2.22.35
   upload: aws s3 cp /backup/quorate.backup "$TO/$(date -u +%Y-%m-%dT%H%M%SZ).backup"
   download: aws s3 cp "$FROM" /backup/quorate.backup
   env: [] # [{name: AWS_REGION, value: eu-central-1}, {name: AWS_ENDPOINT_URL, value: "https://s3.example"}]
-  secret: "" # a Secret whose entries become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
-  serviceAccountName: "" # instead of a secret, an account that has access to the store
+  secret: "" # a Secret whose entries become environment variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
+  serviceAccountName: "" # instead of a Secret, a service account with access to the store
 
 backup:
   enabled: false
   schedule: "0 3 * * *"
   to: "" # s3://bucket/folder
-  member: 0 # whose data is read; the job runs on the same host
+  member: 0 # ordinal of the member to back up; the job runs on its node
 
-# A new cluster that begins with a backup. It has an effect only at `helm install`; for Argo CD every synchronization is
-# one, so remove it there after the first.
+# Bootstrap a new cluster from a backup. Applies only to `helm install`. Argo CD treats every sync as an install, so
+# remove this after the first sync.
 restore:
   from: "" # s3://bucket/folder/2026-01-31T030000Z.backup
   gap: 100000000 # docs/backup.md#no-number-comes-twice

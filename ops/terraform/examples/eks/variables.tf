@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the Kubernetes cluster and of the Quorate cluster in it: prod"
+  description = "Name of the Kubernetes cluster and of the Quorate cluster in it, such as prod."
   type        = string
 
   validation {
@@ -9,12 +9,12 @@ variable "name" {
 }
 
 variable "region" {
-  description = "AWS region: eu-central-1"
+  description = "AWS region, such as eu-central-1."
   type        = string
 }
 
 variable "image" {
-  description = "Image of Quorate in a registry that AWS reaches, with its tag: 123456789012.dkr.ecr.eu-central-1.amazonaws.com/quorate:1"
+  description = "Quorate image and tag, in a registry reachable from AWS, such as 123456789012.dkr.ecr.eu-central-1.amazonaws.com/quorate:1"
   type        = string
 
   validation {
@@ -24,7 +24,7 @@ variable "image" {
 }
 
 variable "admin_cidrs" {
-  description = "Addresses from which you reach the Kubernetes API, this computer's among them: [\"203.0.113.7/32\"]"
+  description = "CIDR blocks allowed to reach the Kubernetes API, including the machine that runs Terraform, such as [\"203.0.113.7/32\"]"
   type        = set(string)
 
   validation {
@@ -34,7 +34,7 @@ variable "admin_cidrs" {
 }
 
 variable "instance_type" {
-  description = "Type of the three hosts. The image must be for their processors."
+  description = "EC2 instance type of the three nodes. The image must match their CPU architecture."
   type        = string
   default     = "t3.medium"
 }

@@ -15,8 +15,8 @@ variable "name" {
 
 variable "members" {
   description = <<-EOT
-    Members, each with the number of its zone: {n1 = 1, n2 = 2, n3 = 3}. An id is used once: a member that was removed,
-    or has lost its volume, is replaced by one with a new id.
+    Map of member IDs to zone numbers: {n1 = 1, n2 = 2, n3 = 3}. Never reuse an ID: replace a member that was removed,
+    or has lost its volume, with a new one.
   EOT
   type        = map(number)
 
@@ -44,7 +44,7 @@ variable "members" {
 }
 
 variable "network" {
-  description = "Where the members are: the output `network` of the module `network`, or a network of yours in this form."
+  description = "Network for the members: the `network` module's `network` output, or your own in the same shape."
   type = object({
     vpc         = string
     cidr        = string
@@ -54,7 +54,7 @@ variable "network" {
 }
 
 variable "client_cidrs" {
-  description = "Addresses from which clients connect; empty for those of the network."
+  description = "CIDR blocks allowed to connect as clients; empty for the network's own."
   type        = set(string)
   default     = []
 
@@ -66,8 +66,8 @@ variable "client_cidrs" {
 
 variable "clients" {
   description = <<-EOT
-    Who may use the cluster: {ann = {key = "PUBLIC KEY", roles = ["client", "admin"]}}. `quorate keys generate` makes a
-    key. Members learn of a change within minutes.
+    Authorized clients: {ann = {key = "PUBLIC KEY", roles = ["client", "admin"]}}. `quorate keys generate` creates a
+    key. Members pick up changes within minutes.
   EOT
   type = map(object({
     key   = string
@@ -95,7 +95,7 @@ variable "clients" {
 }
 
 variable "instance_type" {
-  description = "Type of the machines. A member uses one processor, and holds all data in memory. Machines that run keep theirs until they are replaced."
+  description = "EC2 instance type. A member uses one CPU and holds all data in memory. Running instances keep their type until they are replaced."
   type        = string
   default     = "t4g.small"
 }
@@ -112,7 +112,7 @@ variable "volume_gb" {
 }
 
 variable "backup_days" {
-  description = "Days after which backups are deleted."
+  description = "Backup retention, in days."
   type        = number
   default     = 30
 
@@ -131,7 +131,7 @@ variable "log_group" {
 }
 
 variable "metrics" {
-  description = "CloudWatch namespace for the metrics of the members, and the metrics to send, as the setting `statsd-metrics` takes them."
+  description = "CloudWatch namespace for the metrics of the members, and the metrics to send, in the format of `statsd-metrics`."
   type = object({
     namespace = string
     names     = set(string)

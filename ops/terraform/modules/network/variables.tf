@@ -1,10 +1,10 @@
 variable "name" {
-  description = "Name of the cluster; what is made here is called the same."
+  description = "Name of the cluster, used to name this module's resources."
   type        = string
 }
 
 variable "cidr" {
-  description = "Private addresses of the network. Networks that you want to connect must not overlap."
+  description = "CIDR block of the VPC. It must not overlap with networks that you want to peer with."
   type        = string
   default     = "10.71.0.0/16"
 

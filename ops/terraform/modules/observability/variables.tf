@@ -14,7 +14,7 @@ variable "volume_gb" {
 }
 
 variable "log_days" {
-  description = "Days after which logs are deleted."
+  description = "Log retention, in days."
   type        = number
   default     = 30
 
@@ -25,7 +25,7 @@ variable "log_days" {
 }
 
 variable "alarm_email" {
-  description = "Address that gets the alarms; null for none. AWS first asks there whether it may."
+  description = "Email address for alarms; null for none. AWS first sends it a confirmation request."
   type        = string
   default     = null
 

@@ -12,8 +12,8 @@ variable "member" {
 
 variable "founders" {
   description = <<-EOT
-    IDs of the members that the cluster was created with, as long as they have the volumes of that time. A member that
-    is not on the list waits to be added. Each member is found at ID.DOMAIN.
+    IDs of the initial members, as long as they keep their original volumes. Any other member waits to be added.
+    Each member is reachable at ID.DOMAIN.
   EOT
   type        = set(string)
 }
@@ -24,7 +24,7 @@ variable "domain" {
 }
 
 variable "ports" {
-  description = "Ports on which a member listens: for other members, for clients and for HTTP."
+  description = "Peer, client and HTTP ports of a member."
   type = object({
     members = number
     clients = number
@@ -38,7 +38,7 @@ variable "ports" {
 }
 
 variable "client_endpoints" {
-  description = "Where clients reach each member, if not at ID.DOMAIN: {ID = \"HOST:PORT\"}."
+  description = "Client endpoint of each member, if not ID.DOMAIN: {ID = \"HOST:PORT\"}."
   type        = map(string)
   default     = {}
 }
@@ -49,14 +49,14 @@ variable "region" {
 }
 
 variable "volume" {
-  description = "ID of the EBS volume for the member's data. It may be attached when the machine already runs."
+  description = "ID of the EBS volume for the member's data. It may be attached after the instance has started."
   type        = string
 }
 
 variable "bundle" {
   description = <<-EOT
-    The program, see `ops/terraform/bundle.py`: its HTTPS URL, and the SHA-256 that it must have. The machine asks for
-    it without credentials, so the policy of its bucket must let the VPC's S3 endpoint read it.
+    HTTPS URL and expected SHA-256 of the Quorate bundle (see `ops/terraform/bundle.py`). The instance downloads it
+    without credentials, so the bucket policy must let the VPC's S3 endpoint read it.
   EOT
   type = object({
     url    = string
@@ -66,16 +66,16 @@ variable "bundle" {
 
 variable "parameters" {
   description = <<-EOT
-    Where the cluster's SSM parameters begin: "/CLUSTER". All machines read what is below. PARAMETERS/members/ID is the
-    public key of a member; its machine writes it. It must exist from the beginning, with the value "none", and go with
-    the member: a key that is there, and an empty volume, mean that the member has lost its disk.
+    Path prefix of the cluster's SSM parameters, "/CLUSTER", which all instances read. PARAMETERS/members/ID is a
+    member's public key, written by its instance. It must be created with the value "none" and deleted with the member:
+    an existing key together with an empty volume means that the member has lost its disk.
     PARAMETERS/clients/NAME is "ROLE[,ROLE…] PUBLIC-KEY".
   EOT
   type        = string
 }
 
 variable "backups" {
-  description = "S3 URL, with a slash at its end, under which the machine may write and read backups."
+  description = "S3 URL prefix, with a trailing slash, where the instance may read and write backups."
   type        = string
 }
 
@@ -86,8 +86,8 @@ variable "log_group" {
 
 variable "metrics" {
   description = <<-EOT
-    The CloudWatch namespace that the machine may write to, and the metrics that the alarms need, as the setting
-    `statsd-metrics` takes them. Each costs money by the month, so only these are sent.
+    The CloudWatch namespace that the machine may write to, and the metrics that the alarms need, in the format of
+    `statsd-metrics`. CloudWatch bills per metric, so only these are sent.
   EOT
   type = object({
     namespace = string
@@ -96,7 +96,7 @@ variable "metrics" {
 }
 
 variable "agents" {
-  description = "HTTPS URLs of Debian packages of Amazon's two agents, if not those that AWS offers in the region."
+  description = "HTTPS URLs of Debian packages of Amazon's two agents, to override the regional defaults."
   type = object({
     ssm        = string
     cloudwatch = string
