@@ -115,3 +115,13 @@ def test_a_subclass_keeps_its_methods(tmp_path):
         cluster.greet()
     with LocalCluster(directory=tmp_path) as cluster:
         assert cluster.get("greeting", T) == b"hello"
+
+
+def test_subclass_can_choose_the_background_in_its_constructor():
+    class Shared(LocalCluster):
+        def __init__(self):
+            super().__init__(1, background=True)
+
+    with Shared() as cluster:
+        assert type(cluster) is Shared
+        assert in_a_thread(lambda: cluster.wait_for_leader(T)) == "n1"
