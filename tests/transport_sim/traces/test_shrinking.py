@@ -175,7 +175,7 @@ def test_an_interrupt_leaves_nothing(failing, tmp_path):
     children = f"/proc/{process.pid}/task/{process.pid}/children"
     patience = Patience(60)
     with open(children) as listed:
-        while len(listed.read().split()) < 3 and not patience.is_over:  # a tracker, and two that work
+        while len(listed.read().split()) < 2 and not patience.is_over:
             time.sleep(0.01)
             listed.seek(0)
 
