@@ -1,4 +1,4 @@
-"""The command as programs and people call it: what it prints where, and its exit codes."""
+"""The `quorate` command: what it prints to stdout and stderr, and its exit codes."""
 
 import json
 import os
@@ -59,7 +59,7 @@ def broken(tmp_path_factory):
     return folder
 
 
-def test_a_terminal_without_utf_8_will_do(tmp_path):
+def test_terminal_without_utf_8_is_supported(tmp_path):
     plain = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0", "PYTHONIOENCODING": "ascii"}
     for arguments in (
         ("recover", "--help"),
@@ -71,7 +71,7 @@ def test_a_terminal_without_utf_8_will_do(tmp_path):
         assert ran.stdout
 
 
-def test_a_history_is_written_and_the_command_that_checks_it_is_told(tmp_path):
+def test_history_is_written_and_the_command_to_check_it_is_printed(tmp_path):
     history = tmp_path / "history.ndjson"
     ran = quorate("sim", "run", "--seed", "3", "--nodes", "3", "--seconds", "4", "--history", str(history), "--json")
 
@@ -80,7 +80,7 @@ def test_a_history_is_written_and_the_command_that_checks_it_is_told(tmp_path):
     assert len(history.read_text().splitlines()) == json.loads(ran.stdout)["operations"] > 0
 
 
-def test_a_history_is_of_one_run_and_needs_a_place(tmp_path):
+def test_history_requires_a_single_seed_and_a_writable_path(tmp_path):
     many = quorate("sim", "run", "--history", "history.ndjson")
     place = tmp_path / "no" / "folder"
     nowhere = quorate("sim", "run", "--seed", "1", "--seconds", "600", "--history", str(place))  # told at once
@@ -106,7 +106,7 @@ def test_json_is_the_only_thing_on_stdout_and_has_every_key():
     assert "situation: two-leaders" in ran.stderr
 
 
-def test_climate_and_storage_are_part_of_the_command_that_replays_a_run(broken):
+def test_replay_command_includes_fault_profile_and_storage(broken):
     options = ["--seeds", "1", "--seconds", "2", "--climate", "hostile", "--storage", "real", "--json"]
     ran = quorate("sim", "run", *options, folder=broken)
 
@@ -114,7 +114,7 @@ def test_climate_and_storage_are_part_of_the_command_that_replays_a_run(broken):
     assert violation["replay"].endswith(" --climate hostile --storage real")
 
 
-def test_the_cost_of_the_checks_is_told_on_request_and_changes_nothing():
+def test_cost_of_checks_is_printed_on_request_without_changing_the_run():
     options = ["--seeds", "1", "--seconds", "2", "--nodes", "3", "--jobs", "1", "--json"]
     plain, profiled = (json.loads(quorate("sim", "run", *options, *more).stdout) for more in ([], ["--profile"]))
 
@@ -127,7 +127,7 @@ def test_the_cost_of_the_checks_is_told_on_request_and_changes_nothing():
     assert {"digest", "situations", "sessions", "durability: disks", "sent messages"} <= set(cost)
 
 
-def test_one_seed_is_one_run():
+def test_same_seed_gives_the_same_run():
     ran = quorate("sim", "run", "--seed", "7", "--seconds", "2", "--json")
 
     assert ran.returncode == 0
@@ -143,7 +143,7 @@ def test_the_digest_does_not_depend_on_the_number_of_jobs():
 
 
 @pytest.mark.parametrize("faults", ["all", "drop, crash"])
-def test_a_violation_is_exit_code_1_and_comes_with_the_command_that_replays_it(broken, faults):
+def test_violation_exits_1_and_prints_the_replay_command(broken, faults):
     ran = quorate("sim", "run", "--seeds", "2", "--seconds", "2.5", "--faults", faults, "--json", folder=broken)
 
     assert ran.returncode == 1
@@ -177,7 +177,7 @@ def test_a_violation_is_exit_code_1_and_comes_with_the_command_that_replays_it(b
         (["surplus"], "unexpected extra argument"),
     ],
 )
-def test_wrong_usage_is_exit_code_2_with_a_message(arguments, complaint):
+def test_usage_error_exits_2_with_a_message(arguments, complaint):
     ran = quorate("sim", "run", *arguments)
 
     assert ran.returncode == 2
@@ -186,7 +186,7 @@ def test_wrong_usage_is_exit_code_2_with_a_message(arguments, complaint):
     assert ran.stdout == ""
 
 
-def test_the_help_names_every_fault_and_every_climate():
+def test_help_lists_every_fault_and_fault_profile():
     ran = quorate("sim", "run", "--help")
 
     text = "".join(ran.stdout.split())  # lines are broken at the hyphens of names, too
@@ -207,14 +207,14 @@ def test_the_help_names_every_fault_and_every_climate():
         (["sim", "run", "-5"], "'-5'.\n"),
     ],
 )
-def test_what_was_probably_meant_is_suggested(arguments, complaint):
+def test_typo_gets_a_suggestion(arguments, complaint):
     ran = quorate(*arguments)
 
     assert ran.returncode == 2
     assert ran.stderr.endswith(complaint)
 
 
-def test_output_that_cannot_be_written_needs_no_traceback():
+def test_unwritable_output_prints_no_traceback():
     with Path("/dev/full").open("w") as full:
         ran = quorate("put", "--help", stdout=full)
     assert (ran.returncode, ran.stderr) == (2, "quorate: the output: No space left on device\n")
@@ -226,7 +226,7 @@ def test_output_that_cannot_be_written_needs_no_traceback():
     assert (ran.returncode, ran.stderr) == (141, "")
 
 
-def test_help_teaches():
+def test_help_points_to_the_demo():
     ran = quorate("--help")
 
     assert ran.returncode == 0
@@ -235,7 +235,7 @@ def test_help_teaches():
 
 
 @pytest.mark.parametrize("name", SIM_COMMANDS)
-def test_the_help_of_every_command_keeps_its_examples_in_lines(name):
+def test_help_of_every_command_preserves_line_breaks_in_examples(name):
     ran = quorate("sim", name, "--help")
 
     assert ran.returncode == 0
@@ -251,7 +251,7 @@ def test_a_run_of_one_seed_has_the_digest_of_its_trace(tmp_path):
 
 @pytest.mark.parametrize("group", [True, False], ids=["to the group", "to the command alone"])
 @pytest.mark.parametrize(("signal_number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_an_interrupted_simulation_ends_quietly(signal_number, code, group):
+def test_interrupted_simulation_exits_quietly(signal_number, code, group):
     command = [sys.executable, "-m", "quorate", "sim", "run", "--seeds", "100000", "--jobs", "2"]
     process = subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True, start_new_session=True)
     children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
@@ -270,7 +270,7 @@ def test_an_interrupted_simulation_ends_quietly(signal_number, code, group):
     assert "Traceback" not in errors
 
 
-def test_the_demonstration_ends_with_exit_code_0():
+def test_demo_exits_0():
     ran = quorate("demo", GEVENT_LOOP="libuv")  # a setting for other programs
 
     assert ran.returncode == 0, ran.stdout

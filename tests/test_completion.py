@@ -1,4 +1,4 @@
-"""`quorate completion`: the scripts, and what a real bash makes of its own when somebody presses Tab."""
+"""`quorate completion`: the generated scripts, and tab completion in a real bash."""
 
 import os
 import pty
@@ -78,7 +78,7 @@ def test_there_is_a_script_for_every_shell(shell):
     assert f"_QUORATE_COMPLETE={shell}_complete" in result.output
 
 
-def test_another_shell_is_refused_and_those_that_there_are_told():
+def test_unknown_shell_is_rejected_and_supported_ones_are_listed():
     result = CliRunner().invoke(cli, ["completion", "tcsh"])
 
     assert result.exit_code == 2

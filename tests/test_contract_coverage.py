@@ -58,25 +58,25 @@ def test_no_gap_when_each_promise_is_tested():
     assert gaps(PROMISES, ["S1", "S2"]) == []
 
 
-def test_a_promise_without_test_is_found():
+def test_untested_promise_is_detected():
     assert gaps(PROMISES, ["S1"]) == ["S2 has no test"]
 
 
-def test_a_mark_that_names_no_promise_is_found():
+def test_mark_for_unknown_promise_is_detected():
     assert gaps(PROMISES, ["S1", "S2", "Z9"]) == ["Z9 is marked by a test, and not in the contract"]
 
 
-def test_a_mark_that_is_no_literal_is_found():
+def test_non_literal_mark_is_detected():
     assert gaps(PROMISES, ["S1", "S2", *marks(ast.parse("@pytest.mark.contract(NAME)\ndef test(): pass"))]) == [
         "None is marked by a test, and not in the contract"
     ]
 
 
-def test_a_promise_that_stands_twice_is_found():
+def test_duplicate_promise_is_detected():
     assert gaps(PROMISES + "- **S1** again\n", ["S1", "S2"]) == ["S1 stands in the contract twice"]
 
 
-def test_marks_are_found_wherever_they_stand():
+def test_marks_are_found_in_every_position():
     source = """
 pytestmark = pytest.mark.contract("S1")
 

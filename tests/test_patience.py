@@ -1,4 +1,4 @@
-"""Tests wait longer on a busy machine, and not for ever."""
+"""Test timeouts stretch on a busy machine, but stay bounded."""
 
 import sys
 import time
@@ -12,7 +12,7 @@ time_lapse.install()
 
 
 @pytest.mark.parametrize(("share", "lasts_s"), [(1.0, 10), (0.25, 40)])
-def test_patience_lasts_as_long_as_the_machine_needs(monkeypatch, share, lasts_s):
+def test_timeout_scales_with_machine_load(monkeypatch, share, lasts_s):
     now = [100.0]
     monkeypatch.setattr(patience, "_share", lambda: share)
     waiting = patience.Patience(10, lambda: now[0])
@@ -23,11 +23,11 @@ def test_patience_lasts_as_long_as_the_machine_needs(monkeypatch, share, lasts_s
     assert now[0] == 100 + lasts_s + 1
 
 
-def test_a_share_is_a_part_of_a_processor():
+def test_cpu_share_is_between_0_and_1():
     assert 0 < patience._share() <= 1
 
 
-def test_a_call_that_a_busy_machine_made_slow_is_no_news():
+def test_slow_call_warnings_are_filtered_from_stderr():
     slow = "Counter of node n1 was slow: apply command add took 108 ms, at entry 6; the node did nothing else meanwhile"
     program = "import sys; print(*sys.argv[1:], sep=chr(10), file=sys.stderr)"
 
@@ -36,7 +36,7 @@ def test_a_call_that_a_busy_machine_made_slow_is_no_news():
     assert ran.stderr == "something else\n"
 
 
-def test_where_time_waits_for_nobody_an_hour_passes_at_once_and_in_order(monkeypatch):
+def test_time_lapse_skips_an_hour_and_fires_timers_in_order(monkeypatch):
     gevent.sleep(0)  # the loop is about to wait, and goes on there
     began_s, rang = time.monotonic(), []
     passing = time_lapse.lapse(monkeypatch)
