@@ -65,13 +65,13 @@ def test_unused_libraries_are_not_imported(tmp_path):
     assert python(program, tmp_path) == []
 
 
-def test_the_command_imports_nothing_before_it_knows_what_to_do(tmp_path):
+def test_entry_point_defers_heavy_imports(tmp_path):
     program = "import sys, quorate.__main__; assert not {'actors', 'gevent', 'click'} & set(sys.modules)"
 
     assert python(program, tmp_path) == []
 
 
-def test_a_folder_called_storage_is_in_nobodys_way(tmp_path):
+def test_user_package_called_storage_does_not_break_imports(tmp_path):
     (tmp_path / "storage").mkdir()
     (tmp_path / "storage" / "__init__.py").write_text("raise RuntimeError", encoding="utf-8")
 
@@ -89,7 +89,7 @@ def test_a_folder_called_storage_is_in_nobodys_way(tmp_path):
         ("actors", "from quorate import LocalCluster"),
     ],
 )
-def test_a_file_that_hides_a_package_is_named(tmp_path, name, program):
+def test_file_that_shadows_a_package_is_reported(tmp_path, name, program):
     file = tmp_path / f"{name}.py"
     file.write_text("", encoding="utf-8")
 
