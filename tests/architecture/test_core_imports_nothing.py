@@ -1,4 +1,4 @@
-"""The core is sans-IO by construction: what it cannot import, it cannot call. What stands on it computes only."""
+"""The core is sans-IO by construction: it cannot call what it cannot import. Nor do storage and machines do I/O."""
 
 import ast
 
@@ -68,7 +68,7 @@ def test_core_imports_nothing():
         "TYPE_CHECKING = False\nif TYPE_CHECKING:\n    limit = 3",
     ],
 )
-def test_the_checker_catches(source):
+def test_checker_rejects_forbidden_imports(source):
     assert list(violations(source))
 
 
@@ -82,11 +82,11 @@ def test_the_checker_catches(source):
         "TYPE_CHECKING = False\nif TYPE_CHECKING:\n    from .log import Log",
     ],
 )
-def test_the_checker_allows(source):
+def test_checker_accepts_allowed_imports(source):
     assert list(violations(source)) == []
 
 
-def test_a_file_deeper_in_the_core_may_reach_up_to_it_but_not_out_of_it():
+def test_relative_imports_must_stay_inside_the_core():
     assert list(violations("from ..log import Log", depth=2)) == []
     assert list(violations("from ...actors import runtime", depth=2))
 
