@@ -5,7 +5,7 @@ import sys
 import pytest
 
 
-def test_a_cluster_is_measured_beside_the_floor():
+def test_cluster_benchmark_reports_ratios_to_the_baseline():
     options = ["--rounds", "1", "--seconds", "0.5", "--outstanding", "64", "--json"]
     command = [sys.executable, "-m", "bench.cluster", *options]
     ran = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)

@@ -1,4 +1,4 @@
-"""Leaders of real daemons are lost: for how long is there no write?"""
+"""The failover benchmark, which measures how long writes pause when real daemons lose their leader."""
 
 import json
 import subprocess
@@ -32,7 +32,7 @@ def test_no_write_is_lost_when_leaders_are_killed_stopped_or_restarted():
     assert min(report["kills_ms"]) > 100, "the leaders were lost"
 
 
-def test_the_verdict_holds_each_figure_against_its_bound():
+def test_verdict_checks_each_figure_against_its_bound():
     kills, stops = ([Loss("n1", "n2", pause_ms) for pause_ms in pauses] for pauses in ((1000, 1400, 1900), (20, 40)))
     report = Report(kills, stops, [50, 80], [])
 

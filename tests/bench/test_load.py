@@ -1,4 +1,4 @@
-"""The load: every command is answered, never are more in flight than asked for, and faults are counted or raised."""
+"""The load generator answers every command, respects the in-flight limit, and counts or raises failures."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def test_every_command_is_applied_and_answered_once(in_flight):
         assert all(number <= applied < number + in_flight for number, applied in enumerate(answers, start=1))
 
 
-def test_what_a_lost_leader_had_taken_has_an_unknown_outcome_and_the_load_goes_on():
+def test_commands_on_a_lost_leader_have_unknown_outcome_and_the_load_continues():
     answers = []
     with LocalCluster(3) as cluster:
         cut_off = cluster.wait_for_leader(T)
@@ -40,7 +40,7 @@ def test_what_a_lost_leader_had_taken_has_an_unknown_outcome_and_the_load_goes_o
         assert len(cluster.machine(cluster.wait_for_leader(T))) == 80
 
 
-def test_a_refusal_for_good_ends_the_load_and_is_raised():
+def test_permanent_error_stops_the_load_and_is_raised():
     answers = []
     with LocalCluster(
         1, config=Config(election_timeout_ms=100, heartbeat_interval_ms=20, max_entry_bytes=20)

@@ -1,4 +1,4 @@
-"""The measurement of memory as people and programs call it, and the rule of its verdict: that it can fail above all."""
+"""The memory benchmark: its command line and its verdict, which must be able to fail."""
 
 import json
 import os
@@ -65,7 +65,7 @@ def test_logs_stay_short_and_memory_flat():
     assert verdict["rss_growth_bytes"] <= verdict["rss_allowance_bytes"]
 
 
-def test_people_get_a_table_a_chart_and_the_rule():
+def test_text_output_has_a_table_a_chart_and_the_rule():
     ran = memory(*SMALL, "--nodes", "3")
 
     assert ran.returncode == 0, ran.stdout + ran.stderr
@@ -76,7 +76,7 @@ def test_people_get_a_table_a_chart_and_the_rule():
     assert ran.stdout.splitlines()[-1] == "FLAT"
 
 
-def test_a_storage_that_grows_is_not_flat(tmp_path):
+def test_growing_storage_fails_the_verdict(tmp_path):
     apply(STORAGE_IS_NEVER_CUT, tmp_path)
 
     ran = memory(*SMALL, "--json", folder=tmp_path)
@@ -88,7 +88,7 @@ def test_a_storage_that_grows_is_not_flat(tmp_path):
     assert any("a log held" in objection for objection in report["verdict"]["objections"])
 
 
-def test_logs_that_are_never_cut_are_not_flat():
+def test_uncompacted_logs_fail_the_verdict():
     ran = memory("--commands", "1000", "--snapshot-entries", "1000000")
 
     assert ran.returncode == 1, ran.stderr
@@ -106,7 +106,7 @@ def test_logs_that_are_never_cut_are_not_flat():
         (["surplus"], "unexpected extra argument"),
     ],
 )
-def test_wrong_usage_is_exit_code_2_with_a_message(arguments, complaint):
+def test_usage_error_exits_2_with_a_message(arguments, complaint):
     ran = memory(*arguments)
 
     assert ran.returncode == 2
@@ -115,7 +115,7 @@ def test_wrong_usage_is_exit_code_2_with_a_message(arguments, complaint):
     assert ran.stdout == ""
 
 
-def test_help_teaches():
+def test_help_shows_a_failing_example_and_exit_codes():
     ran = memory("--help")
 
     assert ran.returncode == 0
@@ -137,7 +137,7 @@ def test_help_teaches():
         (1000, 10_000, 500),
     ],
 )
-def test_the_warm_up_ends_when_logs_can_have_been_full_twice(commands, snapshot_entries, warm_up):
+def test_warm_up_lasts_long_enough_to_fill_the_logs_twice(commands, snapshot_entries, warm_up):
     assert Plan(commands, snapshot_entries, snapshot_entries // 10, in_flight=100).warm_up_commands == warm_up
 
 
@@ -165,25 +165,25 @@ def objections(*, snapshots=(100,) * 5, **shape):
     return judge(curve(**shape), list(snapshots), PLAN).objections
 
 
-def test_what_grows_in_the_warm_up_alone_is_flat():
+def test_growth_only_during_warm_up_passes_the_verdict():
     verdict = judge(curve(rss_growth=lambda commands: min(commands, 100_000) * 1000), [100] * 5, PLAN)
 
     assert verdict.flat
     assert (verdict.rss_growth_bytes, verdict.log_growth_entries, verdict.log_growth_bytes) == (0, 0, 0)
 
 
-def test_a_pointer_for_each_command_is_not_flat():
+def test_leak_of_one_pointer_per_command_fails_the_verdict():
     assert objections(rss_growth=lambda commands: 8 * commands) == (
         f"physical memory grew by 7,200,000 bytes, more than {RSS_ALLOWANCE_BYTES:,}",
     )
 
 
-def test_a_step_at_the_very_end_is_not_flat():
+def test_memory_jump_at_the_end_fails_the_verdict():
     assert len(objections(rss_growth=lambda commands: 5_000_000 * (commands == 1_000_000))) == 1
 
 
 @pytest.mark.parametrize("which", ["log", "stored"])
-def test_one_log_that_was_once_too_long_is_not_flat(which):
+def test_one_log_over_the_limit_fails_the_verdict(which):
     def once(commands):
         return 15_001 if commands == 500_000 else 11_000
 
@@ -191,7 +191,7 @@ def test_one_log_that_was_once_too_long_is_not_flat(which):
     assert objections(**{which: lambda commands: 15_000}) == ()
 
 
-def test_one_node_that_never_makes_a_snapshot_is_not_flat():
+def test_one_node_without_snapshots_fails_the_verdict():
     assert objections(snapshots=(100, 100, 0, 100, 100)) == (
         "1 of 5 nodes took no snapshot: their logs were never cut",
     )
@@ -200,7 +200,7 @@ def test_one_node_that_never_makes_a_snapshot_is_not_flat():
 # The chart
 
 
-def test_columns_are_as_high_as_their_values():
+def test_chart_column_heights_match_their_values():
     rows = columns([0, 4, 8], "#")
 
     assert len(rows) == ROWS == 8

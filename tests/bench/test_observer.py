@@ -1,4 +1,4 @@
-"""The measurement of what watching costs: it compares what it says it compares, and its verdict can fail."""
+"""The observer overhead benchmark compares what it claims to, and its verdict can fail."""
 
 import ast
 import json
@@ -24,7 +24,7 @@ def sites(folder):
     return sum(is_site(node) for file in files for node in ast.walk(ast.parse(file.read_text())))
 
 
-def test_a_copy_without_sites_lacks_them_all_and_does_the_same():
+def test_stripped_copy_has_no_event_sites_and_behaves_the_same():
     with copies({"core_with": True, "core_without": False}) as made:
         folders = {name: Path(copy.module("node").__file__).parent for name, copy in made.items()}
         assert sites(folders["core_with"]) == sites(CORE) == made["core_without"].removed > 30
@@ -41,7 +41,7 @@ def test_a_copy_without_sites_lacks_them_all_and_does_the_same():
     assert not {"core_with", "core_without"} & {name.split(".")[0] for name in sys.modules}
 
 
-def test_more_events_come_with_each_level_and_none_without():
+def test_event_count_grows_with_the_level_and_is_zero_without_observer():
     report = measure(PLAN)
 
     assert [figures.name for figures in report.figures] == list(LEVELS)
@@ -52,14 +52,14 @@ def test_more_events_come_with_each_level_and_none_without():
 
 
 @pytest.mark.parametrize(("ratio", "within"), [(0.99, True), (1.029, True), (1.031, False)])
-def test_the_verdict_is_on_the_sites_while_nobody_listens(ratio, within):
+def test_verdict_depends_on_the_overhead_without_an_observer(ratio, within):
     figures = [Figures(name, 1.0, 1.0, ratio if name == SILENT else 2.0, (1.0, 1.0), 0.0) for name in LEVELS]
 
     assert Report(PLAN, 1, figures).is_within_bound is within
 
 
 @pytest.mark.parametrize("json_wanted", [True, False])
-def test_as_people_and_programs_call_it(json_wanted):
+def test_command_prints_text_or_json(json_wanted):
     arguments = ["--commands", "5", "--repetitions", "2", *["--json"] * json_wanted]
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "COLUMNS": "120"}
     command = [sys.executable, "-m", "bench.observer", *arguments]

@@ -1,4 +1,4 @@
-"""Quorate beside other systems. Those that are not installed are left out, in these tests, too."""
+"""The comparison of Quorate with other systems. It skips those that are not installed, as do these tests."""
 
 import json
 import os
@@ -42,7 +42,7 @@ def test_each_installed_system_is_measured_in_each_part():
     assert all(len(percents) == 3 and min(percents) > 0 for (percents,) in found["idle"].values())
 
 
-def test_a_missing_system_is_left_out_with_a_line_that_says_how_to_install_it(tmp_path):
+def test_missing_system_is_skipped_with_install_instructions(tmp_path):
     ran = run([*PEERS, *QUICK, "writes"], 30, {**os.environ, "PATH": str(tmp_path)}, ROOT)
 
     assert ran.returncode == 0, ran.stderr

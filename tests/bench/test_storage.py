@@ -1,4 +1,4 @@
-"""The work of a data directory beside the bare disk; `python -m bench.storage` measures the time."""
+"""The I/O of a data directory compared with the bare disk; `python -m bench.storage` measures the time."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""The measurement of what metrics cost: it counts what happens, and its verdict can fail."""
+"""The metrics overhead benchmark counts real operations, and its verdict can fail."""
 
 import json
 
@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from bench.telemetry import Report, Step, main, measure
 
 
-def test_what_metrics_do_is_shared_by_the_commands_of_a_turn():
+def test_metrics_overhead_is_amortized_over_a_batch():
     one, many = measure(100, 1), measure(1000, 100)
 
     turns, events, syncs = one.steps
@@ -21,13 +21,13 @@ def test_what_metrics_do_is_shared_by_the_commands_of_a_turn():
 
 
 @pytest.mark.parametrize(("on_us", "off_us", "within"), [(4.9, 0.9, True), (5.1, 0.9, False), (4.9, 1.1, False)])
-def test_the_verdict_is_on_both_shares(on_us, off_us, within):
+def test_verdict_checks_overhead_with_metrics_on_and_off(on_us, off_us, within):
     assert (
         Report(200.0, [Step("turns", 1.0, on_us, off_us), Step("syncs", 1.0, on_us, off_us)]).is_within_bounds is within
     )
 
 
-def test_as_people_and_programs_call_it():
+def test_command_prints_text_or_json():
     ran = CliRunner().invoke(main, ["--commands", "200"])
     assert "Metrics take" in ran.output
     ran = CliRunner().invoke(main, ["--commands", "200", "--json"])

@@ -1,4 +1,4 @@
-"""The measurement of what traces cost: more is traced, more it costs."""
+"""The tracing overhead benchmark: the cost grows with the share of traced commands."""
 
 from click.testing import CliRunner
 
@@ -12,7 +12,7 @@ def test_a_traced_command_costs_more_than_others():
     assert 0 < few.follow(2560) < all_of_them.follow(2560)
 
 
-def test_as_people_call_it():
+def test_command_prints_the_tracing_overhead():
     ran = CliRunner().invoke(main, ["--commands", "640"])
 
     assert ran.exit_code in (0, 1), ran.output

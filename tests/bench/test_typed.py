@@ -1,4 +1,4 @@
-"""The measurement of what typed commands cost: both machines do the same, and its verdict can fail."""
+"""The typed command benchmark compares two equivalent machines, and its verdict can fail."""
 
 import json
 
@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from bench import typed
 
 
-def test_both_machines_do_the_same():
+def test_both_machines_behave_the_same():
     with (
         typed.LocalCluster(1, machine=typed.Counters) as plain,
         typed.LocalCluster(1, machine=typed.TypedCounters) as other,
@@ -17,7 +17,7 @@ def test_both_machines_do_the_same():
             assert typed.by_bytes(plain)(number) == typed.by_types(other)(number)
 
 
-def test_as_people_and_programs_call_it():
+def test_command_prints_text_or_json():
     ran = CliRunner().invoke(typed.main, ["--rounds", "1", "--commands", "100"])
     assert "of the throughput" in ran.output
     ran = CliRunner().invoke(typed.main, ["--rounds", "1", "--commands", "100", "--json"])
@@ -25,6 +25,6 @@ def test_as_people_and_programs_call_it():
 
 
 @pytest.mark.parametrize(("typed_us", "code"), [(109.0, 0), (112.0, 1)])
-def test_the_verdict(monkeypatch, typed_us, code):
+def test_exit_code_reflects_the_verdict(monkeypatch, typed_us, code):
     monkeypatch.setattr(typed, "measure", lambda machine, *_: 100.0 if machine is typed.Counters else typed_us)
     assert CliRunner().invoke(typed.main, ["--rounds", "3"]).exit_code == code

@@ -1,9 +1,9 @@
-"""The measurement of the wire measures something, and loses nothing."""
+"""The wire benchmark produces results and loses no messages."""
 
 from bench.wire import codec, loopback
 
 
-def test_every_figure_is_there(tmp_path):
+def test_wire_benchmark_reports_every_figure(tmp_path):
     figures = codec(100) | loopback(None, 40) | loopback(tmp_path, 40)
 
     assert len(figures) == 11
