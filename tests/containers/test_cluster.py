@@ -1,4 +1,4 @@
-"""A cluster of containers loses nothing, whatever happens to them."""
+"""A cluster of containers loses no data under container faults."""
 
 from contextlib import closing
 
@@ -8,7 +8,7 @@ from tests.containers.image import image
 LATER = ("n4", "n5")
 
 
-def test_a_cluster_of_containers_loses_nothing(tmp_path):
+def test_container_cluster_loses_no_write_under_faults(tmp_path):
     with closing(Cluster(image(), tmp_path)) as cluster:
         cluster.start()
         cluster.load(seed=1)

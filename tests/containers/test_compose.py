@@ -1,4 +1,4 @@
-"""What docs/containers.md types gives a cluster by compose. Prometheus and Grafana cannot be pulled everywhere."""
+"""The commands in docs/containers.md start a Compose cluster. Prometheus and Grafana cannot be pulled everywhere."""
 
 import re
 import shlex
@@ -14,7 +14,7 @@ TYPED = f"docker compose -f {FILE} "
 MEMBERS = ("n1", "n2", "n3")
 
 
-def test_the_commands_of_the_page(tmp_path):
+def test_documented_compose_commands_start_a_cluster(tmp_path):
     image()
     text = (CHECKOUT / FILE).read_text(encoding="utf-8").replace("../..", str(CHECKOUT))
     pages = []

@@ -1,4 +1,4 @@
-"""The files of `ops/docker` are right, as far as tools can tell."""
+"""The files in `ops/docker` pass their linters."""
 
 import shutil
 import subprocess
@@ -11,16 +11,16 @@ from tests.ops.prometheus import RULES, promtool
 FOLDER = CHECKOUT / "ops" / "docker"
 
 
-def test_hadolint_is_content():
+def test_dockerfile_passes_hadolint():
     done = subprocess.run([program("hadolint"), FOLDER / "Dockerfile"], capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (0, "")
 
 
-def test_the_page_shows_the_command_that_the_tests_use():
+def test_docs_show_the_command_that_the_tests_use():
     assert f"\npodman {' '.join(COMMAND)}\n" in (CHECKOUT / "docs" / "containers.md").read_text(encoding="utf-8")
 
 
-def test_promtool_is_content(tmp_path):
+def test_promtool_accepts_the_prometheus_configuration(tmp_path):
     shutil.copy(RULES, tmp_path)
     shutil.copy(FOLDER / "prometheus.yml", tmp_path)
     assert "SUCCESS: 1 rule files found" in promtool("check", "config", tmp_path / "prometheus.yml")

@@ -15,12 +15,12 @@ ALONE = ("-e", "QUORATE_NAME=n1", "-e", "QUORATE_PEERS=n1=127.0.0.1:7101", "-e",
 PROXY = ("-e", "http_proxy=http://127.0.0.1:9")  # as hosts give theirs to all containers; nobody is there
 
 
-def test_it_is_small():
+def test_image_is_small():
     sizes = [int(podman("image", "inspect", "--format", "{{.Size}}", each)) for each in (image(), BASE)]
     assert sizes[0] - sizes[1] < MOST_BYTES
 
 
-def test_it_has_the_version_of_the_program_and_can_trace():
+def test_image_has_the_package_version_and_supports_tracing():
     labels = json.loads(podman("image", "inspect", "--format", "{{json .Labels}}", image()))
     assert podman("run", "--rm", image(), "--version").endswith(f" {labels['org.opencontainers.image.version']}")
     podman("run", "--rm", "--entrypoint", "python3", image(), "-c", "import actors.tracing.spans")
@@ -35,7 +35,7 @@ def test_it_has_the_version_of_the_program_and_can_trace():
     ],
     ids=["its own user", "another user", "a group"],
 )
-def test_it_serves_whoever_may_write_to_the_volume(tmp_path, user, owner, mode):
+def test_image_runs_as_any_user_who_can_write_to_the_volume(tmp_path, user, owner, mode):
     volume = tmp_path / "volume"
     volume.mkdir()
     os.chown(volume, *owner)
