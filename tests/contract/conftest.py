@@ -23,22 +23,22 @@ REALIZATIONS = {
 IN_PROCESS = ("simulator", "actors")
 SOME = {  # the tests that others run for a realization, too, unless everything is wanted
     "curve": (  # differs from daemons in the transport alone
-        "test_a_learner_becomes_a_voter_and_takes_the_place_of_an_old_one",
-        "test_a_read_at_any_member_sees_the_last_write_that_was_acknowledged",
-        "test_a_history_is_linearizable_though_the_leader_is_killed",
+        "test_learner_is_promoted_and_replaces_a_voter",
+        "test_read_on_any_member_sees_the_last_acknowledged_write",
+        "test_history_is_linearizable_when_the_leader_is_killed",
     ),
     "boards": (  # the flash, the link or the memory of boards matters
-        "test_what_a_realization_cannot_do_is_known",
-        "test_a_killed_leader_is_replaced_in_a_later_term_and_follows_when_it_is_back",
-        "test_a_leader_whom_nobody_hears_is_replaced_and_steps_down_when_it_hears_of_it",
-        "test_leadership_moves_to_whom_it_is_handed",
-        "test_a_learner_becomes_a_voter_and_takes_the_place_of_an_old_one",
-        "test_a_member_that_lost_its_disk_is_taken_for_a_stranger",
-        "test_a_member_that_missed_what_was_cut_off_catches_up_by_a_snapshot",
+        "test_missing_capabilities_of_each_runtime_are_listed",
+        "test_killed_leader_is_replaced_in_a_later_term_and_rejoins_as_follower",
+        "test_leader_that_cannot_send_is_replaced_and_steps_down",
+        "test_leadership_moves_to_the_transfer_target",
+        "test_learner_is_promoted_and_replaces_a_voter",
+        "test_member_that_lost_its_disk_does_not_count_for_quorum",
+        "test_member_behind_the_compacted_log_catches_up_by_snapshot",
         "test_nothing_is_lost_when_all_members_are_killed_at_once",
-        "test_a_retry_after_snapshots_and_the_restart_of_all_members_is_answered_as_before",
-        "test_a_history_is_linearizable_though_the_leader_is_killed",
-        "test_a_history_is_linearizable_though_the_leader_is_not_heard_for_a_while",
+        "test_retry_after_snapshots_and_full_restart_returns_the_original_result",
+        "test_history_is_linearizable_when_the_leader_is_killed",
+        "test_history_is_linearizable_when_the_leader_temporarily_cannot_send",
     ),
 }
 EVERYTHING = bool(os.environ.get("QUORATE_CONTRACT_EVERYTHING"))  # for a long night

@@ -1,4 +1,4 @@
-"""Boards alone: their users write and read at any of them, while many datagrams get lost."""
+"""A cluster of boards only, with reads and writes on every board under heavy datagram loss."""
 
 from functools import partial
 
@@ -35,14 +35,14 @@ def kill_and_restart(cluster):
 
 
 @pytest.mark.contract("C3", "L1")
-def test_a_history_is_linearizable_though_datagrams_get_lost_and_the_leader_is_killed(boards):
+def test_history_is_linearizable_under_datagram_loss_and_leader_kill(boards):
     history = History(boards)
     work(boards, history, "key", partial(kill_and_restart, boards), LEAST)
     history.check()
 
 
 @pytest.mark.contract("C2")
-def test_each_command_of_a_user_takes_effect_once_though_datagrams_get_lost_and_the_leader_is_killed(boards):
+def test_each_command_applies_once_under_datagram_loss_and_leader_kill(boards):
     counted, unknown, killed = [], [], []
 
     def count_up(user):

@@ -1,4 +1,4 @@
-"""What a realization cannot do is said here, so that no test is left out unnoticed."""
+"""Lists the capabilities that each runtime lacks, so that no test is skipped unnoticed."""
 
 from tests.contract.port import Capability
 
@@ -11,5 +11,5 @@ LACKS = {
 }
 
 
-def test_what_a_realization_cannot_do_is_known(realization):
+def test_missing_capabilities_of_each_runtime_are_listed(realization):
     assert set(Capability) - realization.capabilities == LACKS[realization.name]

@@ -1,4 +1,4 @@
-"""Who leads, as seen from outside."""
+"""Leader election, observed from outside the cluster."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from tests.contract.port import LEADER, Capability, T
 
 
 @pytest.mark.contract("S1", "E4")
-def test_a_killed_leader_is_replaced_in_a_later_term_and_follows_when_it_is_back(cluster):
+def test_killed_leader_is_replaced_in_a_later_term_and_rejoins_as_follower(cluster):
     first = cluster.wait_for_leader()
     term = cluster.look()[first].term
 
@@ -24,7 +24,7 @@ def test_a_killed_leader_is_replaced_in_a_later_term_and_follows_when_it_is_back
 
 
 @pytest.mark.contract("S1", "E5")
-def test_a_leader_whom_nobody_hears_is_replaced_and_steps_down_when_it_hears_of_it(cluster):
+def test_leader_that_cannot_send_is_replaced_and_steps_down(cluster):
     first = cluster.wait_for_leader()
     term = cluster.look()[first].term
 
@@ -40,7 +40,7 @@ def test_a_leader_whom_nobody_hears_is_replaced_and_steps_down_when_it_hears_of_
 
 
 @pytest.mark.contract("E3")
-def test_a_member_that_hears_nobody_raises_no_term(cluster):
+def test_member_that_cannot_receive_does_not_raise_the_term(cluster):
     alone = cluster.followers()[0]
 
     cluster.silence(alone)
@@ -57,7 +57,7 @@ def test_a_member_that_hears_nobody_raises_no_term(cluster):
 @pytest.mark.contract("E3", "E5")
 @pytest.mark.parametrize("both_ways", [False, True])
 @pytest.mark.needs(Capability.CUTS_LINKS)
-def test_a_leader_whom_a_majority_hears_survives_though_one_member_hears_nothing_of_it(cluster, key, both_ways):
+def test_leader_that_reaches_a_majority_stays_despite_one_cut_off_member(cluster, key, both_ways):
     cluster.wait_until_level()
     before = cluster.leading()
     deaf = cluster.followers()[0]
@@ -76,7 +76,7 @@ def test_a_leader_whom_a_majority_hears_survives_though_one_member_hears_nothing
 
 
 @pytest.mark.contract("S4", "R1")
-def test_a_member_that_missed_what_was_committed_is_not_elected(cluster, key):
+def test_member_missing_committed_entries_is_not_elected(cluster, key):
     first = cluster.wait_for_leader()
     behind, other = cluster.followers()
     cluster.kill(behind)

@@ -1,4 +1,4 @@
-"""Histories of clients that do several things at once while things go wrong: there is an order that explains them."""
+"""Histories of concurrent clients under faults are linearizable."""
 
 import random
 from functools import partial
@@ -54,7 +54,7 @@ def work(cluster, history, key, trouble, least=LEAST):
 
 
 @pytest.mark.contract("C3", "L1")
-def test_a_history_is_linearizable_though_the_leader_is_killed(cluster, key):
+def test_history_is_linearizable_when_the_leader_is_killed(cluster, key):
     history = History(cluster)
 
     def kill_and_restart():
@@ -68,7 +68,7 @@ def test_a_history_is_linearizable_though_the_leader_is_killed(cluster, key):
 
 
 @pytest.mark.contract("C3", "L1")
-def test_a_history_is_linearizable_though_the_leader_is_not_heard_for_a_while(cluster, key):
+def test_history_is_linearizable_when_the_leader_temporarily_cannot_send(cluster, key):
     history = History(cluster)
 
     def silence_and_heal():

@@ -1,4 +1,4 @@
-"""Leadership is handed over."""
+"""Leadership transfer."""
 
 from functools import partial
 
@@ -9,7 +9,7 @@ from tests.contract.port import T
 
 
 @pytest.mark.contract("L3")
-def test_leadership_moves_to_whom_it_is_handed(cluster, key):
+def test_leadership_moves_to_the_transfer_target(cluster, key):
     client = cluster.client()
     client.put(key, "before", T)
 
@@ -29,7 +29,7 @@ def test_leadership_moves_to_whom_it_is_handed(cluster, key):
 
 
 @pytest.mark.contract("L3", "S4")
-def test_writes_go_on_while_leadership_is_handed_round(cluster, key):
+def test_writes_continue_during_leadership_transfers(cluster, key):
     acknowledged = []
     handed = []
 
@@ -57,7 +57,7 @@ def test_writes_go_on_while_leadership_is_handed_round(cluster, key):
 
 
 @pytest.mark.contract("L3")
-def test_leadership_is_not_lost_when_it_is_handed_to_somebody_who_is_down(cluster, key):
+def test_transfer_to_a_stopped_member_does_not_lose_leadership(cluster, key):
     client = cluster.client()
     down = cluster.followers()[0]
     cluster.kill(down)
@@ -71,7 +71,7 @@ def test_leadership_is_not_lost_when_it_is_handed_to_somebody_who_is_down(cluste
 
 
 @pytest.mark.contract("L3")
-def test_leadership_is_not_handed_to_a_stranger_or_a_learner(cluster):
+def test_transfer_to_unknown_member_or_learner_is_rejected(cluster):
     learner = cluster.add(learner=True)
 
     with pytest.raises(TransferRefused):

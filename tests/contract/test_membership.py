@@ -1,4 +1,4 @@
-"""Members come and go while the cluster serves."""
+"""Membership changes while the cluster serves requests."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.contract.port import LEADER, Capability, T
 
 
 @pytest.mark.contract("M1", "M4")
-def test_a_learner_becomes_a_voter_and_takes_the_place_of_an_old_one(cluster, key):
+def test_learner_is_promoted_and_replaces_a_voter(cluster, key):
     client = cluster.client()
     client.put(key, "before", T)
     old = cluster.followers()[0]
@@ -35,7 +35,7 @@ def test_a_learner_becomes_a_voter_and_takes_the_place_of_an_old_one(cluster, ke
 
 
 @pytest.mark.contract("M5")
-def test_a_leader_that_is_removed_leaves_the_others_to_another_one(cluster, key):
+def test_removed_leader_is_succeeded_by_a_remaining_member(cluster, key):
     client = cluster.client()
     client.put(key, "before", T)
     first = cluster.wait_for_leader()
@@ -54,7 +54,7 @@ def test_a_leader_that_is_removed_leaves_the_others_to_another_one(cluster, key)
 
 @pytest.mark.contract("E6")
 @pytest.mark.needs(Capability.KEEPS_REMOVED)
-def test_a_removed_member_that_never_heard_of_it_deposes_nobody(cluster, key):
+def test_member_unaware_of_its_removal_does_not_depose_the_leader(cluster, key):
     removed = cluster.followers()[0]
     cluster.kill(removed)
     cluster.remove(removed)
@@ -77,7 +77,7 @@ def test_a_removed_member_that_never_heard_of_it_deposes_nobody(cluster, key):
 
 
 @pytest.mark.contract("M6")
-def test_nobody_is_removed_when_no_voter_would_be_left(cluster, key):
+def test_removing_the_last_voter_is_rejected(cluster, key):
     before = cluster.leading().voters
 
     with pytest.raises(LastVoter):
@@ -88,7 +88,7 @@ def test_nobody_is_removed_when_no_voter_would_be_left(cluster, key):
 
 
 @pytest.mark.contract("M6", "M12")
-def test_a_member_that_lost_its_disk_is_taken_for_a_stranger(cluster, key):
+def test_member_that_lost_its_disk_does_not_count_for_quorum(cluster, key):
     client = cluster.client()
     client.put(key, "before", T)
     cluster.wait_until_level()

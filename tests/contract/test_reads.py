@@ -1,4 +1,4 @@
-"""What reads may tell, and what not."""
+"""The guarantees of linearizable and stale reads."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.contract.port import Capability, T
 
 
 @pytest.mark.contract("L1")
-def test_a_read_at_any_member_sees_the_last_write_that_was_acknowledged(cluster, key):
+def test_read_on_any_member_sees_the_last_acknowledged_write(cluster, key):
     writer, reader = cluster.client(), cluster.client()
     voters = cluster.leading().voters
 
@@ -20,7 +20,7 @@ def test_a_read_at_any_member_sees_the_last_write_that_was_acknowledged(cluster,
 
 
 @pytest.mark.contract("L1")
-def test_a_leader_that_was_replaced_unknowingly_serves_no_stale_read(cluster, key):
+def test_unknowingly_deposed_leader_serves_no_stale_read(cluster, key):
     reader, writer = cluster.client(), cluster.client()
     writer.put(key, "old", T)
     first = cluster.wait_for_leader()
@@ -44,7 +44,7 @@ def test_a_leader_that_was_replaced_unknowingly_serves_no_stale_read(cluster, ke
 
 @pytest.mark.contract("L1")
 @pytest.mark.needs(Capability.ASKS_SILENCED)
-def test_a_leader_that_nobody_hears_serves_no_read_while_another_one_leads(cluster, key):
+def test_leader_that_cannot_send_serves_no_read_once_replaced(cluster, key):
     client = cluster.client()
     client.put(key, "old", T)
     first = cluster.wait_for_leader()
@@ -61,7 +61,7 @@ def test_a_leader_that_nobody_hears_serves_no_read_while_another_one_leads(clust
 
 
 @pytest.mark.contract("L1")
-def test_without_a_majority_there_are_no_reads_but_stale_ones_which_tell_their_age(cluster, key):
+def test_only_stale_reads_succeed_without_quorum_and_report_their_age(cluster, key):
     leader = cluster.wait_for_leader()
     client = cluster.client()
     client.put(key, "value", T)
@@ -81,7 +81,7 @@ def test_without_a_majority_there_are_no_reads_but_stale_ones_which_tell_their_a
 
 
 @pytest.mark.contract("L1")
-def test_a_stale_read_at_a_member_that_has_caught_up_is_young(cluster, key):
+def test_stale_read_on_caught_up_member_reports_a_low_age(cluster, key):
     client = cluster.client()
     client.put(key, "value", T)
     cluster.wait_until_level()

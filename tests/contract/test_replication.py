@@ -1,4 +1,4 @@
-"""What was acknowledged is there, and stays; what was not is never said to be."""
+"""Acknowledged writes are replicated and durable; uncommitted writes are never acknowledged."""
 
 from functools import partial
 
@@ -30,7 +30,7 @@ def held(cluster, node, names):
 
 
 @pytest.mark.contract("S5", "R5")
-def test_every_member_comes_to_hold_what_was_acknowledged(cluster, key):
+def test_acknowledged_writes_reach_every_member(cluster, key):
     written = write_many(cluster, key, 20)
     cluster.wait_until_level()
 
@@ -42,7 +42,7 @@ def test_every_member_comes_to_hold_what_was_acknowledged(cluster, key):
 
 
 @pytest.mark.contract("S4", "S8")
-def test_a_new_leader_has_all_that_the_killed_one_acknowledged(cluster, key):
+def test_new_leader_has_all_writes_the_killed_one_acknowledged(cluster, key):
     first = cluster.wait_for_leader()
     acknowledged = []
     killed = []
@@ -71,7 +71,7 @@ def test_a_new_leader_has_all_that_the_killed_one_acknowledged(cluster, key):
 
 
 @pytest.mark.contract("C2", "S8")
-def test_a_minority_acknowledges_nothing_and_what_was_refused_never_happens(cluster, key):
+def test_minority_acknowledges_nothing_and_rejected_writes_never_apply(cluster, key):
     client = cluster.client()
     clients = {f"{key} {number}": cluster.client() for number in range(4)}
     for name, one in clients.items():
@@ -112,7 +112,7 @@ def test_a_member_that_was_down_catches_up_from_the_log(cluster, key):
 
 
 @pytest.mark.contract("N1", "N6", "S6")
-def test_a_member_that_missed_what_was_cut_off_catches_up_by_a_snapshot(cluster, key):
+def test_member_behind_the_compacted_log_catches_up_by_snapshot(cluster, key):
     down = cluster.followers()[0]
     cluster.wait_until_level()
     last_index = cluster.look()[down].last_index
@@ -130,7 +130,7 @@ def test_a_member_that_missed_what_was_cut_off_catches_up_by_a_snapshot(cluster,
 
 
 @pytest.mark.contract("N1")
-def test_logs_stay_short_under_endless_writes(cluster, key):
+def test_logs_stay_short_under_sustained_load(cluster, key):
     write_many(cluster, key)
     cluster.wait_until_level()
 
@@ -155,7 +155,7 @@ def test_nothing_is_lost_when_all_members_are_killed_at_once(cluster, key):
 
 
 @pytest.mark.contract("L3", "S4")
-def test_a_leader_that_is_stopped_in_peace_hands_over_and_loses_nothing(cluster, key):
+def test_graceful_leader_shutdown_transfers_leadership_without_loss(cluster, key):
     first = cluster.wait_for_leader()
     term = cluster.look()[first].term
     client = cluster.client()

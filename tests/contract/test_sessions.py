@@ -1,4 +1,4 @@
-"""A command that is asked for again takes effect once, whatever happens in between."""
+"""A retried command takes effect once, whatever happens between the attempts."""
 
 from functools import partial
 
@@ -26,7 +26,7 @@ def test_a_command_that_is_sent_twice_is_applied_once(cluster, key):
 
 
 @pytest.mark.contract("C1")
-def test_a_retry_after_the_leader_was_killed_is_answered_as_before(cluster, key):
+def test_retry_after_leader_kill_returns_the_original_result(cluster, key):
     session = cluster.open_session()
     first = cluster.wait_for_leader()
     assert cluster.apply_in_session(session, 1, count(key)).value == b"1"
@@ -39,7 +39,7 @@ def test_a_retry_after_the_leader_was_killed_is_answered_as_before(cluster, key)
 
 
 @pytest.mark.contract("C1", "N4")
-def test_a_retry_after_snapshots_and_the_restart_of_all_members_is_answered_as_before(cluster, key):
+def test_retry_after_snapshots_and_full_restart_returns_the_original_result(cluster, key):
     session = cluster.open_session()
     assert cluster.apply_in_session(session, 1, count(key)).value == b"1"
     asked_at = cluster.leading().last_index
@@ -61,7 +61,7 @@ def test_a_retry_after_snapshots_and_the_restart_of_all_members_is_answered_as_b
 
 
 @pytest.mark.contract("C1", "C2")
-def test_clients_that_count_while_the_leader_is_killed_count_each_time_once(cluster, key):
+def test_each_increment_applies_once_when_the_leader_is_killed(cluster, key):
     counted, unknown, killed = [], [], []
 
     def count_up(client):
@@ -88,7 +88,7 @@ def test_clients_that_count_while_the_leader_is_killed_count_each_time_once(clus
 
 
 @pytest.mark.contract("C1")
-def test_a_command_of_a_session_that_nobody_knows_is_refused(cluster, key):
+def test_command_of_unknown_session_is_rejected(cluster, key):
     unknown = cluster.open_session() + 1_000_000
 
     with pytest.raises(SessionExpired):
@@ -99,7 +99,7 @@ def test_a_command_of_a_session_that_nobody_knows_is_refused(cluster, key):
 
 @pytest.mark.contract("C1")
 @pytest.mark.needs(Capability.EXPIRES_SESSIONS)
-def test_a_command_of_a_session_that_has_expired_is_refused(forgetful_cluster, key):
+def test_command_of_expired_session_is_rejected(forgetful_cluster, key):
     cluster = forgetful_cluster
     session = cluster.open_session()
     assert cluster.apply_in_session(session, 1, count(key)).value == b"1"
