@@ -1,4 +1,4 @@
-"""What the page about boards leads to is a mesh that answers as the page says."""
+"""Following the manual page on boards produces a mesh that responds as documented."""
 
 import json
 import re
@@ -88,7 +88,7 @@ def mesh(micropython, folder, tmp_path):  # noqa: F811
         mesh.stop(id)
 
 
-def test_the_mesh_of_the_page_answers_as_shown(mesh):
+def test_documented_mesh_responds_as_shown(mesh):
     shown, _ = [block.text for block in PAGE if block.language == "console"]
 
     for typed, answer in re.findall(r"^--> (.*)\n((?:(?!-->).*\n)*)", shown, re.MULTILINE):
@@ -120,7 +120,7 @@ def test_reads_write_nothing_to_the_flash(mesh):
     assert mesh.type("a", "board._files.syncs") == before
 
 
-def test_a_board_that_was_taken_is_not_heard_any_more(mesh):
+def test_stolen_board_is_locked_out(mesh):
     mesh.type("c", "await put('before', 'x')")
     for id in "ab":
         mesh.stop(id)
@@ -136,7 +136,7 @@ def test_a_board_that_was_taken_is_not_heard_any_more(mesh):
     assert "after" not in mesh.type("c", "board._raft._machine.read(None)")
 
 
-def test_the_page_names_all_settings_that_users_add():
+def test_page_lists_all_settings_that_users_add():
     text = (CHECKOUT / "docs" / "boards.md").read_text(encoding="utf-8")
     program = (CHECKOUT / "micro" / "main.py").read_text(encoding="utf-8")
     read = dict(re.findall(r'settings\.get\("(\w+)"(?:, ([^)]+))?\)', program))

@@ -1,4 +1,4 @@
-"""The conversation on the page about Maelstrom is what a node says."""
+"""The transcript on the Maelstrom page matches a real node's output."""
 
 import json
 
@@ -6,7 +6,7 @@ from tests.docs.pages import CHECKOUT, blocks
 from tests.transport_zmq.daemon.daemons import quorate
 
 
-def test_the_conversation_is_as_shown(tmp_path):
+def test_documented_transcript_matches_node_output(tmp_path):
     page = blocks((CHECKOUT / "docs" / "maelstrom.md").read_text(encoding="utf-8"))
     (shown,) = [block.text for block in page if block.language == "console"]
     command, *lines = shown.splitlines()
