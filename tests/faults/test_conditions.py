@@ -1,4 +1,4 @@
-"""Whether a history in which writes stop is told from one in which they may."""
+"""The stall check distinguishes writes that should have continued from writes that were allowed to stop."""
 
 import pytest
 
@@ -47,7 +47,7 @@ def found(*wrong, written=(), lasts_s=LONG_S, witnesses=""):
         ((Out("a"), Slow("b", 0.5)), 30.5),
     ],
 )
-def test_a_majority_that_could_go_on_and_does_not_is_a_stall(wrong, bound_s):
+def test_healthy_majority_without_writes_is_a_stall(wrong, bound_s):
     (stall,) = found(*wrong)
     assert (stall.from_s, stall.to_s, stall.bound_s) == (10, 1010, bound_s)
     assert found(*wrong, lasts_s=bound_s) == []
@@ -66,7 +66,7 @@ def test_a_majority_that_could_go_on_and_does_not_is_a_stall(wrong, bound_s):
         (Changing(),),
     ],
 )
-def test_where_no_majority_can_go_on_nothing_is_a_stall(wrong):
+def test_no_stall_is_reported_without_a_healthy_majority(wrong):
     assert found(*wrong) == []
 
 
@@ -75,18 +75,18 @@ def test_a_stall_between_two_writes_is_found():
     assert (stall.from_s, stall.to_s) == (30, 51)
 
 
-def test_only_what_lasts_long_enough_is_judged():
+def test_short_periods_are_not_checked():
     assert judged(*lived(Out("a"), lasts_s=20)) == 0
     assert judged(*lived(Out("a"), lasts_s=21)) == 1
     assert judged(*lived(Out("a"), Out("b"))) == 0
 
 
-def test_witnesses_alone_are_no_majority():
+def test_witnesses_alone_are_not_a_majority():
     assert found(Out("a"), witnesses="bc") == []
     assert len(found(Out("a"), witnesses="b")) == 1
 
 
-def test_who_votes_decides_what_a_majority_is():
+def test_majority_is_computed_from_voters():
     clock = Clock()
     conditions = Conditions("abc", clock)
     conditions.begin(Out("a"), Out("b"))

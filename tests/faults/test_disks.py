@@ -1,4 +1,4 @@
-"""What a process meets whose disk is one of ours, and what is left when the power goes."""
+"""How the fault-injecting disk behaves for a process, and what it keeps after a power loss."""
 
 import subprocess
 import sys
@@ -53,7 +53,7 @@ def process(tmp_path, in_namespaces):
 
 
 @pytest.mark.parametrize(("chance", "left"), [(LOST, b"ooooo"), (KEPT, b"onewo")])
-def test_power_takes_what_was_not_synced_or_leaves_it(process, chance, left):
+def test_power_loss_may_drop_or_keep_unsynced_writes(process, chance, left):
     assert process.run(OLD, SYNC, NEW) == ""
     assert process.begins == b"onewo"
 
@@ -61,7 +61,7 @@ def test_power_takes_what_was_not_synced_or_leaves_it(process, chance, left):
     assert process.begins == left
 
 
-def test_what_a_sync_has_failed_for_is_lost_though_another_succeeds(process):
+def test_data_of_a_failed_sync_is_lost_even_if_a_later_sync_succeeds(process):
     process.run(OLD, SYNC)
     with process.disk.failing("sync"):
         assert "Input/output error" in process.run(NEW, SYNC)
@@ -72,7 +72,7 @@ def test_what_a_sync_has_failed_for_is_lost_though_another_succeeds(process):
     assert process.begins == b"ooooo"
 
 
-def test_what_is_written_again_after_a_failed_sync_stays(process):
+def test_data_rewritten_after_a_failed_sync_is_durable(process):
     with process.disk.failing("sync"):
         process.run(NEW, SYNC)
     assert process.run(NEW, SYNC) == ""
@@ -87,7 +87,7 @@ def test_a_write_that_fails_writes_nothing(process):
     assert process.begins == b""
 
 
-def test_syncs_are_slow_and_hang(process):
+def test_syncs_can_be_delayed_or_blocked(process):
     began_s = time.monotonic()
     with process.disk.slow(300):
         process.run(NEW, SYNC, SYNC)

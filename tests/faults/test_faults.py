@@ -1,4 +1,4 @@
-"""Real daemons under everything that goes wrong between machines: nothing acknowledged is lost, or done twice."""
+"""Real daemons under all injected faults: no acknowledged write is lost or applied twice."""
 
 import json
 import os
@@ -16,7 +16,7 @@ AROUND_S = 300  # the start, the end, and the verdict
 
 
 @pytest.mark.contract("C1", "C2", "C3", "E4", "S1", "S6", "L1", "L2", "M6", "D2", "D4")
-def test_everything_that_goes_wrong_between_real_daemons_loses_nothing(in_namespaces, tmp_path, capsys):
+def test_real_daemons_lose_no_write_under_all_faults(in_namespaces, tmp_path, capsys):
     command = [*in_namespaces, sys.executable, "-m", "tests.faults.run", SECONDS, SEED, str(tmp_path)]
     said, errors = tmp_path / "stdout", tmp_path / "stderr"
     with (

@@ -1,4 +1,4 @@
-"""Members whose names lead elsewhere after a restart, as those of pods do."""
+"""Members whose host names resolve to a new address after a restart, as with pods."""
 
 import json
 import subprocess
@@ -7,7 +7,7 @@ import sys
 from tests.transport_zmq.daemon.daemons import CHECKOUT
 
 
-def test_members_and_clients_find_a_member_whose_name_has_moved(in_namespaces, tmp_path):
+def test_members_and_clients_reach_a_member_whose_name_resolves_to_a_new_address(in_namespaces, tmp_path):
     command = [*in_namespaces, sys.executable, "-m", "tests.faults.moving", str(tmp_path)]
     done = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=180)
 

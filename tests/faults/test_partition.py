@@ -1,4 +1,4 @@
-"""How soon two members speak again after a partition."""
+"""How quickly two members reconnect after a partition."""
 
 import subprocess
 import sys
@@ -6,7 +6,7 @@ import sys
 from tests.transport_zmq.daemon.daemons import CHECKOUT
 
 
-def test_a_link_under_load_is_back_soon_after_a_partition(in_namespaces):
+def test_loaded_link_recovers_quickly_after_a_partition(in_namespaces):
     command = [*in_namespaces, sys.executable, "-m", "tests.faults.partition"]
     done = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=60)
 
