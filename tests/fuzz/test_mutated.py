@@ -1,4 +1,4 @@
-"""Whatever a parser is given, it takes or refuses within bounds of steps and memory; the same inputs each time."""
+"""Each parser accepts or rejects any input in bounded steps and memory. The inputs are deterministic."""
 
 import importlib
 import random
@@ -70,7 +70,7 @@ def steps_of(function, *arguments):
 
 @pytest.mark.parametrize("name", TARGETS)
 @pytest.mark.long
-def test_a_parser_takes_or_refuses_whatever_it_is_given(name):
+def test_parser_accepts_or_rejects_mutated_input_within_bounds(name):
     target = importlib.import_module(f"tests.fuzz.{name}")
     chance = random.Random(name)
     samples = target.samples()
