@@ -1,7 +1,7 @@
-"""What was written once is read for ever, and what is written today is what was written then.
+"""Stored formats stay readable forever, and the current version writes the same bytes as the golden files.
 
-A test that fails here says that a format has changed. Then raise its version, keep the golden files of the old one, and
-make those of the new one beside them: python -m tests.golden.make tests/golden/version_2
+A failure here means that a format has changed. Raise its version, keep the old golden files, and generate the new
+ones beside them: python -m tests.golden.make tests/golden/version_2
 """
 
 import json
@@ -49,7 +49,7 @@ def golden(request, tmp_path):
     assert files(request.param) == before
 
 
-def test_a_golden_directory_is_read_as_it_is_described(golden):
+def test_golden_directory_matches_its_description(golden):
     before = files(golden)
 
     assert json.loads(json.dumps(of_directory(golden / "member"))) == described(golden / "member.json")
@@ -57,14 +57,14 @@ def test_a_golden_directory_is_read_as_it_is_described(golden):
 
 
 @pytest.mark.contract("C1")
-def test_a_golden_backup_is_read_as_it_is_described(golden):
+def test_golden_backup_matches_its_description(golden):
     expected = described(golden / "cluster.backup.json")
     expected.pop("checksum_of_a_large_one")
 
     assert json.loads(json.dumps(of_backup(golden / "cluster.backup"))) == expected
 
 
-def test_what_is_written_today_is_what_was_written_then(tmp_path):
+def test_written_bytes_match_the_golden_files(tmp_path):
     make(tmp_path / "today")
 
     written, golden = files(tmp_path / "today"), files(TODAY)
@@ -73,11 +73,11 @@ def test_what_is_written_today_is_what_was_written_then(tmp_path):
         assert written[name] == content, f"{name} is not what it was: raise the version of its format in raft/storage/"
 
 
-def test_pieces_of_a_large_backup_are_written_as_they_were(tmp_path):
+def test_chunk_format_of_large_backups_is_unchanged(tmp_path):
     assert checksum_of_a_large_one(tmp_path) == described(TODAY / "cluster.backup.json")["checksum_of_a_large_one"]
 
 
-def test_the_golden_files_have_everything_that_a_format_knows(golden):
+def test_golden_files_cover_every_format_feature(golden):
     """By hand, so that the descriptions are not believed blindly."""
     found = described(golden / "member.json")
     kinds = {record.split(": ")[1].split()[0] for record in found["records"]}
@@ -98,7 +98,7 @@ def test_the_golden_files_have_everything_that_a_format_knows(golden):
     assert "b" not in found["state"]["pairs"]
 
 
-def test_a_member_goes_on_with_a_golden_directory(golden):
+def test_member_runs_on_a_golden_directory(golden):
     storage = DirectoryStorage(golden / "member", "n2", segment_bytes=SEGMENT_BYTES)
     restored = storage.load()
     storage.release()
@@ -109,7 +109,7 @@ def test_a_member_goes_on_with_a_golden_directory(golden):
 
 
 @pytest.mark.contract("M9", "C1")
-def test_a_golden_backup_becomes_a_cluster(golden, tmp_path):
+def test_golden_backup_restores_to_a_cluster(golden, tmp_path):
     restore(golden / "cluster.backup", tmp_path / "new", {"n1": ""})
     with LocalCluster(directory=tmp_path / "new") as cluster:
         assert cluster.get("a", 30) == b"2"
@@ -237,7 +237,7 @@ def test_a_newer_format_is_refused_by_every_command(from_the_future, tmp_path):
         assert not (tmp_path / "n9").exists()
 
 
-def test_one_copy_of_the_ballot_that_only_looks_newer_has_rotted(tmp_path):
+def test_one_hard_state_copy_with_a_newer_version_is_treated_as_corrupt(tmp_path):
     folder = tmp_path / "member"
     shutil.copytree(TODAY / "member", folder)
     content = bytearray((folder / "ballot").read_bytes())
@@ -251,7 +251,7 @@ def test_one_copy_of_the_ballot_that_only_looks_newer_has_rotted(tmp_path):
         disk.close()
 
 
-def test_every_flipped_byte_of_a_backup_is_noticed(tmp_path):
+def test_any_flipped_backup_byte_is_detected(tmp_path):
     content = (TODAY / "cluster.backup").read_bytes()
     file = tmp_path / "backup"
     for at in range(len(content)):

@@ -1,6 +1,6 @@
-"""What members write from feature level 2 on; what is stored below that level is in `version_1`.
+"""What members write at feature level 2 and above; the formats below that level are in `version_1`.
 
-A test that fails here says that members of two programs would not agree. Then the change needs a level of its own.
+A failure here means that members on different versions would diverge, so the change needs a new feature level.
 To write the files of a new level: python -m tests.golden.test_level_2
 """
 
@@ -47,7 +47,7 @@ def written():
 
 @pytest.mark.contract("C5", "M10")
 @pytest.mark.parametrize("name", ["commands", "sessions"])
-def test_what_is_written_today_is_what_was_written_then(name):
+def test_level_2_bytes_match_the_golden_files(name):
     assert written()[name] == (FOLDER / name).read_text(encoding="ascii").splitlines()
 
 

@@ -1,4 +1,4 @@
-"""What the log and snapshots have from feature level 4 on; see `test_level_2.py` for what was there before.
+"""The log and snapshot formats at feature level 4 and above; see `test_level_2.py` for earlier levels.
 
 To write the files of a new level: python -m tests.golden.test_level_4
 """
@@ -58,7 +58,7 @@ def written():
 
 @pytest.mark.contract("M10", "M15")
 @pytest.mark.parametrize("name", ["commands", "snapshot"])
-def test_what_is_written_today_is_what_was_written_then(name):
+def test_level_4_bytes_match_the_golden_files(name):
     assert written()[name] == (FOLDER / name).read_text(encoding="ascii").splitlines()
 
 
