@@ -1,4 +1,4 @@
-"""What Helm makes of the chart is valid, and what docs/kubernetes.md says of it."""
+"""The rendered chart is valid and matches docs/kubernetes.md."""
 
 import json
 import re
@@ -21,18 +21,18 @@ def every_object():
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_helm_finds_nothing_to_complain_about(version):
+def test_helm_lint_passes(version):
     done = run(f"{version}/bin/helm", "lint", "--strict", CHART)
     assert done.returncode == 0, done.stdout
 
 
-def test_all_versions_of_helm_make_the_same_of_it():
+def test_all_helm_versions_render_the_same_manifests():
     for values in VALUES.values():
         lines = [[*filter(str.strip, rendered(values, version).splitlines())] for version in VERSIONS]
         assert lines[0] == lines[1]
 
 
-def test_the_oldest_and_the_newest_kubernetes_know_every_field(tmp_path):
+def test_manifests_are_valid_for_oldest_and_newest_kubernetes(tmp_path):
     file = tmp_path / "all.yaml"
     file.write_text("\n---\n".join(every_object()), encoding="utf-8")
     newest = run("checks/bin/kubernetes-validate", "--version").stdout.rpartition(".")[0]
@@ -42,7 +42,7 @@ def test_the_oldest_and_the_newest_kubernetes_know_every_field(tmp_path):
         assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_checkov_finds_nothing_but_what_has_a_reason(tmp_path):
+def test_checkov_reports_only_justified_findings(tmp_path):
     fixed = {"image": {"digest": DIGEST}, "transfer": {"image": f"registry.example/aws@{DIGEST}"}}
     file = tmp_path / "all.yaml"
     file.write_text(
@@ -84,28 +84,28 @@ def test_wrong_values_are_refused(values, problem):
         assert problem in done.stderr
 
 
-def test_a_chart_that_depends_on_this_one_may_switch_it_on_and_pass_global_values():
+def test_parent_chart_can_enable_this_chart_and_pass_global_values():
     assert rendered({"enabled": True, "global": {"imageRegistry": "registry.example"}}) == rendered({})
 
 
 @pytest.mark.parametrize("name", ["1234", "1e3", "true"])
-def test_any_name_of_a_release_is_text(name):
+def test_release_name_is_always_rendered_as_a_string(name):
     done = run(f"{VERSIONS[-1]}/bin/helm", "template", name, CHART)
     labels = [each["metadata"]["labels"]["app.kubernetes.io/instance"] for each in read(done.stdout)]
     assert {*labels} == {name}
 
 
-def test_the_settings_that_the_chart_decides_are_settings():
+def test_settings_reserved_by_the_chart_exist():
     schema = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))
     assert {*schema["properties"]["settings"]["propertyNames"]["not"]["enum"]} <= BY_NAME.keys()
 
 
-def test_settings_reach_the_program_as_written():
+def test_settings_reach_the_daemon_unchanged():
     text = objects("monitored")["ConfigMap", "q-quorate"]["data"]["quorate.toml"]
     assert 'snapshot-entries = "5000000"' in text  # and not 5e+06
 
 
-def test_only_what_members_must_know_restarts_them():
+def test_only_values_that_affect_members_restart_them():
     def template(**values):
         return by_name(read(rendered(values)))[MEMBERS]["spec"]["template"]
 
@@ -117,7 +117,7 @@ def test_only_what_members_must_know_restarts_them():
     assert template(encryption=VALUES["own keys"]["encryption"]) != before
 
 
-def test_what_cannot_be_changed_later_does_not_depend_on_the_version_of_the_chart():
+def test_immutable_fields_do_not_depend_on_the_chart_version():
     (claim,) = objects("defaults")[MEMBERS]["spec"]["volumeClaimTemplates"]
     assert "labels" not in claim["metadata"]
 
@@ -140,13 +140,13 @@ def test_backups_are_made_and_restored_with_the_users_own_state_machine():
         assert container["env"] == values["extraEnv"]
 
 
-def test_jobs_may_touch_only_objects_that_they_name():
+def test_jobs_can_access_only_named_objects():
     rules = [rule for (kind, _), each in objects("restored").items() if kind == "Role" for rule in each["rules"]]
     assert len(rules) > 3
     assert all(rule["resourceNames"] for rule in rules)
 
 
-def test_kubernetes_leaves_the_program_of_the_jobs_as_it_is():
+def test_job_script_survives_kubernetes_variable_expansion():
     job = objects("own keys")["Job", "q-quorate-prepare"]["spec"]["template"]["spec"]["containers"][0]
     program = (CHART / "files" / "members.py").read_text(encoding="utf-8")
     assert re.sub(r"\$\$", "$", job["args"][0]) == program
@@ -154,5 +154,5 @@ def test_kubernetes_leaves_the_program_of_the_jobs_as_it_is():
 
 
 @pytest.mark.parametrize("tag", ["1.10", 20261224, "20261224"])
-def test_a_tag_may_look_like_a_number(tag):
+def test_numeric_image_tag_is_accepted(tag):
     assert f"image: quorate:{tag}\n" in rendered({"image": {"tag": tag}})

@@ -1,4 +1,4 @@
-"""The jobs that keep the members in step with the pods; tests/kubernetes runs them in a cluster."""
+"""The jobs that keep cluster membership in sync with the pods; tests/kubernetes runs them in a real cluster."""
 
 import importlib.util
 import json
@@ -69,7 +69,7 @@ def cluster(*voters, away=(), new=(), learners=()):
 # Before the StatefulSet
 
 
-def test_the_first_pods_found_the_cluster_with_keys_of_their_own(kubernetes):
+def test_initial_pods_bootstrap_the_cluster_with_their_own_keys(kubernetes):
     members.prepare(release(), kubernetes)
 
     start = kubernetes.data("ConfigMap", "q-cluster")
@@ -82,7 +82,7 @@ def test_the_first_pods_found_the_cluster_with_keys_of_their_own(kubernetes):
     assert len(for_clients["QUORATE_SERVER_KEY"].split()) == 3
 
 
-def test_later_pods_wait_to_be_added_and_no_key_and_no_allow_list_changes(kubernetes):
+def test_later_pods_wait_to_be_added_and_leave_keys_and_allow_list_unchanged(kubernetes):
     members.prepare(release(), kubernetes)
     kubernetes.scale(3)
     start = kubernetes.data("ConfigMap", "q-cluster")
@@ -99,7 +99,7 @@ def test_later_pods_wait_to_be_added_and_no_key_and_no_allow_list_changes(kubern
     assert len(kubernetes.data("ConfigMap", "q-client")["QUORATE_SERVER_KEY"].split()) == 5
 
 
-def test_a_cluster_without_data_is_founded_anew(kubernetes):
+def test_cluster_without_data_is_bootstrapped_again(kubernetes):
     members.prepare(release(), kubernetes)
     kubernetes.data("ConfigMap", "q-cluster").update(peers="", join="true")
 
@@ -108,7 +108,7 @@ def test_a_cluster_without_data_is_founded_anew(kubernetes):
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "false"
 
 
-def test_who_has_claims_and_nothing_else_founds_no_cluster_beside_the_old_one(kubernetes):
+def test_leftover_volume_claims_prevent_bootstrapping_a_second_cluster(kubernetes):
     kubernetes.apply("PersistentVolumeClaim", "data-q-1", {})
     members.prepare(release(), kubernetes)
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "true"
@@ -130,7 +130,7 @@ def test_a_backup_is_not_mixed_with_the_data_of_an_old_cluster(kubernetes):
     assert kubernetes.get("PersistentVolumeClaim", "data-q-0") is None
 
 
-def test_own_keys_are_used_and_a_missing_one_is_named(kubernetes):
+def test_user_supplied_keys_are_used_and_a_missing_one_is_reported(kubernetes):
     kubernetes.apply("Secret", "mine", kubernetes_secret := {"data": {}})
     with pytest.raises(SystemExit, match=r"mine has no q-0\.key, q-1\.key, q-2\.key"):
         members.prepare(release(secret="mine"), kubernetes)
@@ -166,7 +166,7 @@ def test_without_encryption_there_are_no_keys(kubernetes):
 # Beside the pods
 
 
-def test_pods_found_no_second_cluster_although_one_has_never_started(kubernetes):
+def test_bootstrap_is_disabled_even_if_one_pod_never_started(kubernetes):
     members.prepare(release(), kubernetes)
 
     step = members.next_step(release(), kubernetes, cluster("q-0", "q-1", "q-2", away=("q-2",)))
@@ -176,14 +176,14 @@ def test_pods_found_no_second_cluster_although_one_has_never_started(kubernetes)
     assert (start["peers"], start["join"], start["replicas"]) == ("", "true", "3")
 
 
-def test_pods_found_the_cluster_until_one_is_ready(kubernetes):
+def test_bootstrap_stays_enabled_until_one_pod_is_ready(kubernetes):
     members.prepare(release(), kubernetes)
     found = {id: each | {"ready": False} for id, each in cluster("q-0", "q-1", "q-2").items()}
     assert members.next_step(release(), kubernetes, found) == ("wait", "no member is ready")
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "false"
 
 
-def test_a_job_that_is_late_does_not_undo_what_the_next_one_has_said(kubernetes):
+def test_late_job_does_not_undo_the_changes_of_its_successor(kubernetes):
     members.prepare(release(), kubernetes)
     get = kubernetes.get
 
@@ -200,7 +200,7 @@ def test_a_job_that_is_late_does_not_undo_what_the_next_one_has_said(kubernetes)
     assert members.next_step(release(), kubernetes, cluster("q-0", "q-1", "q-2")).kind == "done"
 
 
-def test_the_next_change_ends_the_job_of_the_last_one(kubernetes):
+def test_new_change_deletes_the_job_of_the_previous_one(kubernetes):
     kubernetes.apply("Job", "q-settle", {})
     members.prepare(release(), kubernetes)
     assert kubernetes.get("Job", "q-settle") is None
@@ -222,7 +222,7 @@ def test_the_next_change_ends_the_job_of_the_last_one(kubernetes):
         ({}, ("wait", "no member leads")),
     ],
 )
-def test_the_highest_members_leave_first_if_the_others_can_go_on(nodes, step):
+def test_scale_down_removes_highest_ordinals_first_if_the_rest_stay_available(nodes, step):
     found = members.next_removal(release(3), nodes)
     assert found.kind == step[0]
     assert found.what.startswith(step[1])
@@ -266,7 +266,7 @@ class Client:
         self.nodes = cluster("q-0", "q-1", "q-2")
 
 
-def test_a_member_that_has_lost_its_disk_is_removed_and_added_whatever_fails_on_the_way(monkeypatch, capsys):
+def test_member_that_lost_its_disk_is_removed_and_added_again_despite_failures(monkeypatch, capsys):
     monkeypatch.setattr(members, "LOOK_S", 0)
     without_disk = cluster("q-0", "q-1", "q-2", away=("q-2",)) | {"q-2": {**node("q-2"), "address": "q-2:7101"}}
     client = Client(without_disk, [InvalidChange("q-2", "its id is bound"), Unavailable("nobody answers", 1, {})])
