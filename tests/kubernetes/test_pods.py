@@ -1,4 +1,4 @@
-"""Pods in a real cluster of Kubernetes. The cluster takes its time to start, so all tests of it are in this file."""
+"""Pods in a real Kubernetes cluster. The cluster is slow to start, so all tests that need it are in this file."""
 
 import json
 
@@ -41,7 +41,7 @@ def stateful_set():
     }
 
 
-def test_pods_of_a_stateful_set_have_names_and_disks_that_stay(kubernetes):
+def test_stateful_set_pods_keep_their_names_and_disks(kubernetes):
     service = {"clusterIP": "None", "selector": LABELS, "ports": [{"port": PORT}]}
     items = [
         {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": service},
@@ -59,7 +59,7 @@ def test_pods_of_a_stateful_set_have_names_and_disks_that_stay(kubernetes):
     assert notes == "web-1\nweb-1\n"
 
 
-def test_nothing_is_lost_while_pods_come_and_go(kubernetes, tmp_path):
+def test_no_write_is_lost_while_pods_are_added_and_removed(kubernetes, tmp_path):
     release = Release(kubernetes, {"image.repository": "localhost/quorate", "resources.requests.memory": "64Mi"})
     release.test()
     with Clients(kubernetes, release, tmp_path) as clients:
