@@ -1,4 +1,4 @@
-"""The machines that Terraform starts: they found a cluster, are replaced, lose a volume, and are restored."""
+"""The machines that Terraform starts bootstrap a cluster, are replaced, lose a volume, and are restored."""
 
 import json
 import re
@@ -63,7 +63,7 @@ def test_a_new_volume_gets_a_file_system(machines):
     assert "systemd-makefs ext4 /dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_vol0123456789abcdef0\n" in units
 
 
-def test_a_replaced_machine_brings_its_member_back_with_all_it_had(machines):
+def test_replaced_machine_restarts_its_member_with_all_data(machines):
     old = machines.running["n1"]
     address = old.address()
     old.run("quorate", "put", "greeting", "hello")
