@@ -1,4 +1,4 @@
-"""A real Prometheus watches a real cluster: the dashboard shows it, and each alert fires at its fault and ends."""
+"""A real Prometheus scrapes a real cluster: the dashboard has data, and each alert fires and resolves."""
 
 import json
 import subprocess
@@ -35,14 +35,14 @@ def watched(tmp_path_factory, in_namespaces):
         yield cluster, prometheus
 
 
-def test_promtool_is_content_with_the_metrics(watched):
+def test_promtool_accepts_the_metrics(watched):
     cluster, _ = watched
     code, text = cluster.members[0].ask("/metrics")
     assert code == 200
     assert promtool("check", "metrics", input=text) == ""
 
 
-def test_each_panel_shows_something(watched):
+def test_each_dashboard_panel_has_data(watched):
     _, prometheus = watched
     panels = json.loads(FILE.read_text(encoding="utf-8"))["panels"]
     for title, query in [(panel["title"], each["expr"]) for panel in panels for each in panel.get("targets", ())]:
@@ -54,7 +54,7 @@ def test_each_panel_shows_something(watched):
             until(lambda query=query: prometheus.ask(hastened(query)), f"does {title} show anything: {query}")
 
 
-def test_each_alert_fires_at_its_fault_and_ends(watched):
+def test_each_alert_fires_on_its_fault_and_resolves(watched):
     cluster, prometheus = watched
     seen = set()
 

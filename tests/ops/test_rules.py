@@ -1,4 +1,4 @@
-"""The files of `ops/` are right, and lead to a runbook that names what there is."""
+"""The files in `ops/` are valid, and the runbook they link to refers only to things that exist."""
 
 import re
 
@@ -16,11 +16,11 @@ def test_alerts_fire_when_they_should():
     assert "SUCCESS" in promtool("test", "rules", CHECKOUT / "tests" / "ops" / "rules.yml")
 
 
-def test_the_example_of_settings_is_right():
+def test_example_configuration_is_valid():
     assert "SUCCESS: 1 rule files found" in promtool("check", "config", RULES.with_name("prometheus.yml"))
 
 
-def test_each_alert_has_its_section_of_the_runbook():
+def test_each_alert_has_a_runbook_section():
     rules = RULES.read_text(encoding="utf-8")
     named = re.findall(r"- alert: (\w+)", rules)
     sections = re.findall(r"runbook_url: docs/runbook.md#(\S+)", rules)
@@ -29,7 +29,7 @@ def test_each_alert_has_its_section_of_the_runbook():
     assert {*sections} <= anchors(RUNBOOK)
 
 
-def test_the_runbook_names_panels_and_reasons_that_there_are():
+def test_runbook_refers_only_to_existing_panels_and_reasons():
     text = RUNBOOK.read_text(encoding="utf-8")
     titles = [panel.title for panels in ROWS.values() for panel in panels]
     panels = re.findall(r"(?<!\*)\*([^*\n]+)\*(?!\*)", text)
@@ -38,7 +38,7 @@ def test_the_runbook_names_panels_and_reasons_that_there_are():
     assert {reason for line in reasons for reason in re.findall(r"`([^`]+)`", line)} <= {*REASONS}
 
 
-def test_rules_know_the_metrics():
+def test_rules_use_only_existing_metrics():
     named = re.findall(rf"\b{PREFIX}(\w+)", RULES.read_text(encoding="utf-8"))
     assert {name.removesuffix("_bucket") for name in named} <= METRICS.keys()
 

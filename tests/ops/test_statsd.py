@@ -1,4 +1,4 @@
-"""The daemon of statsd, as its makers ship it, understands what a cluster sends."""
+"""The upstream statsd daemon parses what a cluster sends."""
 
 import json
 import re
@@ -57,7 +57,7 @@ def statsd(tmp_path):
     running.close()
 
 
-def test_statsd_takes_every_line(statsd):
+def test_statsd_accepts_every_line(statsd):
     with LocalCluster(3, metrics=Metrics(statsd.address)) as cluster:
         cluster.put("greeting", "hello")
         leader = cluster.wait_for_leader()
