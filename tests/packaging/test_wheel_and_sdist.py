@@ -1,4 +1,4 @@
-"""What users install: built from a clean copy, put into environments of their own, used from outside the checkout."""
+"""The wheel and sdist, built from a clean copy, installed in fresh environments and used outside the checkout."""
 
 import configparser
 import json
@@ -80,7 +80,7 @@ def contents(artifacts):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_every_package_is_in_and_says_that_it_is_typed(contents, packages, kind):
+def test_every_package_is_included_and_marked_as_typed(contents, packages, kind):
     assert packages >= {"quorate", "raft", "actors", "transport_sim", "transport_zmq"}
     assert {file.parts[0] for file in contents[kind] if file.name == "py.typed"} == packages
     assert PurePosixPath("storage.py") in contents[kind]
@@ -88,7 +88,7 @@ def test_every_package_is_in_and_says_that_it_is_typed(contents, packages, kind)
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("page", ["transport_sim/traces/page", "quorate/daemon/page"])
-def test_every_part_of_the_pages_is_in(contents, kind, page):
+def test_all_web_page_assets_are_included(contents, kind, page):
     page = PurePosixPath(page)
     parts = {file.name for file in (CHECKOUT / page).iterdir() if file.is_file()}
 
@@ -96,21 +96,21 @@ def test_every_part_of_the_pages_is_in(contents, kind, page):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_program_for_boards_is_in(contents, kind):
+def test_board_program_is_included(contents, kind):
     assert {PurePosixPath(file) for file, _ in listed()} <= {*contents[kind]}
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_license_is_in(contents, kind):
+def test_license_is_included(contents, kind):
     assert any(file.name == "LICENSE" for file in contents[kind])
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_users_do_not_need_is_out(contents, kind):
+def test_development_files_are_excluded(contents, kind):
     assert {file.parts[0] for file in contents[kind]} & NOT_SHIPPED == set()
 
 
-def test_the_command_helps(quorate, tmp_path):
+def test_installed_command_prints_help(quorate, tmp_path):
     ran = run_to_success([quorate, "--help"], tmp_path)
 
     assert "Usage" in ran.stdout
@@ -130,7 +130,7 @@ def test_pytest_finds_the_plugin(quorate, tmp_path):
     assert "@pytest.mark.simulation(seeds=20, nodes=3" in ran.stdout
 
 
-def test_a_foreign_package_of_the_same_name_is_told_apart(quorate, tmp_path):
+def test_conflicting_package_of_the_same_name_is_reported(quorate, tmp_path):
     foreign = tmp_path / "raft" / "__init__.py"
     foreign.parent.mkdir()
     foreign.write_text("VERSION = 'of another distribution'\n", encoding="utf-8")
