@@ -71,7 +71,7 @@ STORAGE_FILES = (
     Mutation(
         "what a torn batch has left stays there",
         TORN_TAIL_STAYS,
-        CRASHES + "::test_what_lies_behind_a_torn_batch_does_not_come_back_when_the_log_meets_it_again",
+        CRASHES + "::test_batches_after_a_torn_batch_do_not_reappear_when_the_log_regrows",
     ),
     in_storage(
         "the end of the log is written again where it was",
@@ -93,7 +93,7 @@ STORAGE_FILES = (
         "Ballot(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n",
         "Ballot(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n"
         "    perform(disk, closing.note(identity.incarnation, 1, log.position))\n",
-        CRASHES + "::test_a_directory_that_somebody_began_to_make_and_another_has_finished_is_there_after_a_power_loss",
+        CRASHES + "::test_directory_finished_by_a_second_process_survives_power_loss",
     ),
     in_storage(
         "the cache is believed when it shows that the segment before was cleared",

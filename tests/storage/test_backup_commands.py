@@ -1,4 +1,4 @@
-"""`quorate backup`, `quorate restore` and `quorate snapshot import`, on members up and down and on bad input."""
+"""`quorate backup`, `quorate restore` and `quorate snapshot import` on running and stopped members, and bad input."""
 
 import json
 import os
@@ -67,7 +67,7 @@ def restored(file, folder):
 
 
 @pytest.mark.long
-def test_a_member_that_is_down_is_backed_up_and_becomes_a_cluster(made, tmp_path):
+def test_backup_of_stopped_member_restores_to_a_cluster(made, tmp_path):
     file = tmp_path / "backup"
     ran = run("backup", made / "data" / "n1", file, *STORE, "--json")
     told = json.loads(ran.stdout)
@@ -82,7 +82,7 @@ def test_a_member_that_is_down_is_backed_up_and_becomes_a_cluster(made, tmp_path
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup", "new"]
 
 
-def test_people_are_told_what_was_made(made, tmp_path):
+def test_text_output_describes_what_was_created(made, tmp_path):
     assert "backup: entry " in run("backup", made / "data" / "n1", tmp_path / "backup", *STORE).stderr
     ran = run("restore", tmp_path / "backup", tmp_path / "new", "--members", "n1=host:1, n2")
     assert f"{tmp_path / 'new' / 'n1'}, {tmp_path / 'new' / 'n2'}: cluster " in ran.stderr
@@ -106,7 +106,7 @@ with LocalCluster(1, directory=sys.argv[1], config=often) as cluster:
 
 
 @pytest.mark.system
-def test_a_member_that_runs_is_backed_up_and_not_disturbed(tmp_path):
+def test_backup_does_not_disturb_a_running_member(tmp_path):
     command = [sys.executable, "-c", COUNTER, str(tmp_path / "data")]
     process = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     os.set_blocking(process.stdout.fileno(), False)
@@ -140,7 +140,7 @@ def counted_on(process, known, more):
     return said
 
 
-def test_without_the_machine_nothing_is_left_out_in_silence(tmp_path):
+def test_backup_fails_if_the_state_machine_is_needed_and_unavailable(tmp_path):
     with LocalCluster(1, directory=tmp_path / "data") as cluster:
         cluster.put("key", "value", T)
     file = tmp_path / "backup"
@@ -168,7 +168,7 @@ class BadMachine:
         pass
 
 
-def test_a_member_whose_log_ends_with_its_snapshot_needs_no_machine(made, tmp_path):
+def test_backup_needs_no_state_machine_if_log_ends_at_snapshot(made, tmp_path):
     imported = tmp_path / "n9"
     assert run("snapshot", "import", made / "cluster.backup", imported).exit_code == 0
     assert run("backup", imported, tmp_path / "backup").exit_code == 0
@@ -177,11 +177,11 @@ def test_a_member_whose_log_ends_with_its_snapshot_needs_no_machine(made, tmp_pa
         assert list(copy.pieces()) == list(original.pieces())
 
 
-def test_a_witness_has_nothing_to_back_up(made, tmp_path):
+def test_backup_of_witness_is_rejected(made, tmp_path):
     refused(run("backup", made / "data" / "n3", tmp_path / "backup", *STORE), 2, "'n3' is a witness and stores no")
 
 
-def test_a_member_of_nothing_has_nothing_to_back_up(tmp_path):
+def test_backup_of_empty_member_is_rejected(tmp_path):
     from actors.storage.directory import DirectoryStorage
 
     storage = DirectoryStorage(tmp_path / "n5", "n5")
@@ -191,7 +191,7 @@ def test_a_member_of_nothing_has_nothing_to_back_up(tmp_path):
 
 
 @pytest.mark.contract("M6", "M9")
-def test_the_view_of_one_member_founds_a_cluster_and_joins_none(made, tmp_path):
+def test_import_rejects_backup_without_cluster_id_and_existing_members(made, tmp_path):
     run("backup", made / "data" / "n1", tmp_path / "backup", *STORE)
     ran = run("snapshot", "import", tmp_path / "backup", tmp_path / "n9")
     refused(ran, 2, "the file has no cluster id")
@@ -200,7 +200,7 @@ def test_the_view_of_one_member_founds_a_cluster_and_joins_none(made, tmp_path):
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup"]
 
 
-def test_nothing_is_overwritten(made, tmp_path):
+def test_existing_files_are_not_overwritten(made, tmp_path):
     file = tmp_path / "file"
     file.write_text("mine")
     taken = tmp_path / "taken"
@@ -221,7 +221,7 @@ def test_nothing_is_overwritten(made, tmp_path):
     assert sorted(path.name for path in tmp_path.iterdir()) == ["file", "taken"]
 
 
-def test_what_is_no_ordinary_file_is_never_replaced(made, tmp_path):
+def test_non_regular_file_is_never_replaced(made, tmp_path):
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     (tmp_path / "link").symlink_to(pipe)
@@ -235,7 +235,7 @@ def test_what_is_no_ordinary_file_is_never_replaced(made, tmp_path):
     assert (tmp_path / "link").is_symlink()
 
 
-def test_what_is_not_there_or_no_backup_is_named(made, tmp_path):
+def test_missing_or_invalid_backup_is_reported(made, tmp_path):
     nothing, text = tmp_path / "nothing", tmp_path / "text"
     text.write_text("this is no backup, but a text that is long enough for one")
     for command in (
@@ -272,7 +272,7 @@ class ConfigurationToCome:
 
 
 @pytest.mark.contract("M10")
-def test_what_only_a_later_program_can_read_is_told(made, tmp_path):
+def test_data_from_a_newer_version_is_reported(made, tmp_path):
     file, member = tmp_path / "backup", tmp_path / "n1"
     write_backup(file, Snapshot(10**9, 10**9, 0, ConfigurationToCome()), [b"state"])
     shutil.copytree(made / "data" / "n1", member)
@@ -292,7 +292,7 @@ def test_what_only_a_later_program_can_read_is_told(made, tmp_path):
 
 
 @pytest.mark.long
-def test_every_flipped_byte_is_exit_code_1_or_a_newer_version(tmp_path):
+def test_any_flipped_byte_exits_1_or_reads_as_a_newer_version(tmp_path):
     content = (ROOT / "tests" / "golden" / "version_1" / "cluster.backup").read_bytes()
     file = tmp_path / "backup"
     for at in range(0, len(content), 3):  # tests/golden flips the others
@@ -312,7 +312,7 @@ def test_every_flipped_byte_is_exit_code_1_or_a_newer_version(tmp_path):
     assert list(tmp_path.iterdir()) == [file]
 
 
-def test_a_damaged_member_gives_no_backup(made, tmp_path):
+def test_backup_of_corrupt_member_fails(made, tmp_path):
     member = tmp_path / "n1"
     shutil.copytree(made / "data" / "n1", member)
     segment = sorted(member.glob("*.wal"))[0]
@@ -323,7 +323,7 @@ def test_a_damaged_member_gives_no_backup(made, tmp_path):
     assert not (tmp_path / "backup").exists()
 
 
-def test_a_disk_that_takes_no_more_is_told_and_leaves_nothing(made, tmp_path):
+def test_full_disk_is_reported_and_leaves_no_files(made, tmp_path):
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     member, backup = made / "data" / "n1", made / "cluster.backup"
     commands = (
@@ -368,7 +368,7 @@ def forbidden(made, tmp_path):
         (folder / "n1").chmod(0o700)
 
 
-def test_who_may_not_read_or_write_is_told(forbidden):
+def test_permission_errors_are_reported(forbidden):
     backup, secret, member = (forbidden / name for name in ("backup", "secret", "n1"))
     for command, place in (
         (("backup", member, forbidden / "new", *STORE), member),

@@ -1,4 +1,4 @@
-"""What an operating system shows need not be on the disk: a member counts on nothing that it has not written again."""
+"""Data in the page cache may not be on disk, so after a crash a member relies only on what it has rewritten."""
 
 import copy
 import errno
@@ -72,7 +72,7 @@ def stop_at(disk, number, rng):
 
 @pytest.mark.contract("D1", "D2", "D3", "N2")
 @pytest.mark.long
-def test_whatever_stops_the_process_a_reboot_takes_nothing_that_the_next_one_acknowledged():
+def test_reboot_keeps_writes_acknowledged_after_a_process_crash():
     disk = FaultyDisk()
     life = Life(3, disk)
     stops = continued = 0
@@ -108,7 +108,7 @@ def test_whatever_stops_the_process_a_reboot_takes_nothing_that_the_next_one_ack
 
 
 @pytest.mark.contract("D1", "D3")
-def test_a_segment_whose_name_a_crash_took_back_may_be_begun_once_more():
+def test_segment_whose_name_was_lost_in_a_crash_can_be_created_again():
     disk, store = created()
     reserve(disk, store)
 
@@ -135,7 +135,7 @@ def test_a_segment_whose_name_a_crash_took_back_may_be_begun_once_more():
 
 
 @pytest.mark.contract("D1")
-def test_a_torn_tail_that_was_to_be_zeros_does_not_come_back_though_only_the_cache_had_them():
+def test_torn_tail_zeroed_only_in_the_cache_does_not_reappear():
     disk, store = created()
     acknowledge(disk, store)
     _, (_, begin) = store.write([])
@@ -156,7 +156,7 @@ def test_a_torn_tail_that_was_to_be_zeros_does_not_come_back_though_only_the_cac
 
 
 @pytest.mark.contract("D1", "N2")
-def test_a_snapshot_whose_beginning_was_only_shown_is_whole_after_a_reboot():
+def test_snapshot_whose_start_was_only_cached_is_complete_after_reboot():
     snapshot = Snapshot(9, 1, 1, Configuration(("a",)))
     content = bytes(range(251)) * 1_000
     half = len(content) // 2
@@ -222,7 +222,7 @@ def bytes_written(disk):
 
 
 @pytest.mark.contract("D1")
-def test_after_a_shutdown_in_good_order_nothing_is_written_again():
+def test_nothing_is_rewritten_after_clean_shutdown():
     disk = FaultyDisk()
     life = Life(5, disk)
     downloads = 0
@@ -239,7 +239,7 @@ def test_after_a_shutdown_in_good_order_nothing_is_written_again():
 
 
 @pytest.mark.contract("D1")
-def test_what_came_after_a_shutdown_in_good_order_is_written_again():
+def test_writes_made_after_a_clean_shutdown_are_rewritten():
     disk, store = created()
     perform(disk, store.close())
     store = Store(disk, SEGMENT_BYTES)
@@ -248,7 +248,7 @@ def test_what_came_after_a_shutdown_in_good_order_is_written_again():
 
 
 @pytest.mark.contract("D1")
-def test_after_a_crash_only_the_end_of_the_log_is_written_again():
+def test_only_the_log_tail_is_rewritten_after_a_crash():
     disk, store = created(1 << 20)
     for index in range(1, 51):
         operations, position = store.write([Write(index, 1, None, (entry(index, 5_000),))])
@@ -258,7 +258,7 @@ def test_after_a_crash_only_the_end_of_the_log_is_written_again():
 
 
 @pytest.mark.contract("D1", "D2")
-def test_a_start_that_cannot_make_the_name_of_a_new_segment_durable_fails_even_for_want_of_space():
+def test_startup_fails_if_new_segment_name_cannot_be_synced_even_on_full_disk():
     disk, store = created(1 << 20)
     for index in range(1, 51):
         operations, position = store.write([Write(index, 1, None, (entry(index, 5_000),))])
@@ -280,7 +280,7 @@ def test_a_start_that_cannot_make_the_name_of_a_new_segment_durable_fails_even_f
 
 
 @pytest.mark.contract("D1", "D3")
-def test_a_segment_that_a_crash_turned_into_the_spare_one_again_says_nothing_when_it_is_begun_anew():
+def test_segment_reverted_to_spare_by_a_crash_has_no_stale_entries_when_reused():
     disk, store = created()
     reserve(disk, store)
     acknowledge(disk, store, 2_950)
@@ -336,7 +336,7 @@ def stops_before(disk, number):
 
 
 @pytest.mark.contract("D1", "D3")
-def test_what_the_next_segment_holds_goes_from_the_one_before_for_earlier_programs_and_not_too_early():
+def test_previous_segment_is_cleared_for_older_versions_only_once_the_next_is_durable():
     disk, store = created()
     expected = (entry(1, 2_000), entry(2, 500))
     acknowledge_each(disk, store, *expected)
@@ -363,7 +363,7 @@ def test_what_the_next_segment_holds_goes_from_the_one_before_for_earlier_progra
 
 
 @pytest.mark.contract("D1", "D2")
-def test_a_failed_attempt_to_clear_the_segment_before_is_made_good_though_the_cache_shows_zeros():
+def test_failed_clearing_of_previous_segment_is_retried_despite_cached_zeros():
     disk, store = created()
     acknowledge_each(disk, store, entry(1, 2_000), entry(2, 500))
 
@@ -377,7 +377,7 @@ def test_a_failed_attempt_to_clear_the_segment_before_is_made_good_though_the_ca
 
 @pytest.mark.contract("D1", "N2")
 @pytest.mark.long
-def test_what_was_only_shown_may_be_gone_from_the_cache_as_soon_as_a_start_has_read_it():
+def test_unsynced_data_may_be_evicted_right_after_startup_reads_it():
     disk = FaultyDisk()
     life = Life(3, disk)
     stops = continued = 0
@@ -411,7 +411,7 @@ def test_what_was_only_shown_may_be_gone_from_the_cache_as_soon_as_a_start_has_r
 
 
 @pytest.mark.contract("D1", "N2")
-def test_earlier_programs_can_read_the_log_again_as_soon_as_it_has_a_new_segment():
+def test_older_versions_can_read_the_log_once_it_has_a_new_segment():
     disk = FaultyDisk()
     life = Life(3, disk)
     begun = 0

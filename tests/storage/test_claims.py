@@ -1,4 +1,4 @@
-"""Headers may claim anything: no memory is reserved for it, and nobody loops over it, before it is there."""
+"""Sizes and counts in headers are untrusted: they drive no allocation or loop until the data is known to exist."""
 
 import os
 import struct
@@ -42,7 +42,7 @@ def many_members(count):
     return texts(b"0", *(part for i in range(count) for part in (b"m%d" % i, b"v" if i % 2 else b"l", b"0", b"0", b"")))
 
 
-def test_a_backup_with_an_endless_configuration_is_refused_at_once(tmp_path):
+def test_backup_with_oversized_configuration_is_rejected_early(tmp_path):
     body = seal(struct.pack("<QQQ", 1, 1, 1) + many_members(100_000), VERSION)
     data = MAGIC + struct.pack("<II", VERSION, len(body)) + body
     with pytest.raises(DamagedStorage):
@@ -53,7 +53,7 @@ def test_a_backup_with_an_endless_configuration_is_refused_at_once(tmp_path):
 
 
 @pytest.mark.parametrize("numbers", [(LARGEST, 1, 1), (5, LARGEST, 1), (5, 1, LARGEST)])
-def test_a_backup_whose_numbers_leave_no_room_for_later_ones_is_refused(numbers, tmp_path):
+def test_backup_with_counters_near_overflow_is_rejected(numbers, tmp_path):
     write_backup(tmp_path / "file", Snapshot(*numbers, Configuration(("a",), cluster=1)), [bytes(8)])
     for arguments in (["restore", "--members", "n1"], ["snapshot", "import", "--node", "n1"]):
         ran = CliRunner().invoke(cli, [*arguments, str(tmp_path / "file"), str(tmp_path / "new")])
@@ -64,7 +64,7 @@ def test_a_backup_whose_numbers_leave_no_room_for_later_ones_is_refused(numbers,
 
 @pytest.mark.parametrize("machine", [[], ["--machine", "actors:KeyValue"]])
 @pytest.mark.parametrize(("revision", "lease"), [(LARGEST, 0), (1, LARGEST)])
-def test_a_store_whose_numbers_leave_no_room_for_later_ones_is_refused(revision, lease, machine, tmp_path):
+def test_store_with_counters_near_overflow_is_rejected(revision, lease, machine, tmp_path):
     content = b"".join(kv_snapshot.encode(lease, [], revision, [], 1, [(b"key", b"value", 1, 0)]))
     write_backup(tmp_path / "file", Snapshot(5, 1, 1, Configuration(("a",))), [bytes(8), content])
     ran = CliRunner().invoke(
@@ -76,7 +76,7 @@ def test_a_store_whose_numbers_leave_no_room_for_later_ones_is_refused(revision,
 
 
 @pytest.mark.parametrize("data", [many_members(100_000), texts(b"0", b"m" * 100_000, b"v", b"0", b"0", b"")])
-def test_a_configuration_is_read_no_further_than_there_may_be_members(data):
+def test_configuration_parsing_stops_at_the_member_limit(data):
     def decode():
         with pytest.raises(MalformedConfiguration) as caught:
             Configuration.decode(data)
@@ -85,13 +85,13 @@ def test_a_configuration_is_read_no_further_than_there_may_be_members(data):
     assert steps_of(decode) < 10_000
 
 
-def test_a_snapshot_that_claims_a_large_header_gets_no_memory_for_it():
+def test_claimed_snapshot_header_size_is_not_allocated():
     data = MAGIC + struct.pack("<II", VERSION, 1 << 31)
     with pytest.raises(DamagedStorage):
         SnapshotFile(MemoryDisk({"x": data}, {"x": 1 << 32}), "x")
 
 
-def test_what_was_received_in_part_of_a_later_level_is_no_hindrance():
+def test_partial_snapshot_from_a_newer_feature_level_is_ignored():
     configuration = Configuration(("a",), feature_level=FEATURE_LEVEL + 1).encode()
     body = seal(struct.pack("<QQQ", 20, 1, 1) + configuration + b"1:x", VERSION)
     data = MAGIC + struct.pack("<II", VERSION, len(body)) + body
@@ -107,7 +107,7 @@ def stored(*entries):
     return {name: disk.read(name, 0, 1 << 22) for name in disk.names()}
 
 
-def test_a_batch_that_claims_to_be_large_gets_no_memory_for_it():
+def test_claimed_batch_size_is_not_allocated():
     files = stored()
     files[LOG] = files[LOG][:HEADER_BYTES] + encode_batch(place(1, 1, HEADER_BYTES), 1 << 25, 1 << 25, HEADER_BYTES, 0)
     for length in (0, (1 << 25) - 33, 1 << 31):
@@ -116,7 +116,7 @@ def test_a_batch_that_claims_to_be_large_gets_no_memory_for_it():
         assert found.restored.entries == ()
 
 
-def test_a_batch_that_is_larger_than_a_piece_is_read_whole():
+def test_batch_larger_than_a_read_chunk_is_read_completely():
     entries = [Entry(i, 1, COMMAND, bytes([i]) * size, i) for i, size in enumerate((5, 700_000, 0, 300_000, 9), 1)]
     files = stored(*entries)
     assert [entry.data for entry in recover(MemoryDisk(files)).restored.entries] == [entry.data for entry in entries]
@@ -125,7 +125,7 @@ def test_a_batch_that_is_larger_than_a_piece_is_read_whole():
     assert len(recover(MemoryDisk({**files, LOG: bytes(damaged)})).restored.entries) == 0
 
 
-def test_a_log_that_contradicts_itself_ends_a_command_in_one_line(tmp_path):
+def test_inconsistent_log_fails_commands_with_a_one_line_error(tmp_path):
     for name, data in stored(Entry(1, 1, CONFIGURATION, b"nobody", 1)).items():
         (tmp_path / "a").mkdir(exist_ok=True)
         (tmp_path / "a" / name).write_bytes(data)
@@ -137,12 +137,12 @@ def test_a_log_that_contradicts_itself_ends_a_command_in_one_line(tmp_path):
     assert len(ran.stderr.splitlines()) == 1
 
 
-def test_a_segment_larger_than_any_is_not_searched():
+def test_oversized_segment_is_rejected_without_scanning():
     with pytest.raises(DamagedStorage, match="larger than a segment can be"):
         recover(MemoryDisk(stored(), {LOG: LARGEST_SEGMENT_BYTES}))
 
 
-def test_a_new_file_is_written_to_no_link(tmp_path):
+def test_new_file_is_not_written_through_a_link(tmp_path):
     (tmp_path / "precious").write_text("mine")
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / "x").symlink_to(tmp_path / "precious")
@@ -154,7 +154,7 @@ def test_a_new_file_is_written_to_no_link(tmp_path):
     assert (tmp_path / "data" / "x").read_bytes() == b"ours"
 
 
-def test_a_backup_appears_under_a_name_that_was_not_there(tmp_path, monkeypatch):
+def test_backup_is_written_to_a_fresh_temporary_file(tmp_path, monkeypatch):
     opened = []
     real_open = os.open
 

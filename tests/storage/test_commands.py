@@ -1,4 +1,4 @@
-"""`quorate wal` and `quorate snapshot`, on data directories good and bad."""
+"""`quorate wal` and `quorate snapshot` on intact and corrupt data directories."""
 
 import json
 
@@ -31,7 +31,7 @@ def verify(folder):
     return ran.exit_code, json.loads(ran.stdout)
 
 
-def test_a_good_directory(lived):
+def test_intact_directory_passes_verification(lived):
     folder, life = lived
     code, found = verify(folder)
 
@@ -42,7 +42,7 @@ def test_a_good_directory(lived):
     assert "yes" in CliRunner().invoke(wal.command, ["verify", str(folder)]).stdout
 
 
-def test_a_torn_tail_is_ok(lived):
+def test_torn_tail_passes_verification(lived):
     folder, life = lived
     number, offset = life.store._log.position
     segment = sorted(folder.glob("*.wal"))[-1]
@@ -55,7 +55,7 @@ def test_a_torn_tail_is_ok(lived):
     assert found["torn_tail"] == {"file": segment.name, "offset": offset, "bytes": 5}
 
 
-def test_damage_is_named_with_its_offset(lived):
+def test_corruption_is_reported_with_its_offset(lived):
     folder, _ = lived
     segment = sorted(folder.glob("*.wal"))[0]
     content = bytearray(segment.read_bytes())
@@ -73,7 +73,7 @@ def test_damage_is_named_with_its_offset(lived):
         assert f"{segment.name} is damaged at offset" in ran.stderr
 
 
-def test_a_damaged_snapshot_is_damage_though_an_older_one_would_do(lived):
+def test_corrupt_snapshot_is_reported_even_if_an_older_one_is_usable(lived):
     folder, _ = lived
     newest = sorted(folder.glob("*.snap"))[-1]
     content = bytearray(newest.read_bytes())
@@ -91,7 +91,7 @@ def test_a_damaged_snapshot_is_damage_though_an_older_one_would_do(lived):
 
 @pytest.mark.parametrize("command", [["verify"], ["inspect"], ["dump", "--json"]])
 @pytest.mark.parametrize("exists", [True, False])
-def test_what_is_no_data_directory_is_exit_code_2(command, exists, tmp_path):
+def test_non_data_directory_exits_2(command, exists, tmp_path):
     folder = tmp_path / "nothing"
     if exists:
         folder.mkdir()
@@ -114,7 +114,7 @@ EVERY = [
 
 
 @pytest.mark.parametrize("command", EVERY)
-def test_a_damaged_identity_is_damage_for_every_command(command, lived):
+def test_corrupt_identity_is_reported_by_every_command(command, lived):
     folder, _ = lived
     (folder / "identity").write_bytes(b"")
     module, name, *more = command
@@ -125,7 +125,7 @@ def test_a_damaged_identity_is_damage_for_every_command(command, lived):
 
 
 @pytest.mark.parametrize("command", EVERY)
-def test_who_names_the_directory_of_a_cluster_is_told_of_those_in_it(command, lived):
+def test_parent_directory_error_suggests_a_data_directory_inside(command, lived):
     folder, _ = lived
     module, name, *more = command
     ran = CliRunner().invoke(module.command, [name, str(folder.parent), *(word.format(folder) for word in more)])
@@ -136,7 +136,7 @@ def test_who_names_the_directory_of_a_cluster_is_told_of_those_in_it(command, li
 
 @pytest.mark.parametrize("missing", ["all", "one"])
 @pytest.mark.parametrize("command", [["inspect"], ["dump", "--json"]])
-def test_a_segment_that_is_missing_is_damage(missing, command, lived):
+def test_missing_segment_is_reported_as_corruption(missing, command, lived):
     folder, _ = lived
     *earlier, last = sorted(folder.glob("*.wal"))
     if missing == "all":
@@ -150,7 +150,7 @@ def test_a_segment_that_is_missing_is_damage(missing, command, lived):
     assert "is missing" in ran.stderr
 
 
-def test_people_are_told_whether_the_node_starts(lived):
+def test_text_output_says_whether_the_member_can_start(lived):
     folder, _ = lived
     oldest = sorted(folder.glob("*.snap"))[0]
     oldest.write_bytes(oldest.read_bytes()[:-1] + b"?")
@@ -160,7 +160,7 @@ def test_people_are_told_whether_the_node_starts(lived):
     assert "the file is missing. The node must not start from it: remove the member" in told
 
 
-def test_what_a_running_member_is_in_the_middle_of_is_read_again(lived):
+def test_read_is_retried_while_a_running_member_writes(lived):
     folder, _ = lived
     reads = []
 
@@ -181,7 +181,7 @@ def test_what_a_running_member_is_in_the_middle_of_is_read_again(lived):
         read_with_retries(folder, fail)
 
 
-def test_a_file_that_somebody_else_has_put_there_is_no_snapshot(lived):
+def test_unrelated_file_is_not_treated_as_a_snapshot(lived):
     folder, life = lived
     oldest = sorted(folder.glob("*.snap"))[0]
     (folder / "copy.snap").write_bytes(oldest.read_bytes())
@@ -197,7 +197,7 @@ def test_a_file_that_somebody_else_has_put_there_is_no_snapshot(lived):
         disk.close()
 
 
-def test_a_directory_without_snapshots_is_said_to_have_none(tmp_path):
+def test_directory_without_snapshots_reports_none(tmp_path):
     disk = RealDisk(tmp_path / "n1")
     Life(3, disk)
     disk.close()

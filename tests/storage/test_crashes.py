@@ -1,4 +1,4 @@
-"""A crash at every single operation of a long life: what was acknowledged is found, whatever is lost (D1, D3, D5)."""
+"""A crash at each disk operation of a long workload loses no acknowledged write (D1, D3, D5)."""
 
 import copy
 import os
@@ -35,7 +35,7 @@ def go_on(disk):
 
 @pytest.mark.contract("D1", "D3", "D5", "N2", "N3")
 @pytest.mark.long
-def test_a_crash_at_every_operation_loses_nothing_that_was_acknowledged():
+def test_crash_at_any_operation_loses_no_acknowledged_write():
     disk = FaultyDisk()
     life = Life(SEED, disk)
     crashes = continued = 0
@@ -66,7 +66,7 @@ def test_a_crash_at_every_operation_loses_nothing_that_was_acknowledged():
 
 
 @pytest.mark.contract("D1")
-def test_what_lies_behind_a_torn_batch_does_not_come_back_when_the_log_meets_it_again():
+def test_batches_after_a_torn_batch_do_not_reappear_when_the_log_regrows():
     def entry(index):
         return Entry(index, 1, NOOP, b"")
 
@@ -88,7 +88,7 @@ def test_what_lies_behind_a_torn_batch_does_not_come_back_when_the_log_meets_it_
 
 
 @pytest.mark.contract("D3")
-def test_a_directory_that_somebody_began_to_make_and_another_has_finished_is_there_after_a_power_loss():
+def test_directory_finished_by_a_second_process_survives_power_loss():
     class KilledError(Exception):
         pass
 
@@ -122,7 +122,7 @@ def test_a_directory_that_somebody_began_to_make_and_another_has_finished_is_the
 
 
 @pytest.mark.contract("D3")
-def test_a_segment_is_gone_for_good_before_the_next_one_goes():
+def test_segment_deletion_is_durable_before_the_next_one_starts():
     disk = FaultyDisk()
     life = Life(SEED, disk)
     done = []

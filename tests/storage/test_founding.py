@@ -1,4 +1,4 @@
-"""Data directories that begin with a snapshot: whenever the power fails, they are complete or none."""
+"""Bootstrapping a data directory from a snapshot is atomic, even if the power fails."""
 
 import copy
 import os
@@ -37,7 +37,7 @@ def check(disk):
 
 
 @pytest.mark.contract("D3", "D5")
-def test_a_crash_at_every_operation_leaves_all_or_no_data_directory():
+def test_crash_at_any_operation_leaves_a_complete_directory_or_none():
     disk = FaultyDisk()
     found = []
 
@@ -64,7 +64,7 @@ def test_a_crash_at_every_operation_leaves_all_or_no_data_directory():
 
 @pytest.mark.contract("D3", "D5", "M9")
 @pytest.mark.system
-def test_a_restore_that_is_killed_at_any_operation_leaves_all_members_or_none(tmp_path):
+def test_restore_killed_at_any_operation_leaves_all_members_or_none(tmp_path):
     file = tmp_path / "backup"
     write_backup(file, SNAPSHOT, CONTENT)
     complete = []
@@ -96,7 +96,7 @@ def test_a_restore_that_is_killed_at_any_operation_leaves_all_members_or_none(tm
 
 
 @pytest.mark.contract("A6")
-def test_a_link_that_leads_to_itself_ends_commands_in_one_line(tmp_path):
+def test_symlink_loop_fails_commands_with_a_one_line_error(tmp_path):
     write_backup(tmp_path / "file", SNAPSHOT, CONTENT)
     (tmp_path / "loop").symlink_to(tmp_path / "loop")
     for place in ("loop", "loop/new"):
@@ -127,7 +127,7 @@ def die_at(number):
 
 
 @pytest.mark.contract("M9")
-def test_a_new_cluster_leaves_a_gap_and_knows_none_of_the_old_members():
+def test_restored_cluster_leaves_a_gap_and_drops_the_old_members():
     new = found_new_cluster_with_a_backup(SNAPSHOT, {"b": 1, "a": 2}, {"a": "host:1"}, 78)
 
     assert (new.index, new.term, new.stamp_ms) == (40 + SKIPPED, 3 + SKIPPED, 9000)
@@ -138,13 +138,13 @@ def test_a_new_cluster_leaves_a_gap_and_knows_none_of_the_old_members():
 
 @pytest.mark.contract("M9")
 @pytest.mark.parametrize("cluster", [0, 77, 2**64, "78", None])
-def test_a_new_cluster_needs_an_id_of_its_own(cluster):
+def test_restored_cluster_needs_a_new_cluster_id(cluster):
     with pytest.raises(InvalidConfig, match="cluster"):
         found_new_cluster_with_a_backup(SNAPSHOT, {"a": 2}, {}, cluster)
 
 
 @pytest.mark.parametrize("members", [{}, {"": ""}, {"a/b": ""}, {"..": ""}, {".a": ""}, {"a" * 65: ""}, {"a\0": ""}])
-def test_members_are_named_so_that_directories_can_be(members, tmp_path):
+def test_restore_rejects_member_ids_that_are_invalid_directory_names(members, tmp_path):
     file = tmp_path / "backup"
     write_backup(file, SNAPSHOT, CONTENT)
     with pytest.raises(InvalidConfig):

@@ -1,4 +1,4 @@
-"""Lives in which whatever a member does may be broken off, its starts above all: it is killed, or a sync fails."""
+"""Workloads in which a kill or a failed sync can interrupt any operation, especially during startup."""
 
 import os
 
@@ -98,7 +98,7 @@ def check_earlier_programs(disk):
 
 @pytest.mark.contract("D1", "D2", "D3", "D5")
 @pytest.mark.long
-def test_whatever_is_broken_off_the_next_start_finds_all_that_was_acknowledged():
+def test_restart_after_any_interruption_finds_all_acknowledged_writes():
     stops = 0
     for seed in range(SEED, SEED + LIVES):
         machine = Machine(seed)
@@ -134,7 +134,7 @@ def append(disk, store, index, size, sync=True):
 
 
 @pytest.mark.contract("D1", "D2")
-def test_what_a_start_without_space_fails_to_wipe_costs_the_next_run_nothing():
+def test_failed_wipe_on_a_full_disk_loses_nothing_in_the_next_run():
     torn = 0
     for seed in range(40):
         disk, rng = FaultyDisk(), RandomSource(seed)

@@ -1,4 +1,4 @@
-"""Entries that are synced at intervals: what a process and what a machine may lose when it crashes (contract D6)."""
+"""What a process crash or a power loss may lose when entries are synced at intervals (contract D6)."""
 
 import copy
 
@@ -75,7 +75,7 @@ def opened(disk):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_power_loss_between_two_steps_takes_entries_that_were_not_synced_and_nothing_else(seed):
+def test_power_loss_between_steps_loses_only_unsynced_entries(seed):
     disk = FaultyDisk()
     life = LazyLife(seed, disk)
     taken = 0
@@ -95,7 +95,7 @@ def test_power_loss_between_two_steps_takes_entries_that_were_not_synced_and_not
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_power_loss_in_the_middle_of_a_step_takes_no_more(seed):
+def test_power_loss_during_a_step_loses_only_unsynced_entries(seed):
     disk = FaultyDisk()
     life = LazyLife(seed, disk)
     crashes = 0
@@ -117,7 +117,7 @@ def test_power_loss_in_the_middle_of_a_step_takes_no_more(seed):
     assert crashes > 300
 
 
-def test_a_process_that_is_killed_between_two_steps_loses_nothing():
+def test_process_kill_between_steps_loses_nothing():
     disk = FaultyDisk()
     life = LazyLife(5, disk)
     for _ in range(STEPS):

@@ -1,4 +1,4 @@
-"""Processes that are killed at any moment, and go on where they were: the real disk, the real thread, the real loop."""
+"""Processes are killed at random moments and recover, using a real disk, thread and event loop."""
 
 import os
 import random
@@ -31,7 +31,7 @@ with LocalCluster(int(sys.argv[2]), directory=sys.argv[1], sync=sys.argv[3]) as 
 
 @pytest.mark.contract("D1", "D3")
 @pytest.mark.parametrize(("nodes", "sync"), [(1, "always"), (3, "always"), (1, "interval(50)")])
-def test_killed_again_and_again_it_loses_nothing_that_was_acknowledged(nodes, sync, tmp_path):
+def test_repeated_kills_lose_no_acknowledged_write(nodes, sync, tmp_path):
     chance = random.Random(1)
     acknowledged = 0
     for _ in range(KILLS):

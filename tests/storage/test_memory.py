@@ -1,4 +1,4 @@
-"""How much memory a start takes: that of the entries that the node must hold, and little beside."""
+"""Startup needs little more memory than the entries that the node must keep."""
 
 import json
 import subprocess
@@ -83,7 +83,7 @@ def opened(disk, directory):
 @pytest.mark.contract("N1", "D1")
 @pytest.mark.parametrize(("snapshots", "must_hold"), [(None, 288 * MIB), (32, 2 * MIB)], ids=["kept", "snapshots"])
 @pytest.mark.long
-def test_a_start_takes_the_memory_of_what_must_be_held(snapshots, must_hold, disk, tmp_path):
+def test_startup_memory_is_bounded_by_the_retained_entries(snapshots, must_hold, disk, tmp_path):
     write(disk, 288, snapshots)
 
     grown, held, snapshot, _ = opened(disk, tmp_path / "data")
@@ -96,7 +96,7 @@ def test_a_start_takes_the_memory_of_what_must_be_held(snapshots, must_hold, dis
 
 @pytest.mark.contract("D1")
 @pytest.mark.system
-def test_a_torn_tail_is_looked_at_through_a_window(disk, tmp_path):
+def test_torn_tail_is_scanned_in_bounded_memory(disk, tmp_path):
     write(disk, 1)
     name = file_name(1)
     assert disk.size(name) == SEGMENT_BYTES == 64 * MIB

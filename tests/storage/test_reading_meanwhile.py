@@ -1,4 +1,4 @@
-"""Who reads the directory of a member that starts at that moment finds all of its log, or is told to read again."""
+"""A reader of a starting member's directory either sees the whole log or is asked to retry."""
 
 import pytest
 
@@ -52,7 +52,7 @@ def fill(directory):
 
 
 @pytest.mark.contract("D1")
-def test_a_start_hides_nothing_from_those_who_read_meanwhile(tmp_path):
+def test_startup_hides_no_entries_from_concurrent_readers(tmp_path):
     number = complete = 0
     has_started = True
     while has_started:

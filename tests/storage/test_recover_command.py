@@ -1,4 +1,4 @@
-"""`quorate recover`: a new cluster of one survivor, when a majority is lost for good."""
+"""`quorate recover` creates a new cluster from one survivor after the permanent loss of a majority."""
 
 import json
 import os
@@ -39,7 +39,7 @@ def files_of(folder):
 
 @pytest.mark.contract("M9", "M14")
 @pytest.mark.long
-def test_a_survivor_becomes_a_cluster_and_stays_as_it_is(made, tmp_path):
+def test_recover_creates_a_cluster_and_leaves_the_survivor_unchanged(made, tmp_path):
     survivor = made / "data" / "n1"
     before = files_of(survivor)
     ran = run("recover", survivor, tmp_path / "new", "--yes")
@@ -61,7 +61,7 @@ def test_a_survivor_becomes_a_cluster_and_stays_as_it_is(made, tmp_path):
 
 
 @pytest.mark.contract("A4")
-def test_a_member_whose_id_cannot_be_printed_goes_on_and_is_recovered_with_its_id(made, tmp_path, monkeypatch):
+def test_member_with_unprintable_id_keeps_running_and_is_recovered_with_that_id(made, tmp_path, monkeypatch):
     """Programs that did not check new ids have stored such ones."""
     with monkeypatch.context() as earlier:
         earlier.setattr(bootstrap, "is_plain", lambda text: True)
@@ -85,7 +85,7 @@ def test_a_member_whose_id_cannot_be_printed_goes_on_and_is_recovered_with_its_i
         cluster.remove(cluster.add(timeout=T), T)
 
 
-def test_members_and_a_gap_may_be_named_and_programs_are_told(made, tmp_path):
+def test_recover_accepts_members_and_gap_and_prints_json(made, tmp_path):
     members = ("--members", "a=host:1,b=host:2")
     ran = run("recover", made / "data" / "n2", tmp_path / "new", *members, "--gap", 2 * SKIPPED, "--yes", "--json")
     assert ran.exit_code == 0, ran.stderr
@@ -95,7 +95,7 @@ def test_members_and_a_gap_may_be_named_and_programs_are_told(made, tmp_path):
     assert told["index"] > 2 * SKIPPED
 
 
-def test_what_cannot_be_recovered_is_refused_with_the_way_out(made, tmp_path):
+def test_unrecoverable_directory_is_rejected_with_a_remedy(made, tmp_path):
     new = tmp_path / "new"
     refused(
         run("recover", made / "data" / "n3", new, "--yes"), 2, "'n3' is a witness and stores no commands: name the "
@@ -110,7 +110,7 @@ def test_what_cannot_be_recovered_is_refused_with_the_way_out(made, tmp_path):
     refused(run("recover", tmp_path / "n9", new, "--yes"), 2, "'n9' is not a member according to its own log")
 
 
-def test_nothing_is_made_within_the_survivor(made, tmp_path):
+def test_target_inside_the_survivor_directory_is_rejected(made, tmp_path):
     """Whoever deletes the old directory when all is well would delete the new cluster."""
     survivor = made / "data" / "n1"
     before = files_of(survivor)
@@ -126,7 +126,7 @@ def test_nothing_is_made_within_the_survivor(made, tmp_path):
 
 @pytest.mark.contract("M9")
 @pytest.mark.long
-def test_a_member_that_runs_is_no_survivor(made, tmp_path):
+def test_recover_rejects_a_running_member(made, tmp_path):
     shutil.copytree(made / "data", tmp_path / "data")
     with LocalCluster(directory=tmp_path / "data") as cluster:
         cluster.wait_for_leader(T)
@@ -136,7 +136,7 @@ def test_a_member_that_runs_is_no_survivor(made, tmp_path):
     assert run("recover", tmp_path / "data" / "n1", tmp_path / "new", "--yes").exit_code == 0
 
 
-def test_another_machine_is_never_taken_for_the_store(made, tmp_path):
+def test_custom_state_machine_is_never_mistaken_for_the_key_value_store(made, tmp_path):
     """The store would answer every command as malformed, and the new cluster be empty."""
     survivor = made / "queue" / "n1"
     refused(run("recover", survivor, tmp_path / "new", "--yes"), 2, "specify the machine that the cluster runs")
@@ -175,7 +175,7 @@ def answered(text, survivor, new):
 
 
 @pytest.mark.system
-def test_it_asks_before_it_makes_anything(made, tmp_path):
+def test_recover_asks_for_confirmation_before_writing(made, tmp_path):
     survivor, new = made / "data" / "n1", tmp_path / "new"
     refused(run("recover", survivor, new), 2, "cannot ask for confirmation without a terminal; use --yes")
 

@@ -1,4 +1,4 @@
-"""Bytes that change, go missing or come from nowhere: damage is named, and nothing is lost in silence (contract D1)."""
+"""Changed, missing or extra bytes are reported as corruption, and no data is lost silently (contract D1)."""
 
 import copy
 import functools
@@ -65,7 +65,7 @@ def named(disk):
 @settings(max_examples=EXAMPLES)
 @given(rots())
 @pytest.mark.long
-def test_what_rots_is_named_or_does_not_matter(rot):
+def test_corruption_is_reported_or_harmless(rot):
     life, name, content = rot
     disk = copy.deepcopy(life.disk)
     disk.replace(name, content)
@@ -95,7 +95,7 @@ def test_what_rots_is_named_or_does_not_matter(rot):
 
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("seed", range(3))
-def test_after_a_mark_every_flipped_byte_of_the_log_is_noticed(seed):
+def test_any_flipped_log_byte_before_a_sync_mark_is_detected(seed):
     life = Life(seed, FaultyDisk())
     for _ in range(40):
         life.step()
@@ -117,7 +117,7 @@ def test_after_a_mark_every_flipped_byte_of_the_log_is_noticed(seed):
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("copy_at", [0, 4096])
 @pytest.mark.parametrize("offset", range(0, 40, 3))
-def test_one_rotten_copy_of_the_ballot_is_mended_from_the_other(copy_at, offset):
+def test_corrupt_hard_state_copy_is_repaired_from_the_other(copy_at, offset):
     disk = copy.deepcopy(lived(0).disk)
     expected = view(Store(copy.deepcopy(disk), SEGMENT_BYTES))
     disk.flip("ballot", copy_at + offset, 0x41)
@@ -127,7 +127,7 @@ def test_one_rotten_copy_of_the_ballot_is_mended_from_the_other(copy_at, offset)
         assert disk.read("ballot", other, 64) == disk.read("ballot", 4096 - other, 64)
 
 
-def test_a_ballot_without_a_good_copy_stops_the_node():
+def test_hard_state_without_an_intact_copy_stops_the_node():
     disk = copy.deepcopy(lived(0).disk)
     for at in (5, 4096 + 5):
         disk.flip("ballot", at, 0x41)
@@ -136,14 +136,14 @@ def test_a_ballot_without_a_good_copy_stops_the_node():
         Store(disk, SEGMENT_BYTES)
 
 
-def test_an_empty_directory_is_no_data_directory():
+def test_empty_directory_is_not_a_data_directory():
     with pytest.raises(NoDataDirectory, match="no file identity"):
         Store(FaultyDisk())
 
 
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("seed", range(5))
-def test_the_snapshot_before_takes_the_place_of_a_damaged_one_with_its_log(seed):
+def test_corrupt_snapshot_falls_back_to_the_previous_one_and_its_log(seed):
     life = lived(seed)
     disk = copy.deepcopy(life.disk)
     names = sorted(name for name in disk.names() if name.endswith(".snap"))

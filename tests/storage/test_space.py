@@ -1,4 +1,4 @@
-"""What the log was promised room for can be written on a full disk, however it comes (contract D2)."""
+"""Space reserved for the log stays writable on a full disk, whatever the sizes of the writes (contract D2)."""
 
 import errno
 
@@ -79,7 +79,7 @@ def put(member, batch):
 @given(before=st.lists(batches, max_size=12), after=st.lists(batches, min_size=30, max_size=60), refills=st.booleans())
 @settings(deadline=None)
 @pytest.mark.long
-def test_all_that_was_promised_room_for_can_be_written(before, after, refills):
+def test_all_reserved_space_is_writable(before, after, refills):
     member = Member()
     for batch in before:
         put(member, batch)
@@ -100,7 +100,7 @@ def test_all_that_was_promised_room_for_can_be_written(before, after, refills):
     assert member.store.restored.term == 9
 
 
-def test_the_smallest_entries_one_by_one_fill_all_of_it_and_there_is_a_reserve_for_no_ops():
+def test_smallest_entries_fill_reserved_space_and_no_ops_still_fit():
     member = Member()
     member.fill()
     promised = member.store.limit_bytes
@@ -113,7 +113,7 @@ def test_the_smallest_entries_one_by_one_fill_all_of_it_and_there_is_a_reserve_f
 
 @pytest.mark.contract("R6")
 @pytest.mark.parametrize("size", [0, 1_000, 100_000])
-def test_the_largest_entry_finds_room_whatever_was_used_since_the_node_was_told(size):
+def test_largest_entry_fits_despite_writes_since_the_last_space_report(size):
     member = Member(segment_bytes_for(size))
     assert member.store.room_bytes >= 2 * (size + 32)
     member.fill()
@@ -121,7 +121,7 @@ def test_the_largest_entry_finds_room_whatever_was_used_since_the_node_was_told(
     member.append(b"x" * size)
 
 
-def test_marks_behind_all_entries_leave_room_for_them():
+def test_sync_mark_after_every_entry_still_fits():
     member = Member(16_000)
     while not member.store.is_short:
         member.append(b"x" * 100)
@@ -135,7 +135,7 @@ def test_marks_behind_all_entries_leave_room_for_them():
         member.append(b"", kind=NOOP)
 
 
-def test_a_full_disk_is_told_by_what_cannot_be_reserved_and_recovers():
+def test_full_disk_fails_the_reservation_and_recovers():
     member = Member()
     member.append(*[b"x" * 100] * 25)
     assert not member.store.is_short
@@ -153,7 +153,7 @@ def test_a_full_disk_is_told_by_what_cannot_be_reserved_and_recovers():
     assert not member.store.is_short
 
 
-def test_a_spare_that_is_used_while_something_else_is_reserved_is_not_there_any_more():
+def test_spare_segment_used_during_a_reservation_counts_as_gone():
     member = Member()
     member.store.ballast_is_gone()
     wanted = member.store.reserve()
@@ -166,7 +166,7 @@ def test_a_spare_that_is_used_while_something_else_is_reserved_is_not_there_any_
     member.append(*[b"x" * 100] * 25)
 
 
-def test_the_reserve_outlives_a_restart():
+def test_reserved_space_survives_a_restart():
     member = Member()
     room = member.store.room_bytes
     member.fill()
