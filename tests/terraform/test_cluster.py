@@ -1,4 +1,4 @@
-"""A cluster is made, repaired and deleted in an imitation of AWS, with the commands of the manual."""
+"""A cluster is created, repaired and destroyed on mock AWS, using the commands from the manual."""
 
 import base64
 import gzip
@@ -137,7 +137,7 @@ def test_a_machine_writes_only_its_own_key_and_backups(cluster):
         }
 
 
-def test_machines_find_the_program_and_the_keys(cluster):
+def test_machines_can_fetch_the_package_and_the_keys(cluster):
     assert cluster.parameters() == {"clients/ann": f"client {ANN}", **{f"members/{id}": "none" for id in MEMBERS}}
     [bucket] = cluster.aws.ask("s3", "list_buckets")["Buckets"]
     [program] = cluster.aws.ask("s3", "list_objects_v2", Bucket=bucket["Name"])["Contents"]
@@ -171,7 +171,7 @@ def test_a_replaced_machine_comes_back_with_its_volume(cluster):
     assert cluster.records()["n2"] == after["n2"]["PrivateIpAddress"]
 
 
-def test_destroy_asks_whether_it_is_meant(cluster):
+def test_destroy_requires_confirmation(cluster):
     machines = cluster.machines()
     said = cluster.change("destroy", "-refresh=false", check=False)
     assert f"QUORATE_DELETE={NAME} terraform -chdir=ops/terraform destroy" in said

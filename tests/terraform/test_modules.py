@@ -1,4 +1,4 @@
-"""The modules of `ops/terraform/` are well-formed, and make what they should of each setting; nothing asks AWS."""
+"""The modules in `ops/terraform/` are well-formed and handle each setting correctly; no test contacts AWS."""
 
 import os
 import re
@@ -27,11 +27,11 @@ def passes(terraform, module, name):
 
 
 @pytest.mark.parametrize("module", MODULES)
-def test_a_module_does_what_its_tests_say(module, tmp_path):
+def test_module_passes_its_terraform_tests(module, tmp_path):
     passes(Terraform(tmp_path / "checkout"), module, module.removeprefix("modules/").replace(".", "root"))
 
 
-def test_the_alarms_look_at_metrics_that_members_have():
+def test_cloudwatch_alarms_use_only_existing_metrics():
     text = (SOURCE / "modules" / "observability" / "main.tf").read_text(encoding="utf-8")
     names = re.findall(r'^ +metric += "(\w+)"$', text, re.MULTILINE)
     assert len(names) == text.count("silence ")
