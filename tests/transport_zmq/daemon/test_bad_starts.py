@@ -1,4 +1,4 @@
-"""A daemon that cannot start says why in one line, with an exit code that tells the kinds apart."""
+"""A daemon that cannot start prints the cause in one line, and its exit code identifies the kind of failure."""
 
 import os
 import socket
@@ -114,7 +114,7 @@ def ends(tmp_path_factory):
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_a_bad_start_is_one_line_and_an_exit_code(ends, name):
+def test_failed_start_prints_one_line_and_sets_the_exit_code(ends, name):
     code, parts = CASES[name]
 
     ended, out, errors = ends[name]
@@ -126,6 +126,6 @@ def test_a_bad_start_is_one_line_and_an_exit_code(ends, name):
 
 
 @pytest.mark.contract("A1")
-def test_a_bad_start_makes_no_directory_and_no_files(ends):
+def test_failed_start_creates_no_directory_or_files(ends):
     assert ends["made"] is False
     assert ends["photos"] == ["cat.jpg"]

@@ -1,4 +1,4 @@
-"""Clients need to know one member: it tells them where the others are."""
+"""A client needs the address of only one member, which reports the addresses of the others."""
 
 import subprocess
 
@@ -34,7 +34,7 @@ def test_one_endpoint_is_enough_for_writes(tmp_path, closing):
     until(lambda: {each.node["id"] for each in first.status(20, cluster=True)} == {"n1", "n2", "n3"})
 
 
-def test_the_settings_count_before_what_members_say(closing):
+def test_configured_addresses_override_advertised_ones(closing):
     network = closing(Network())
     transport = PeerTransport(network, "n1", "127.0.0.1:0", Limits.of(Config()))
     known = ClientAddresses("n1", Address("0.0.0.0", 7201), {"n2": "outside:1"}, transport)

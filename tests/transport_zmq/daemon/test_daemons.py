@@ -1,4 +1,4 @@
-"""Three daemons, started by the command that users type: they serve, survive kill -9, and end in good order."""
+"""Three daemons started from the command line serve requests, survive kill -9, and shut down cleanly."""
 
 import signal
 
@@ -45,7 +45,7 @@ class Writer:
         self._greenlet.kill()
 
 
-def test_a_cluster_serves_loses_its_leader_and_ends_in_good_order(daemons, closing):
+def test_cluster_serves_survives_leader_loss_and_shuts_down_cleanly(daemons, closing):
     # All agree on who leads, and say so.
     leader = until(lambda: leader_of(daemons))
     statuses = [daemon.status for daemon in daemons]

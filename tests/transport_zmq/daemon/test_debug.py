@@ -15,7 +15,7 @@ def debug(daemon, *arguments):
     return process.returncode, printed + errors
 
 
-def test_the_log_level_changes_while_a_daemon_runs_and_a_dump_shows_no_data(tmp_path, closing):
+def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, closing):
     daemon = ready(closing(founder(tmp_path, "--log-format", "json")).start())
     client = closing(Client(daemon.client_address))
     client.put("secret1", "secret2", timeout=T)
@@ -47,7 +47,7 @@ def test_the_log_level_changes_while_a_daemon_runs_and_a_dump_shows_no_data(tmp_
     assert "secret" not in daemon.told
 
 
-def test_a_daemon_that_cannot_be_asked(tmp_path, closing):
+def test_dump_of_unreachable_daemon_exits_1(tmp_path, closing):
     daemon = founder(tmp_path)
 
     code, printed = debug(daemon, "dump", "--timeout", "0.2")
@@ -56,7 +56,7 @@ def test_a_daemon_that_cannot_be_asked(tmp_path, closing):
     assert json.loads(printed)["nodes"][0]["problem"]
 
 
-def test_a_member_serves_and_ends_although_nobody_reads_its_log(tmp_path, closing):
+def test_member_serves_and_exits_while_its_log_is_not_read(tmp_path, closing):
     daemon = closing(founder(tmp_path))
     read, write = os.pipe()
     os.set_blocking(write, False)

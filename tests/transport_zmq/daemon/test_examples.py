@@ -21,7 +21,7 @@ def told_by(example, daemon):
     return ran.stdout.splitlines()
 
 
-def test_a_queue_of_ones_own_on_a_daemon_that_is_restarted(tmp_path, closing):
+def test_queue_example_survives_a_daemon_restart(tmp_path, closing):
     daemon = closing(founder(tmp_path, "--machine", "examples.fifo_queue:FifoQueue")).start()
 
     pushed = [f"pushed {job}, {count} waiting" for count, job in enumerate(("wash", "dry", "fold"), 1)]
@@ -32,7 +32,7 @@ def test_a_queue_of_ones_own_on_a_daemon_that_is_restarted(tmp_path, closing):
     assert told_by("fifo_queue.py", daemon) == shown
 
 
-def test_a_queue_comes_back_from_its_snapshot():
+def test_queue_example_restores_from_its_snapshot():
     queue, copy = FifoQueue(), FifoQueue()
     for item in (b"", b"one", b"two"):
         queue.apply(b"push " + item)
@@ -41,7 +41,7 @@ def test_a_queue_comes_back_from_its_snapshot():
     assert [copy.apply(b"pop") for _ in range(4)] == [b"", b"one", b"two", None]
 
 
-def test_a_lock_and_an_election_on_a_daemon(tmp_path, closing):
+def test_lock_and_election_examples_run_against_a_daemon(tmp_path, closing):
     daemon = closing(founder(tmp_path)).start()
     until(lambda: daemon.is_ready)
     assert told_by("lock_and_election.py", daemon)[-3:] == [

@@ -1,4 +1,4 @@
-"""A daemon whose disk completes nothing any more."""
+"""A daemon whose disk has stalled."""
 
 from tests.faults.conftest import in_namespaces
 from tests.faults.disks import Disk, build
@@ -7,7 +7,7 @@ from tests.transport_zmq.daemon.daemons import Daemon, T, free_ports, quorate, u
 __all__ = ["in_namespaces"]
 
 
-def test_it_says_so_and_sigterm_ends_it(tmp_path, closing, in_namespaces):
+def test_daemon_reports_a_hung_disk_and_exits_on_sigterm(tmp_path, closing, in_namespaces):
     ports = free_ports(3)
     daemon = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}", ("--stop-timeout-ms", "100")))
     daemon.data.mkdir()

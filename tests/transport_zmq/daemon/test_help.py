@@ -1,4 +1,4 @@
-"""What the commands of the daemon teach."""
+"""The `--help` output of the daemon's commands."""
 
 import pytest
 from click.testing import CliRunner
@@ -19,7 +19,7 @@ COMMANDS = [
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_the_help_keeps_its_examples_in_lines(command):
+def test_help_preserves_line_breaks_in_examples(command):
     result = CliRunner().invoke(cli, [*command.split(), "--help"])
 
     assert result.exit_code == 0
@@ -28,7 +28,7 @@ def test_the_help_keeps_its_examples_in_lines(command):
 
 
 @pytest.mark.parametrize("command", ["serve", "config show"])
-def test_every_option_is_told_with_its_variable_and_default(command):
+def test_help_lists_every_option_with_its_variable_and_default(command):
     result = CliRunner().invoke(cli, [*command.split(), "--help"])
 
     text = "".join(result.output.split())  # lines are broken at hyphens, too
@@ -39,7 +39,7 @@ def test_every_option_is_told_with_its_variable_and_default(command):
             assert f"{variable(option.name)};default:{option.default}]" in text
 
 
-def test_exit_codes_are_told():
+def test_help_lists_exit_codes():
     result = CliRunner().invoke(cli, ["serve", "--help"])
 
     codes = result.output.partition("Exit codes:\n")[2].partition("\n\n")[0]

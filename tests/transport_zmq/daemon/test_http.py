@@ -1,4 +1,4 @@
-"""What the HTTP port takes and what it refuses; what it tells of a real daemon is tested with real daemons."""
+"""Which requests the HTTP server accepts and rejects. Other files test its responses with real daemons."""
 
 import json
 import struct
@@ -48,7 +48,7 @@ def get(server, path, method="GET", headers="", body=""):
     return int(head.split()[1]), head.decode(), body
 
 
-def test_what_programs_ask(server):
+def test_status_and_probe_routes_respond_and_unknown_path_is_404(server):
     assert get(server, "/status")[0] == 200
     assert json.loads(get(server, "/status")[2]) == {"id": "n1"}
     assert get(server, "/livez")[0] == 503
@@ -65,7 +65,7 @@ def test_head_is_get_without_the_body(server):
 
 
 @pytest.mark.parametrize("method", ["POST", "PUT", "DELETE", "OPTIONS", "BREW"])
-def test_nothing_can_be_changed(server, method):
+def test_write_methods_are_rejected(server, method):
     code, head, _ = get(server, "/status", method, "Content-Length: 3\r\n", "abc")
 
     assert code == 405
@@ -84,21 +84,21 @@ def test_nothing_can_be_changed(server, method):
     ],
     ids=["long line", "long header", "many headers", "garbage", "another protocol", "half a version"],
 )
-def test_what_is_no_request_or_too_long_is_refused(server, request_, code, capfd):
+def test_malformed_or_oversized_request_is_rejected(server, request_, code, capfd):
     assert ask(server, request_).split()[1] == code
     assert get(server, "/status")[0] == 200
     assert "Traceback" not in capfd.readouterr().err
 
 
 @pytest.mark.parametrize("kind", ["Transfer-Encoding: chunked", "Content-Length: 99"])
-def test_what_comes_with_a_question_is_not_read(server, kind, capfd):
+def test_request_body_is_not_read(server, kind, capfd):
     asked = f"GET /status HTTP/1.1\r\nHost: x\r\n{kind}\r\n\r\nno length\r\n\r\nGET /status HTTP/1.1\r\n\r\n"
 
     assert ask(server, asked.encode()).count(b'{"id": "n1"}') == 1
     assert "Traceback" not in capfd.readouterr().err
 
 
-def test_several_questions_may_come_by_one_connection_each_within_bounds(server):
+def test_limits_apply_to_each_request_on_a_keep_alive_connection(server):
     request = b"GET /status HTTP/1.1\r\nHost: x\r\nX: " + b"a" * 7000 + b"\r\n\r\n"
     last = request.replace(b"Host: x", b"Connection: close")
 
@@ -106,7 +106,7 @@ def test_several_questions_may_come_by_one_connection_each_within_bounds(server)
 
 
 @pytest.mark.contract("A3")
-def test_who_asks_without_a_pause_lets_others_have_their_turn(closing):
+def test_busy_client_does_not_starve_others(closing):
     turns, turns_of_answers = [0], []
 
     def pass_turns():
@@ -128,14 +128,14 @@ def test_who_asks_without_a_pause_lets_others_have_their_turn(closing):
     assert len(set(turns_of_answers)) == 50, "nobody else ran between two answers"
 
 
-def test_who_says_nothing_is_cut_off(server, monkeypatch):
+def test_idle_connection_is_closed(server, monkeypatch):
     monkeypatch.setattr(http_connections, "CONNECTION_S", 0.2)
 
     assert ask(server, b"GET /status HT") == b""
 
 
 @pytest.mark.contract("A5")
-def test_of_many_who_say_nothing_the_oldest_goes_first_so_that_probes_are_answered(server, monkeypatch, closing):
+def test_oldest_idle_connection_is_evicted_so_that_probes_succeed(server, monkeypatch, closing):
     monkeypatch.setattr(http_connections, "CONNECTION_S", 1000.0)  # nobody goes by himself
     silent = [closing(socket.create_connection(server.address)) for _ in range(3 * http_connections.MAX_CONNECTIONS)]
 
@@ -149,7 +149,7 @@ def test_of_many_who_say_nothing_the_oldest_goes_first_so_that_probes_are_answer
 
 
 @pytest.mark.contract("A5")
-def test_who_asks_and_does_not_read_costs_one_line(closing, monkeypatch, capfd, logged):
+def test_client_that_does_not_read_causes_one_log_line(closing, monkeypatch, capfd, logged):
     monkeypatch.setattr(http_connections, "CONNECTION_S", 0.2)
     deaf = closing(HttpServer(Address("127.0.0.1", 0), None, lambda: {"long": "x" * 8_000_000}, Streams(dict)))
     deaf.listen()
@@ -164,7 +164,7 @@ def test_who_asks_and_does_not_read_costs_one_line(closing, monkeypatch, capfd, 
     assert "Traceback" not in capfd.readouterr().err
 
 
-def test_who_goes_before_he_has_asked_costs_nothing(server, capfd):
+def test_disconnect_before_a_request_is_harmless(server, capfd):
     for said in (b"GET / HT", b"GET / HTTP/1.1\r\nHost: x", b"garbage\r\n\r\n", b"GET /status HTTP/1.1\r\n\r\n"):
         connection = socket.create_connection(server.address)
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # with a reset
@@ -195,7 +195,7 @@ def named(closing):
 
 
 @pytest.mark.contract("A5")
-def test_a_page_from_elsewhere_is_told_nothing_whatever_name_it_has_made_point_here(named):
+def test_dns_rebinding_request_is_rejected(named):
     for host in ("evil.example", "evil.example:7301", "127.0.0.1.evil.example", "db1.example.evil.example:80", "a.b,c"):
         for path in ("/", "/status", "/events", "/main.js", "/nothing"):
             code, body = asked_as(named, host, path)
@@ -215,22 +215,22 @@ def test_a_page_from_elsewhere_is_told_nothing_whatever_name_it_has_made_point_h
     ],
 )
 @pytest.mark.contract("A5")
-def test_names_that_no_stranger_can_own_and_those_of_the_settings_are_known(named, host):
+def test_safe_and_configured_host_names_are_accepted(named, host):
     assert asked_as(named, host, "/status") == (200, '{"id": "n1"}\n')
 
 
-def test_programs_may_name_no_host_and_probes_any(named):
+def test_host_header_is_optional_and_probes_accept_any_host(named):
     assert b'{"id": "n1"}' in ask(named, b"GET /status HTTP/1.0\r\n\r\n")
     assert asked_as(named, "probe.example", "/livez") == (503, "no\n")
     assert asked_as(named, "probe.example", "/readyz") == (503, "no\n"), "and not why: that names addresses"
 
 
-def test_any_name_will_do_if_the_settings_say_so():
+def test_any_host_is_accepted_if_configured():
     assert HostNames(["*"]).knows("evil.example")
     assert not HostNames(["example"]).knows("evil.example")
 
 
-def test_a_port_in_use_is_told(server):
+def test_port_in_use_is_reported(server):
     second = HttpServer(server.address, None, dict, Streams(dict))
 
     with pytest.raises(CannotListen, match=f"cannot listen on 127.0.0.1:{server.address.port}"):
@@ -240,7 +240,7 @@ def test_a_port_in_use_is_told(server):
 
 
 @pytest.mark.contract("A4")
-def test_what_others_call_themselves_is_one_line_of_an_answer(server, monkeypatch):
+def test_peer_names_are_escaped_in_responses(server, monkeypatch):
     monkeypatch.setattr(State, "why_not_ready", lambda self: "refused by n2\x1b[2J\nready")
 
     assert get(server, "/readyz")[2] == b"not ready: refused by n2\\x1b[2J\\nready\n"

@@ -1,4 +1,4 @@
-"""An idle member wakes its processor only for heartbeats, and for what must be looked at now and then."""
+"""An idle member wakes up only for heartbeats and periodic checks."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Witnesses and new members of a cluster of daemons: by options and commands alone."""
+"""Adding witnesses and full members to a cluster of daemons, using only options and commands."""
 
 import json
 
@@ -40,7 +40,7 @@ def joining(id, folder, *options):
 
 
 @pytest.mark.contract("M8", "M4")
-def test_a_cluster_with_a_witness_loses_a_full_member_and_gets_others(tmp_path, closing):
+def test_cluster_with_witness_loses_a_full_member_and_adds_new_ones(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path, ("--witnesses", "n3", *SNAPSHOTS))]
     for daemon in daemons:
         daemon.start()
@@ -114,7 +114,7 @@ def test_a_full_member_is_not_added_as_a_witness(tmp_path, closing):
     assert first.status["configuration"]["learners"] == []
 
 
-def test_a_data_directory_of_a_full_member_is_not_a_witness(tmp_path, closing):
+def test_full_member_directory_cannot_be_used_by_a_witness(tmp_path, closing):
     ports = free_ports(3)
     daemon = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}"))
     ready(started(daemon))

@@ -1,4 +1,4 @@
-"""Three daemons under load whose keys are all replaced, one after the other, and a client's too: nobody notices."""
+"""The keys of three daemons and a client are rotated one by one under load, without a failed write."""
 
 import signal
 

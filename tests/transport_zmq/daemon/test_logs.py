@@ -1,4 +1,4 @@
-"""What the log of a daemon says when somebody may have to act."""
+"""What a daemon logs when an operator may have to act."""
 
 import signal
 import time
@@ -45,14 +45,14 @@ from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
         (ChangeEnded("n1", 14, ""), "INFO change ended: index 14\n"),
     ],
 )
-def test_an_event_is_as_grave_as_it_is_and_says_what_it_means(logged, event, line):
+def test_event_is_logged_with_its_severity_and_explanation(logged, event, line):
     EventLog("info").observe(event)
 
     (said,) = logged
     assert said.startswith(line)
 
 
-def test_only_a_change_of_members_is_news(logged):
+def test_configuration_is_logged_at_info_only_if_members_change(logged):
     log = EventLog("info")
     for index, voters in ((2, ("n1", "n2")), (3, ("n1", "n2")), (4, ("n1",))):
         log.observe(ConfigurationChanged("n1", index, Configuration(voters)))
@@ -61,13 +61,13 @@ def test_only_a_change_of_members_is_news(logged):
     ]  # fmt: skip
 
 
-def test_a_member_that_cannot_be_found_is_named_with_its_address(logged):
+def test_unreachable_member_is_logged_with_its_address(logged):
     EventLog("info", lambda id: f"cannot be reached at {id}.example:7101").observe(FollowerHealth("n1", "n2", True))
 
     assert logged == ["WARNING n2 cannot be reached at n2.example:7101; start it, or check its network and its log\n"]
 
 
-def test_a_member_without_a_leader_tells_of_its_campaigns_once(logged):
+def test_leaderless_member_logs_its_campaigns_once(logged):
     log = EventLog("info")
     for leader in (None, None, "n2", None):
         log.observe(RoleChanged("n1", 4, "follower" if leader else "pre-candidate", leader))
@@ -81,7 +81,7 @@ def test_a_member_without_a_leader_tells_of_its_campaigns_once(logged):
     ]  # fmt: skip
 
 
-def test_a_member_without_a_majority_names_one_that_is_frozen(tmp_path, closing):
+def test_member_without_quorum_logs_the_frozen_peer(tmp_path, closing):
     ports = free_ports(6)
     members = f"n1=127.0.0.1:{ports[0]},n2=127.0.0.1:{ports[3]}"
     n1, n2 = (
@@ -98,7 +98,7 @@ def test_a_member_without_a_majority_names_one_that_is_frozen(tmp_path, closing)
     until(lambda: f"not ready: no leader is known: {silent}" in n1.ask("/readyz")[1], n1.told)
 
 
-def test_a_member_that_is_refused_is_told_why_and_not_whom_it_misses(tmp_path, closing):
+def test_rejected_member_logs_the_reason_instead_of_a_missing_leader(tmp_path, closing):
     ports = free_ports(6)
     quick = ("--election-timeout-ms", "60", "--heartbeat-interval-ms", "20")
     first = f"n1=127.0.0.1:{ports[0]}"

@@ -1,4 +1,4 @@
-"""A member of a daemon, in this process: how it ends."""
+"""Shutdown of a daemon's member, tested in-process."""
 
 import os
 import threading
@@ -75,7 +75,7 @@ def proposals(member, disk, closing):
     return greenlets
 
 
-def test_what_is_under_way_is_answered_before_the_node_is_taken_down(member, disk, proposals):
+def test_in_flight_requests_complete_before_shutdown(member, disk, proposals):
     gevent.spawn_later(0.2, disk.set)
 
     assert member.end(T) is True
@@ -85,7 +85,7 @@ def test_what_is_under_way_is_answered_before_the_node_is_taken_down(member, dis
     assert [proposal.value for proposal in proposals] == ["acknowledged"] * COMMANDS
 
 
-def test_when_the_time_is_up_the_node_is_taken_down_and_those_who_wait_know_nothing(member, disk, proposals):
+def test_shutdown_timeout_stops_the_node_and_pending_outcomes_are_unknown(member, disk, proposals):
     assert member.end(0.1) is False
 
     assert not member.supervisor.running
@@ -93,7 +93,7 @@ def test_when_the_time_is_up_the_node_is_taken_down_and_those_who_wait_know_noth
     assert {type(proposal.value) for proposal in proposals} == {OutcomeUnknown}
 
 
-def test_a_member_that_ends_sends_clients_elsewhere(member):
+def test_stopping_member_redirects_clients(member):
     member.end(T)
 
     assert member.state.why_not_ready() == "it is shutting down"

@@ -1,4 +1,4 @@
-"""A daemon tells its metrics: to whoever asks at /metrics, and to statsd."""
+"""A daemon exports its metrics at /metrics and to statsd."""
 
 import socket
 
@@ -34,7 +34,7 @@ def told(daemon):
     return found
 
 
-def test_a_cluster_tells_every_metric_of_the_catalogue(tmp_path, closing):
+def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as statsd:
         statsd.bind(("127.0.0.1", 0))
         statsd.settimeout(T)

@@ -1,4 +1,4 @@
-"""Daemons that start elsewhere with their disks: they find together, and nobody else is bothered."""
+"""Daemons that restart at new addresses with their disks reconnect, and disturb no other node."""
 
 import contextlib
 import shutil
@@ -117,7 +117,7 @@ def cluster(request, tmp_path, closing):
 
 
 @pytest.mark.contract("M11")
-def test_members_move_all_at_once_one_by_one_and_into_each_others_place(cluster, closing):
+def test_members_move_all_at_once_one_by_one_and_swap_addresses(cluster, closing):
     # All at once. Where they were, nobody comes any more.
     before = list(cluster.daemons.values())
     for daemon in before:
@@ -167,7 +167,7 @@ def test_members_move_all_at_once_one_by_one_and_into_each_others_place(cluster,
 
 
 @pytest.mark.contract("M11")
-def test_a_copy_that_is_started_elsewhere_sends_the_original_cluster_nothing(tmp_path, closing):
+def test_copied_member_sends_nothing_to_the_original_cluster(tmp_path, closing):
     originals = trio(tmp_path, QUICK)
     for daemon in originals:
         closing(daemon.start())
@@ -203,7 +203,7 @@ def test_a_copy_that_is_started_elsewhere_sends_the_original_cluster_nothing(tmp
 
 
 @pytest.mark.contract("M11")
-def test_a_copy_sends_nothing_to_a_listed_node_that_its_log_does_not_name(tmp_path, closing):
+def test_copied_member_sends_nothing_to_a_listed_peer_missing_from_its_log(tmp_path, closing):
     (tmp_path / "copy").mkdir()
     original, later = Daemon("n1", tmp_path, free_ports(3)), Daemon("n2", tmp_path, free_ports(3))
     copy = Daemon("n1", tmp_path / "copy", free_ports(3))
@@ -220,7 +220,7 @@ def test_a_copy_sends_nothing_to_a_listed_node_that_its_log_does_not_name(tmp_pa
 
 @pytest.mark.contract("M11", "M9")
 @pytest.mark.parametrize("given", ["n1,n2,n3", "n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3"])
-def test_a_restored_cluster_is_served_wherever_peers_says(tmp_path, closing, given):
+def test_restored_cluster_uses_the_addresses_in_peers(tmp_path, closing, given):
     daemon = closing(Daemon("n1", tmp_path, ports := free_ports(3), f"n1=127.0.0.1:{ports[0]}", QUICK).start())
     ready(daemon)
     with Client(daemon.client_address) as client:
@@ -246,7 +246,7 @@ def test_a_restored_cluster_is_served_wherever_peers_says(tmp_path, closing, giv
 
 
 @pytest.mark.contract("M11")
-def test_two_that_say_the_same_address_are_told_apart_and_the_cluster_goes_on(tmp_path, closing):
+def test_cluster_continues_when_two_members_advertise_the_same_address(tmp_path, closing):
     daemons = trio(tmp_path, QUICK)
     for daemon in daemons:
         daemon.start(options=("--advertise", daemons[0].address) if daemon.id != "n1" else ())

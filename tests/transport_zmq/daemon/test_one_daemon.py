@@ -1,4 +1,4 @@
-"""What can be seen of one or two daemons: joining, keys, failures, systemd, logs, state machines, forgetful disks."""
+"""Tests with one or two daemons: joining, keys, failures, systemd, logs, state machines and unsynced disks."""
 
 import json
 import re
@@ -32,7 +32,7 @@ def ready(daemon):
     return daemon
 
 
-def test_a_member_joins_over_curve_and_a_key_is_taken_away_while_all_run(tmp_path, closing):
+def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, closing):
     allowed = tmp_path / "allowed"
     for name, roles in (("n1", ["peer"]), ("n2", ["peer"]), ("ann", ["client", "admin"])):
         keys = KeyPair.generate()
@@ -90,7 +90,7 @@ class Fails:
 '''
 
 
-def test_a_node_that_fails_ends_the_daemon_with_code_1_and_says_why(tmp_path, closing):
+def test_node_failure_exits_1_and_logs_the_cause(tmp_path, closing):
     (tmp_path / "machines.py").write_text(MACHINE, encoding="utf-8")
     daemon = ready(
         closing(founder(tmp_path, "--machine", "machines:Fails", "--log-format", "json")).start(folder=tmp_path)
@@ -133,7 +133,7 @@ class Quoting:
 
 
 @pytest.mark.contract("A4")
-def test_an_error_with_a_lone_surrogate_ends_the_daemon_like_any_other(tmp_path, closing):
+def test_error_with_a_lone_surrogate_stops_the_daemon_like_any_other(tmp_path, closing):
     (tmp_path / "machines.py").write_text(QUOTING, encoding="utf-8")
     daemon = ready(closing(founder(tmp_path, "--machine", "machines:Quoting")).start(folder=tmp_path))
 
@@ -145,7 +145,7 @@ def test_an_error_with_a_lone_surrogate_ends_the_daemon_like_any_other(tmp_path,
     assert (daemon.data / "crash.json").exists()
 
 
-def test_the_text_of_a_failed_snapshot_is_in_the_log_but_not_in_status_or_dump(tmp_path, closing):
+def test_snapshot_error_message_is_in_the_log_but_not_in_status_or_dump(tmp_path, closing):
     (tmp_path / "machines.py").write_text(QUOTING, encoding="utf-8")
     options = ("--machine", "machines:Quoting", "--snapshot-entries", "10")
     daemon = ready(closing(founder(tmp_path, *options)).start(folder=tmp_path))
@@ -175,7 +175,7 @@ Member.end = end
 """
 
 
-def test_any_other_crash_leaves_a_dump_or_the_stacks_of_threads(tmp_path, closing):
+def test_unexpected_crash_leaves_a_dump_or_thread_stacks(tmp_path, closing):
     (tmp_path / "machines.py").write_text(MISTAKE, encoding="utf-8")
     daemon = closing(founder(tmp_path, "--machine", "machines:KeyValue"))
     ready(daemon.start(folder=tmp_path))
@@ -189,7 +189,7 @@ def test_any_other_crash_leaves_a_dump_or_the_stacks_of_threads(tmp_path, closin
     assert "worker.py" in daemon.told
 
 
-def test_systemd_is_told_when_it_can_serve_and_when_it_ends(tmp_path, closing):
+def test_systemd_is_notified_of_readiness_and_shutdown(tmp_path, closing):
     where = tmp_path / "notify"
     told = closing(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
     told.bind(str(where))
@@ -207,7 +207,7 @@ def test_systemd_is_told_when_it_can_serve_and_when_it_ends(tmp_path, closing):
     assert told.recv(4096).decode() == "STOPPING=1\nSTATUS=shutting down"
 
 
-def test_the_data_directory_overrules_the_list_of_members(tmp_path, closing):
+def test_data_directory_overrides_the_configured_members(tmp_path, closing):
     """Also before anybody was elected: the others found the cluster with the list that they were all given first."""
     daemon = closing(trio(tmp_path)[0]).start()
     until(lambda: daemon.status)
@@ -220,7 +220,7 @@ def test_the_data_directory_overrules_the_list_of_members(tmp_path, closing):
 
 
 @pytest.mark.contract("D1")
-def test_the_log_of_a_daemon_that_has_ended_says_itself_that_all_of_it_is_durable(tmp_path, closing):
+def test_clean_shutdown_marks_the_whole_log_as_durable(tmp_path, closing):
     daemon = ready(closing(founder(tmp_path)).start())
     client = closing(Client(daemon.client_address))
     client.put("k", "here it is" * 10, timeout=T)
@@ -235,7 +235,7 @@ def test_the_log_of_a_daemon_that_has_ended_says_itself_that_all_of_it_is_durabl
     assert f"{daemon.data}: {segment.name} is damaged at offset" in daemon.told.splitlines()[-1]
 
 
-def test_a_founder_without_syncs_has_forgotten_everything_when_it_returns_and_waits_to_be_added(tmp_path, closing):
+def test_initial_member_without_syncs_restarts_empty_and_waits_to_be_added(tmp_path, closing):
     daemon = ready(closing(founder(tmp_path, "--sync", "never")).start())
     assert daemon.stop() == 0
 
@@ -244,7 +244,7 @@ def test_a_founder_without_syncs_has_forgotten_everything_when_it_returns_and_wa
     until(lambda: daemon.ask("/readyz")[1] == "not ready: it waits to be added to a cluster\n")
 
 
-def test_config_show_tells_values_and_where_they_come_from(tmp_path):
+def test_config_show_prints_values_and_their_sources(tmp_path):
     file = tmp_path / "node.toml"
     file.write_text('name = "n1"\ndata-dir = "d1"\n[peers]\nn1 = "h:1"\n', encoding="utf-8")
     both = [

@@ -1,4 +1,4 @@
-"""The page in a real browser, before a real cluster whose leader is killed."""
+"""The status page in a real browser, against a real cluster whose leader is killed."""
 
 import pytest
 from selenium.webdriver.common.by import By
@@ -80,7 +80,7 @@ def refusals(browser):
     return [entry for entry in browser.get_log("browser") if "net::ERR_" not in entry["message"]]
 
 
-def test_the_leader_is_killed_and_every_page_shows_the_next_one(daemons, browser, pages, closing):
+def test_every_page_shows_the_new_leader_after_a_kill(daemons, browser, pages, closing):
     leader = leader_of(daemons)
     survivor, other = (daemon for daemon in daemons if daemon is not leader)
     term = leader.status["term"]
@@ -155,7 +155,7 @@ def test_the_leader_is_killed_and_every_page_shows_the_next_one(daemons, browser
     page.until("#ticker", f"{next_leader.id} has started", f"{next_leader.id} responds again")
 
 
-def test_it_reads_well_on_a_phone_and_in_the_dark_and_by_ear(tmp_path, browser, pages, closing):
+def test_page_supports_phones_dark_mode_and_screen_readers(tmp_path, browser, pages, closing):
     ports = free_ports(3)
     id = "<b>n1</b>"  # it is a name like others, and no markup
     daemon = closing(Daemon("n1", tmp_path, ports, f"{id}=127.0.0.1:{ports[0]}"))
@@ -181,7 +181,7 @@ def test_it_reads_well_on_a_phone_and_in_the_dark_and_by_ear(tmp_path, browser, 
 
 
 @pytest.mark.contract("A4")
-def test_an_id_that_cannot_be_printed_is_shown_with_escapes(tmp_path, closing, pages):
+def test_unprintable_id_is_shown_escaped(tmp_path, closing, pages):
     daemon = closing(founder(tmp_path)).start()
     until(lambda: daemon.is_ready)
     closing(Client(daemon.client_address)).add(

@@ -1,4 +1,4 @@
-"""`quorate demo --processes`: what it tells programs and people, and that it leaves nothing behind."""
+"""`quorate demo --processes`: its text and JSON output, and its cleanup."""
 
 import json
 import re
@@ -10,7 +10,7 @@ import pytest
 from tests.transport_zmq.daemon.daemons import quorate, until
 
 
-def test_three_daemons_lose_their_leader_and_no_write(tmp_path):
+def test_demo_loses_no_write_when_the_leader_is_killed(tmp_path):
     process = quorate("demo", "--processes", "--json", stdout=-1, stderr=-1, environment={"TMPDIR": str(tmp_path)})
     out, errors = process.communicate(timeout=90)
 
@@ -29,7 +29,7 @@ def test_three_daemons_lose_their_leader_and_no_write(tmp_path):
     ("number", "ending"),
     [(signal.SIGINT, (130, "quorate: interrupted")), (signal.SIGTERM, (143, "")), (signal.SIGHUP, (129, ""))],
 )
-def test_an_interrupted_demonstration_has_told_its_pages_and_leaves_no_daemons(tmp_path, number, ending):
+def test_interrupted_demo_has_printed_its_urls_and_leaves_no_daemons(tmp_path, number, ending):
     process = quorate(
         *("demo", "--processes"),
         stdout=-1,
@@ -60,7 +60,7 @@ def _words(file):
         return ""
 
 
-def test_json_goes_with_processes():
+def test_json_flag_requires_processes_flag():
     process = quorate("demo", "--json", stdout=-1, stderr=-1)
     _, errors = process.communicate(timeout=30)
 

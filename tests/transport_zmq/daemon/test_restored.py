@@ -1,4 +1,4 @@
-"""Daemons that lose everything after a backup and are restored: holders and watchers hear of it (contract M14)."""
+"""Daemons are restored from a backup after total data loss; lock holders and watchers are notified (contract M14)."""
 
 import shutil
 from contextlib import contextmanager
@@ -61,7 +61,7 @@ def written_to(endpoints):
 
 
 @pytest.mark.contract("M9", "M14")
-def test_holders_and_watchers_live_through_a_restore(tmp_path, closing):
+def test_lock_holders_and_watchers_survive_a_restore(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     endpoints = ",".join(daemon.client_address for daemon in daemons)
     served(daemons)
@@ -114,7 +114,7 @@ def test_holders_and_watchers_live_through_a_restore(tmp_path, closing):
 
 @pytest.mark.contract("M9", "M11")
 @pytest.mark.parametrize("moved", [False, True], ids=["where it was", "elsewhere"])
-def test_a_lost_majority_is_recovered_by_the_commands_that_are_told(tmp_path, closing, moved):
+def test_suggested_commands_recover_from_a_lost_majority(tmp_path, closing, moved):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     survivor, *lost = daemons
     served(daemons)
@@ -146,7 +146,7 @@ def test_a_lost_majority_is_recovered_by_the_commands_that_are_told(tmp_path, cl
 
 
 @pytest.mark.contract("M9", "M11")
-def test_who_is_started_with_the_disk_of_the_lost_cluster_is_told_so_and_what_helps(tmp_path, closing):
+def test_member_with_a_disk_from_before_the_restore_reports_cause_and_remedy(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     *restored, forgotten = daemons
     served(daemons)

@@ -1,4 +1,4 @@
-"""Three daemons get another program one by one, under load: whose frames are newer than the one before can read."""
+"""Three daemons under load are upgraded one by one to a version with frames that the old one cannot read."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def versions(daemons):
     return [daemon.status["transport"]["wire_version"] for daemon in daemons]
 
 
-def test_members_of_two_programs_understand_each_other_until_all_have_the_later_one(tmp_path, closing):
+def test_mixed_versions_interoperate_throughout_a_rolling_upgrade(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     for daemon in daemons:
         daemon.start(program=TODAYS)

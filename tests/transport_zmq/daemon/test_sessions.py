@@ -1,4 +1,4 @@
-"""A loop of commands leaves no sessions in a daemon, whose options say how much is remembered of clients (C5)."""
+"""CLI commands in a loop leave no sessions in a daemon, whose options limit the state kept for clients (C5)."""
 
 import json
 
@@ -46,7 +46,7 @@ def test_commands_leave_no_sessions_once_the_level_allows_it(tmp_path, closing):
 @pytest.mark.parametrize(
     ("count", "problems"), [(8999, []), (9000, ["9,000 of at most 10,000 client sessions are in use"])]
 )
-def test_a_status_says_that_sessions_run_out(count, problems):
+def test_status_warns_when_sessions_are_running_out(count, problems):
     node = {"id": "n1", "role": "leader", "term": 1, "followers": [], "sessions": {"open": count, "most": 10_000}}
 
     assert command._problems(EndpointStatus("h:1", json.loads(json.dumps(node)), None), node) == problems

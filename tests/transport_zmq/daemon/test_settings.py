@@ -1,4 +1,4 @@
-"""Which value of an option counts, where it came from, and what is said of one that cannot be."""
+"""Precedence of option values, their sources, and the errors for invalid ones."""
 
 from pathlib import Path
 
@@ -76,9 +76,7 @@ VALUES = {
         (False, False, False, "default"),
     ],
 )
-def test_a_flag_counts_before_the_environment_before_the_file_before_the_default(
-    tmp_path, in_flag, in_environment, in_file, counts
-):
+def test_precedence_is_flag_then_environment_then_file_then_default(tmp_path, in_flag, in_environment, in_file, counts):
     file = tmp_path / "node.toml"
     for option in OPTIONS:
         of_flag, of_environment, of_file = VALUES[option.name]
@@ -100,7 +98,7 @@ def test_a_flag_counts_before_the_environment_before_the_file_before_the_default
         )
 
 
-def test_all_values_of_the_table_can_be():
+def test_all_sample_values_are_valid():
     for option in OPTIONS:
         for text in VALUES[option.name]:
             option.read(text)
@@ -111,7 +109,7 @@ def settled(environment=(), **flags):
     return settle(gather({name: text for name, text in texts.items() if text is not None}, dict(environment)))
 
 
-def test_values_are_of_their_kinds():
+def test_values_are_parsed_to_their_types():
     settings = settled(
         peers="n1=127.0.0.1:1, n2=db.example:2",
         http="off",
@@ -132,7 +130,7 @@ def test_values_are_of_their_kinds():
 @pytest.mark.parametrize(
     "peers", ['"n1=h:1,n2=h:2"', '["n1=h:1", "n2=h:2"]', '{ n1 = "h:1", n2 = "h:2" }'], ids=["text", "array", "table"]
 )
-def test_a_file_may_have_kinds_of_its_own(tmp_path, peers):
+def test_config_file_accepts_native_toml_types(tmp_path, peers):
     file = tmp_path / "node.toml"
     file.write_text(f"peers = {peers}\njoin = false\nsnapshot-entries = 5000\n", encoding="utf-8")
 
@@ -142,7 +140,7 @@ def test_a_file_may_have_kinds_of_its_own(tmp_path, peers):
     assert (settings.join, settings.snapshot_entries) == (False, 5000)
 
 
-def test_the_file_is_named_by_the_environment_too(tmp_path):
+def test_config_file_can_be_set_by_environment_variable(tmp_path):
     file = tmp_path / "node.toml"
     file.write_text('name = "n7"\n', encoding="utf-8")
 
@@ -192,7 +190,7 @@ def test_the_file_is_named_by_the_environment_too(tmp_path):
         ("trace-sampling", "nan", "a number between 0 and 1"),
     ],
 )
-def test_what_cannot_be_is_refused_with_option_value_bound_and_source(option, text, bound):
+def test_invalid_value_error_names_option_value_bound_and_source(option, text, bound):
     with pytest.raises(InvalidSetting) as caught:
         settled({"QUORATE_" + option.upper().replace("-", "_"): text}, **{option.replace("-", "_"): None})
 
@@ -210,7 +208,7 @@ def test_the_password_of_a_collector_is_not_shown(url):
         settled(otlp=url)
 
 
-def test_at_most_half_of_the_founders_are_witnesses_and_all_founders_name_them():
+def test_at_most_half_of_initial_members_are_witnesses_and_all_must_list_them():
     three = "n1=h:1,n2=h:2,n3=h:3"
     assert settled(peers=three, witnesses="n3").witnesses == ("n3",)
     assert settled(join="true", witness="true").witness is True
@@ -228,7 +226,7 @@ def test_at_most_half_of_the_founders_are_witnesses_and_all_founders_name_them()
 @pytest.mark.parametrize(
     ("key", "nearest"), [("lisen", "listen"), ("data_dir", "data-dir"), ("Peers", "peers"), ("zz", None)]
 )
-def test_a_key_that_is_no_option_is_refused_and_the_nearest_one_named(tmp_path, key, nearest):
+def test_unknown_key_is_rejected_with_a_suggestion(tmp_path, key, nearest):
     file = tmp_path / "node.toml"
     file.write_text(f'{key} = "x"\n', encoding="utf-8")
 
@@ -240,7 +238,7 @@ def test_a_key_that_is_no_option_is_refused_and_the_nearest_one_named(tmp_path, 
 
 
 @pytest.mark.parametrize("content", [b"name = ", b"\xff\xff", b"a = 1\n" * 200_000], ids=["cut off", "no text", "huge"])
-def test_a_file_that_cannot_be_read_is_named(tmp_path, content):
+def test_unreadable_config_file_is_reported(tmp_path, content):
     file = tmp_path / "node.toml"
     file.write_bytes(content)
 
@@ -250,7 +248,7 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path, content):
         assert str(path) in str(caught.value)
 
 
-def test_a_value_of_a_kind_that_no_option_has_is_refused(tmp_path):
+def test_value_of_unsupported_type_is_rejected(tmp_path):
     file = tmp_path / "node.toml"
     file.write_text("snapshot-entries = [1]\n", encoding="utf-8")
 
@@ -259,7 +257,7 @@ def test_a_value_of_a_kind_that_no_option_has_is_refused(tmp_path):
 
 
 @pytest.mark.parametrize("option", ["name", "data-dir"])
-def test_what_must_be_told_is_missed(option):
+def test_missing_required_option_is_reported(option):
     with pytest.raises(MissingSetting) as caught:
         settled(**{option.replace("-", "_"): None})
 
@@ -277,14 +275,14 @@ def test_what_must_be_told_is_missed(option):
         ({"peers": "n1=h:1,b=udp://h:1"}, ("listen-udp", "board-keys")),
     ],
 )
-def test_what_does_not_go_together_is_refused(flags, options):
+def test_conflicting_options_are_rejected(flags, options):
     with pytest.raises(ConflictingSettings) as caught:
         settled(**flags)
 
     assert caught.value.options == options
 
 
-def test_a_key_in_the_place_of_its_path_is_not_repeated():
+def test_key_given_instead_of_its_path_is_not_echoed():
     key = "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7"
 
     with pytest.raises(SettingsError) as caught:
@@ -294,7 +292,7 @@ def test_a_key_in_the_place_of_its_path_is_not_repeated():
     assert "not the key" in str(caught.value)
 
 
-def test_the_key_of_a_board_in_the_place_of_its_path_is_not_repeated():
+def test_board_key_given_instead_of_its_path_is_not_echoed():
     key = "0f" * 32
 
     with pytest.raises(SettingsError) as caught:
@@ -304,12 +302,12 @@ def test_the_key_of_a_board_in_the_place_of_its_path_is_not_repeated():
     assert "not a key" in str(caught.value)
 
 
-def test_a_path_as_long_as_a_key_is_a_path():
+def test_path_with_the_length_of_a_key_is_accepted():
     path = "/var/lib/quorate/clusters/3/keys/allowed"
     assert len(path) == len("rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7")
 
     assert settled(key_file="k", allow_list=path).allow_list == Path(path)
 
 
-def test_the_options_are_those_of_the_table():
+def test_sample_values_cover_every_option():
     assert [option.name for option in OPTIONS] == list(VALUES)

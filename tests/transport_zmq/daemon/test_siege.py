@@ -1,4 +1,4 @@
-"""Real daemons under attack at both ports, plain and with keys: they serve, and their memory is bounded (C4)."""
+"""Real daemons flooded on both ports, with and without encryption, keep serving in bounded memory (C4)."""
 
 import os
 import random
@@ -164,7 +164,7 @@ def put(key, value=b"v"):
     return without_session(kv_commands.put(key, value))
 
 
-def test_frames_connections_and_requests_of_all_kinds_and_in_any_number(besieged):
+def test_daemon_survives_floods_of_frames_connections_and_requests(besieged):
     chance = random.Random(1)
     daemons, writer = besieged.daemons, besieged.writer
 
@@ -238,7 +238,7 @@ def cut_off(daemon):
     return refused(daemon).get(PARTS, 0) + refused(daemon).get(UNFINISHED, 0)
 
 
-def test_a_message_of_endless_parts_that_are_empty(tmp_path, closing):
+def test_daemon_survives_a_message_with_endless_empty_parts(tmp_path, closing):
     """Two bytes on the wire, and more than thirty times as much to hold."""
     besieged = Besieged(tmp_path, closing, {})
     daemon = leader_of(besieged.daemons)
@@ -258,7 +258,7 @@ def test_a_message_of_endless_parts_that_are_empty(tmp_path, closing):
     besieged.holds(700)
 
 
-def test_whoever_has_no_right_key_gets_nowhere(tmp_path, closing):
+def test_peer_without_a_valid_key_is_rejected(tmp_path, closing):
     besieged = Besieged(tmp_path, closing, {name: KeyPair.generate() for name in NAMES})
     daemons = besieged.daemons
     term = max(daemon.status["term"] for daemon in daemons)
@@ -293,7 +293,7 @@ def test_whoever_has_no_right_key_gets_nowhere(tmp_path, closing):
     assert leader.status["configuration"]["voters"] == list(IDS)
 
 
-def test_more_connections_than_a_process_may_have_files(tmp_path, closing):
+def test_daemon_survives_more_connections_than_its_file_limit(tmp_path, closing):
     ports = free_ports(3)
     daemon = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}", ("--snapshot-entries", "50")))
     daemon.start(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (400, 400)))

@@ -1,4 +1,4 @@
-"""Signals end a process where others would not: while its loop is held up, and in a container."""
+"""Signals stop a process even in the hard cases: while its event loop is blocked, and in a container."""
 
 import os
 import signal
@@ -83,7 +83,7 @@ def process(seconds, program=HELD_UP):
         (0.1, signal.SIGINT, signal.SIGINT, 130),
     ],
 )
-def test_the_second_of_two_signals_is_the_end(seconds, first, second, code):
+def test_second_signal_exits_immediately(seconds, first, second, code):
     with process(seconds) as started:
         assert started.stdout.readline() == "ready\n"
         if seconds > 1:
@@ -102,7 +102,7 @@ def test_the_second_of_two_signals_is_the_end(seconds, first, second, code):
     assert errors == "quorate: exiting immediately on a second signal; nothing that was acknowledged is lost\n"
 
 
-def test_the_second_signal_works_although_the_reader_of_the_log_has_gone():
+def test_second_signal_works_after_the_log_reader_has_gone():
     with process(60) as started:
         assert started.stdout.readline() == "ready\n"
         started.stderr.close()
@@ -115,7 +115,7 @@ def test_the_second_signal_works_although_the_reader_of_the_log_has_gone():
             started.kill()
 
 
-def test_a_signal_that_comes_twice_at_once_is_one():
+def test_duplicate_signal_in_quick_succession_counts_once():
     patient = HELD_UP.replace("signals.listen", "signals.TWICE_S = 60\nsignals.listen", 1)
     with process(60, patient) as started:
         assert started.stdout.readline() == "ready\n"
@@ -128,14 +128,14 @@ def test_a_signal_that_comes_twice_at_once_is_one():
         assert started.wait(20) == 130
 
 
-def test_a_program_that_starts_daemons_takes_a_signal_amid_its_first_wait():
+def test_daemon_launcher_handles_a_signal_during_its_first_wait():
     with process(60, AMID_THE_FIRST_WAIT) as started:
         errors = started.communicate(timeout=T)[1]
 
     assert (started.returncode, errors) == (128 + signal.SIGTERM, "")
 
 
-def test_a_program_that_starts_daemons_ends_by_the_first_signal_that_is_not_ignored_and_cleans_up():
+def test_daemon_launcher_cleans_up_and_exits_on_the_first_unignored_signal():
     with process(60, SEVERAL_SIGNALS) as started:
         printed = started.communicate(timeout=T)
 
@@ -153,7 +153,7 @@ def slow_imports(tmp_path):
     }
 
 
-def test_a_hangup_while_python_still_imports_does_not_end_a_daemon(tmp_path, slow_imports):
+def test_sighup_during_imports_does_not_stop_the_daemon(tmp_path, slow_imports):
     ports = free_ports(3)
     daemon = Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}").start(**slow_imports)
     with daemon.process as started, closing(daemon):
@@ -164,7 +164,7 @@ def test_a_hangup_while_python_still_imports_does_not_end_a_daemon(tmp_path, slo
         assert daemon.stop() == 0
 
 
-def test_a_container_can_be_ended_while_python_still_imports(tmp_path, in_namespaces, slow_imports):
+def test_container_can_be_stopped_during_imports(tmp_path, in_namespaces, slow_imports):
     arguments = ("serve", "--name", "n1", "--data-dir", tmp_path / "data", "--machine", "missing:Machine")
     with quorate(*arguments, within=in_namespaces, **slow_imports) as unshare:
         assert unshare.stdout.readline() == "it imports\n"
@@ -173,7 +173,7 @@ def test_a_container_can_be_ended_while_python_still_imports(tmp_path, in_namesp
         assert unshare.wait(T) == 128 + signal.SIGTERM  # without the signal, the missing machine would end it
 
 
-def test_a_container_can_be_ended_while_its_daemon_starts(tmp_path, in_namespaces):
+def test_container_can_be_stopped_during_daemon_startup(tmp_path, in_namespaces):
     slow = "import time\nprint('it starts', flush=True)\ntime.sleep(60)\n"
     (tmp_path / "slow.py").write_text(slow, encoding="utf-8")
     arguments = ("serve", "--name", "n1", "--data-dir", tmp_path / "data", "--machine", "slow:Slow")
@@ -189,7 +189,7 @@ def first_process(unshare):
     return int(Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text(encoding="ascii"))
 
 
-def test_ctrl_c_while_python_still_imports_is_no_traceback(tmp_path):
+def test_ctrl_c_during_imports_prints_no_traceback(tmp_path):
     (tmp_path / "click.py").write_text("raise KeyboardInterrupt\n", encoding="utf-8")
     path = {"PYTHONPATH": f"{tmp_path}:{CHECKOUT}"}
     with quorate("status", environment=path, stderr=subprocess.PIPE) as interrupted:

@@ -1,4 +1,4 @@
-"""A daemon lives, and ends with its own exit code, whatever its standard error is."""
+"""A daemon keeps running and exits with the right code, whatever its standard error is connected to."""
 
 import fcntl
 import os
@@ -58,7 +58,7 @@ def lost_terminal():
 @pytest.mark.parametrize(
     "kind", [unread_pipe, closed_pipe, full_disk, stopped_terminal, unread_terminal, lost_terminal]
 )
-def test_last_words_that_nobody_takes_do_not_matter(kind):
+def test_unwritable_stderr_does_not_change_the_exit_code(kind):
     ends = kind()
     try:
         ran = subprocess.run([sys.executable, "-c", WRITES], stderr=ends[-1], cwd=CHECKOUT, timeout=T, check=False)
@@ -68,7 +68,7 @@ def test_last_words_that_nobody_takes_do_not_matter(kind):
     assert ran.returncode == 4
 
 
-def test_a_terminal_that_is_read_gets_everything():
+def test_terminal_that_is_read_receives_all_output():
     ours, terminal = pty.openpty()
     patient = WRITES.replace("0.05", str(T))
     with subprocess.Popen([sys.executable, "-c", patient], stderr=terminal, cwd=CHECKOUT), open(ours, "rb") as shown:
@@ -76,7 +76,7 @@ def test_a_terminal_that_is_read_gets_everything():
         assert shown.read(150_000) == b"x\r\n" * 50_000
 
 
-def test_a_daemon_without_standard_error_says_by_its_exit_code_why_it_cannot_start():
+def test_failed_start_without_stderr_still_sets_the_exit_code():
     closed = ("sh", "-c", 'exec "$@" 2>&-', "sh")
     with quorate("serve", "--name", "n1", "--sync", "sometimes", within=closed) as daemon:
         assert daemon.wait(T) == 2

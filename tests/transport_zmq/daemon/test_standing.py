@@ -1,4 +1,4 @@
-"""Daemons that are no members any more, or have lost their disks, say so and what helps; that does help (M12, M13)."""
+"""Daemons that were removed or lost their disks report the cause and a remedy, and the remedy works (M12, M13)."""
 
 import shutil
 
@@ -38,7 +38,7 @@ def serving(tmp_path, closing):
 
 
 @pytest.mark.contract("M13")
-def test_who_was_removed_while_it_was_down_says_so_and_is_added_again(serving):
+def test_member_removed_while_down_reports_it_and_can_be_added_again(serving):
     *others, away = serving
     away.kill()
     asked = ("--endpoints", ",".join(daemon.client_address for daemon in others), "--timeout", T)
@@ -73,7 +73,7 @@ def test_a_member_is_replaced_on_another_host_while_the_old_one_still_runs(servi
 
 
 @pytest.mark.contract("M12", "M9")
-def test_two_that_have_lost_their_disks_name_the_way_out_and_it_works(serving, tmp_path):
+def test_two_members_that_lost_their_disks_suggest_a_working_remedy(serving, tmp_path):
     survivor, *lost = serving
     until(lambda: all(daemon.status["applied_index"] == survivor.status["applied_index"] for daemon in lost))
     for daemon in lost:

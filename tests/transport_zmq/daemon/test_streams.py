@@ -1,4 +1,4 @@
-"""Server-sent events by plain HTTP: what is pushed and when, and what watchers can and cannot cost."""
+"""Server-sent events over plain HTTP: what is pushed and when, and the limits on what watchers can consume."""
 
 import time
 from importlib import resources
@@ -65,7 +65,7 @@ def watch(served, closing, *arguments):
     return watcher
 
 
-def test_a_watcher_is_sent_the_status_and_what_has_happened_in_the_form_of_server_sent_events(served, closing):
+def test_watcher_receives_status_and_history_as_server_sent_events(served, closing):
     served.streams.history.observe(CampaignWon("n1", 5, ("n1", "n2")))
     watcher = watch(served, closing)
 
@@ -77,7 +77,7 @@ def test_a_watcher_is_sent_the_status_and_what_has_happened_in_the_form_of_serve
     assert abs(event["at_ms"] / 1000 - time.time()) < 60
 
 
-def test_who_comes_again_is_sent_what_he_has_missed_and_nothing_twice(served, closing):
+def test_reconnecting_watcher_receives_missed_events_without_duplicates(served, closing):
     history = served.streams.history
     history.note("first")
     id = watch(served, closing).last_id
@@ -96,7 +96,7 @@ def test_who_comes_again_is_sent_what_he_has_missed_and_nothing_twice(served, cl
     until(lambda: [event["event"] for event in ahead.events] == ["third"])
 
 
-def test_a_burst_becomes_a_few_pushes_and_the_last_state_arrives(served, closing):
+def test_burst_is_coalesced_and_the_last_state_arrives(served, closing):
     watcher = watch(served, closing)
     before = len(watcher.statuses)
     began = time.monotonic()
@@ -110,7 +110,7 @@ def test_a_burst_becomes_a_few_pushes_and_the_last_state_arrives(served, closing
     assert 1 <= len(watcher.statuses) - before <= took_s / streams_module.PUSH_S + 2
 
 
-def test_what_only_time_changes_is_not_pushed(served, closing):
+def test_changes_caused_only_by_time_are_not_pushed(served, closing):
     watcher = watch(served, closing)
     for number in range(6):
         served.told["uptime_s"] = number
@@ -124,7 +124,7 @@ def test_what_only_time_changes_is_not_pushed(served, closing):
     until(lambda: watcher.statuses[-1]["transport"]["connected"])
 
 
-def test_what_changes_and_changes_back_is_told_to_who_came_in_between(served, closing):
+def test_reverted_change_is_pushed_to_a_watcher_that_joined_in_between(served, closing):
     first = watch(served, closing)
     served.told["term"] = 2
     second = watch(served, closing)
@@ -136,14 +136,14 @@ def test_what_changes_and_changes_back_is_told_to_who_came_in_between(served, cl
     assert first.statuses[-1]["term"] == 1
 
 
-def test_a_status_comes_from_time_to_time_so_that_a_frozen_node_is_noticed(served, closing, monkeypatch):
+def test_status_is_sent_periodically_so_that_a_frozen_node_is_detected(served, closing, monkeypatch):
     monkeypatch.setattr(streams_module, "BEAT_S", 0.05)
     watcher = watch(served, closing)
 
     until(lambda: len(watcher.statuses) >= 4)
 
 
-def test_nobody_is_asked_anything_while_nobody_watches(served, closing):
+def test_status_is_not_polled_without_watchers(served, closing):
     served.streams.notify()
     gevent.sleep(2 * streams_module.PUSH_S)
     assert served.asked == 0
@@ -156,7 +156,7 @@ def test_nobody_is_asked_anything_while_nobody_watches(served, closing):
     assert served.asked == asked
 
 
-def test_there_are_only_so_many_watchers_and_the_next_is_told_so(served, closing):
+def test_watcher_over_the_limit_is_rejected(served, closing):
     watchers = [watch(served, closing) for _ in range(MOST_STREAMS)]
 
     code, head, body = get(served, "/events")
@@ -173,7 +173,7 @@ def test_there_are_only_so_many_watchers_and_the_next_is_told_so(served, closing
     watch(served, closing)
 
 
-def test_who_stops_reading_costs_a_bounded_buffer_and_is_given_up(served, closing, monkeypatch):
+def test_stalled_watcher_has_a_bounded_buffer_and_is_dropped(served, closing, monkeypatch):
     monkeypatch.setattr(streams_module, "SEND_S", 0.3)
     served.told["long"] = "x" * 400_000
     connection = closing(socket.socket())
@@ -190,7 +190,7 @@ def test_who_stops_reading_costs_a_bounded_buffer_and_is_given_up(served, closin
     until(lambda: len(served.streams._streams) == 1)
 
 
-def test_the_end_does_not_wait_for_who_does_not_read(served, closing):
+def test_shutdown_does_not_wait_for_a_stalled_watcher(served, closing):
     served.told["long"] = "x" * 4_000_000
     connection = closing(socket.create_connection(served.address))
     connection.sendall(b"GET /events HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -202,14 +202,14 @@ def test_the_end_does_not_wait_for_who_does_not_read(served, closing):
     assert not served.streams._streams
 
 
-def test_who_says_more_on_his_stream_has_ended_it(served, closing):
+def test_stream_is_closed_when_the_watcher_sends_more_data(served, closing):
     watcher = watch(served, closing)
     watcher._connection.sendall(b"GET /status HTTP/1.1\r\n\r\n")
 
     until(lambda: watcher.ended)
 
 
-def test_streams_outlive_the_time_that_a_question_may_take(served, closing, monkeypatch):
+def test_streams_outlive_the_request_timeout(served, closing, monkeypatch):
     monkeypatch.setattr("quorate.daemon.http_connections.CONNECTION_S", 0.2)
     watcher = watch(served, closing)
     gevent.sleep(0.5)
@@ -219,7 +219,7 @@ def test_streams_outlive_the_time_that_a_question_may_take(served, closing, monk
     until(lambda: watcher.statuses[-1]["term"] == 9)
 
 
-def test_head_tells_the_kind_of_a_stream_and_begins_none(served):
+def test_head_returns_the_content_type_without_opening_a_stream(served):
     code, head, body = get(served, "/events", "HEAD")
 
     assert (code, body) == (200, b"")
@@ -227,7 +227,7 @@ def test_head_tells_the_kind_of_a_stream_and_begins_none(served):
     assert not served.streams._streams
 
 
-def test_only_pages_of_other_members_may_read_what_is_told(served, closing):
+def test_cross_origin_reads_are_allowed_only_for_pages_of_other_members(served, closing):
     allowed = get(served, "/status", headers=f"Origin: http://{OTHER}\r\n")[1]
     assert f"Access-Control-Allow-Origin: http://{OTHER}\r\n" in allowed
     assert (
@@ -240,7 +240,7 @@ def test_only_pages_of_other_members_may_read_what_is_told(served, closing):
 
 
 @pytest.mark.contract("A5")
-def test_a_page_from_elsewhere_takes_no_place_of_those_who_watch(served, closing):
+def test_foreign_origin_does_not_use_up_a_watcher_slot(served, closing):
     for asked_by in (
         "Origin: http://evil.example",  # what an EventSource says
         "Origin: null",
@@ -261,7 +261,7 @@ def test_a_page_from_elsewhere_takes_no_place_of_those_who_watch(served, closing
         assert watch(served, closing, f"{asked_by}\r\n").statuses
 
 
-def test_the_page_comes_with_a_policy_that_lets_it_speak_to_members_only(served):
+def test_content_security_policy_allows_connections_only_to_members(served):
     code, head, body = get(served, "/")
 
     assert code == 200
@@ -278,7 +278,7 @@ def test_the_page_comes_with_a_policy_that_lets_it_speak_to_members_only(served)
         assert get(served, path)[0] == 404
 
 
-def test_nothing_of_the_page_comes_from_elsewhere_or_makes_markup_of_what_is_told():
+def test_page_loads_no_external_resources_and_renders_no_data_as_markup():
     for part in resources.files("quorate.daemon.page").iterdir():
         if part.name.endswith((".js", ".html", ".css")):
             text = part.read_text(encoding="utf-8").replace("http://www.w3.org/2000/svg", "").replace("`http://$", "")
@@ -286,7 +286,7 @@ def test_nothing_of_the_page_comes_from_elsewhere_or_makes_markup_of_what_is_tol
                 assert forbidden not in text, (part.name, forbidden)
 
 
-def test_the_history_forgets_the_oldest_and_cuts_what_is_long():
+def test_history_drops_the_oldest_events_and_truncates_long_ones():
     history = EventHistory(lambda: None)
     configuration = Configuration(("n1", "n2"), learners=("n3",))
     for index in range(MOST_EVENTS + 5):
@@ -300,7 +300,7 @@ def test_the_history_forgets_the_oldest_and_cuts_what_is_long():
     assert len(events[-1]["reason"]) == MOST_CHARACTERS
 
 
-def test_a_port_for_other_machines_is_announced_loudly(closing, logged):
+def test_non_loopback_http_address_logs_a_warning(closing, logged):
     served = Served()
     served.close()
     assert not [line for line in logged if "HTTP" in line]
@@ -333,7 +333,7 @@ def member(tmp_path, closing):
     return member
 
 
-def test_a_node_pushes_its_commits_and_an_idle_one_nothing_and_its_end_ends_the_streams(member, closing):
+def test_node_pushes_commits_is_silent_when_idle_and_closes_streams_on_shutdown(member, closing):
     watcher = closing(Watcher(str(member._http.address)))
     until(lambda: watcher.statuses)
     # Also where the log wants less.

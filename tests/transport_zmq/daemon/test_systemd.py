@@ -1,4 +1,4 @@
-"""What systemd is told: each line is an order to it, so strangers must not write any."""
+"""systemd treats each line of a notification as a command, so peers must not be able to inject lines."""
 
 from types import SimpleNamespace
 
@@ -9,7 +9,7 @@ from quorate.daemon.service import Service
 
 
 @pytest.mark.contract("A4")
-def test_who_refuses_a_member_sends_nothing_to_systemd(tmp_path, monkeypatch, closing):
+def test_peer_cannot_inject_lines_into_systemd_notifications(tmp_path, monkeypatch, closing):
     told = closing(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
     told.bind(str(tmp_path / "notify"))
     told.settimeout(10)

@@ -1,4 +1,4 @@
-"""Three daemons and a client send their spans to one collector, where they make up whole traces."""
+"""Three daemons and a client send their spans to one collector, where they form complete traces."""
 
 import json
 import sys
@@ -83,7 +83,7 @@ def test_a_put_is_one_trace_across_client_leader_and_followers(tmp_path, closing
     assert not [span for span in collector.spans if span.name == "propose" and not span.parent]
 
 
-def test_a_member_traces_the_commands_of_clients_that_do_not_and_its_own_work(tmp_path, closing, collector):
+def test_member_traces_its_own_work_and_commands_of_untraced_clients(tmp_path, closing, collector):
     (port, *others) = free_ports(3)
     options = ("--otlp", collector.url, "--trace-sampling", "1", "--snapshot-entries", "50", "--log-format", "json")
     daemon = closing(Daemon("n1", tmp_path, (port, *others), f"n1=127.0.0.1:{port}", options))
@@ -113,7 +113,7 @@ def test_a_member_traces_the_commands_of_clients_that_do_not_and_its_own_work(tm
         assert {commands[other].trace for other in sync.links}.isdisjoint({sync.trace})
 
 
-def test_without_the_library_a_daemon_says_what_to_install(monkeypatch):
+def test_missing_tracing_library_error_says_what_to_install(monkeypatch):
     monkeypatch.delitem(sys.modules, "actors.tracing.sender", raising=False)
     monkeypatch.setitem(sys.modules, "opentelemetry.exporter.otlp.proto.http.trace_exporter", None)
     settings = settled(name="n1", peers="n1=127.0.0.1:1", otlp="http://127.0.0.1:4318")

@@ -1,4 +1,4 @@
-"""Typed machines on daemons, by both clients over the network."""
+"""Typed machines on daemons, called over the network by the blocking and the async client."""
 
 import asyncio
 import threading
@@ -20,7 +20,7 @@ def endpoints(tmp_path, closing):
     return ",".join(member.client_address for member in members)
 
 
-def test_both_clients_have_the_calls_of_the_machine(endpoints):
+def test_both_clients_expose_the_methods_of_the_machine(endpoints):
     with Stock.client(endpoints) as stock:
         assert stock.reserve("ann", 3, timeout=T) == Reservation(3, "ann")
         with pytest.raises(SoldOut, match="only 7 left"):

@@ -1,4 +1,4 @@
-"""The web services of the examples, each against three daemons. They keep what they say, whoever is killed."""
+"""The example web services, each against three daemons, lose no acknowledged data when a process is killed."""
 
 import socket
 import subprocess

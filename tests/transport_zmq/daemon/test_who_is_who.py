@@ -1,4 +1,4 @@
-"""Clusters whose members come late, restart together, move, lose disks and are restored, by the commands of README."""
+"""Members start late, restart together, move, lose disks and are restored, using the commands from the README."""
 
 import json
 
@@ -39,7 +39,7 @@ def has_run(member, seconds):
 
 
 @pytest.mark.contract("M12")
-def test_members_may_start_in_any_order_one_of_them_much_later_and_all_again_at_once(cluster):
+def test_members_can_start_in_any_order_or_late_and_restart_together(cluster):
     # One alone cannot found a cluster, and says so.
     cluster.start("n3")
     has_run(cluster.members["n3"], LONG_AFTER_S)
@@ -62,7 +62,7 @@ def test_members_may_start_in_any_order_one_of_them_much_later_and_all_again_at_
 
 
 @pytest.mark.contract("M6", "M11")
-def test_a_member_that_has_lost_its_disk_is_replaced_then_all_move_and_return(serving):
+def test_member_is_replaced_after_disk_loss_then_all_move_and_return(serving):
     serving.lose_disk("n2")
     serving.start("n2")
     serving.why_not("n2", DISK_LOST)
@@ -85,7 +85,7 @@ def test_a_member_that_has_lost_its_disk_is_replaced_then_all_move_and_return(se
 
 
 @pytest.mark.contract("M9", "M12")
-def test_two_members_that_have_lost_their_disks_found_no_empty_cluster(serving):
+def test_two_members_that_lost_their_disks_do_not_bootstrap_an_empty_cluster(serving):
     # The third one runs, and has all the data.
     serving.lose_disk("n1", "n2")
     serving.start("n1", "n2")
@@ -123,7 +123,7 @@ def test_two_members_that_have_lost_their_disks_found_no_empty_cluster(serving):
 
 
 @pytest.mark.contract("M9", "M14")
-def test_a_restored_cluster_is_served_by_the_same_command_lines(serving, tmp_path):
+def test_restored_cluster_starts_with_the_same_command_lines(serving, tmp_path):
     backup, new = tmp_path / "monday.backup", tmp_path / "new"
     quorate("backup", serving.members["n1"].data, backup, "--machine", "actors:KeyValue")
     with Client(serving.endpoints) as client:
