@@ -1,4 +1,4 @@
-"""Lines over pipes: cut anywhere, too long, or read by nobody."""
+"""Line framing over pipes: split lines, oversized lines, and a reader that has stalled."""
 
 import os
 
@@ -28,7 +28,7 @@ def read_all(lines, pieces, source):
     return found
 
 
-def test_lines_are_put_together_from_pieces(pipes):
+def test_lines_are_reassembled_from_chunks(pipes):
     incoming, source, _, outgoing = pipes
     lines = Lines(incoming, outgoing, 100, 100)
 
@@ -50,7 +50,7 @@ def test_a_line_that_is_too_long_is_dropped_and_the_next_one_is_read(pipes):
     lines.close(1.0)
 
 
-def test_what_nobody_reads_is_dropped_in_the_end_and_holds_nobody_up(pipes):
+def test_unread_output_is_eventually_dropped_without_blocking(pipes):
     incoming, _, sink, outgoing = pipes
     lines = Lines(incoming, outgoing, 100, 300_000)
     line = b"x" * 9_999 + b"\n"

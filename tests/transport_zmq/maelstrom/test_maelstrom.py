@@ -1,4 +1,4 @@
-"""Real nodes in Maelstrom's hands: what they answer, and that histories under faults are linearizable."""
+"""Real nodes driven by the Maelstrom protocol: their responses, and linearizability under faults."""
 
 import random
 
@@ -97,7 +97,7 @@ def test_a_node_speaks_the_protocol(alone):
     assert node.told.count("dropped a line of stdin") == 6
 
 
-def test_options_that_mean_nothing_to_maelstrom_are_refused(tmp_path):
+def test_options_that_do_not_apply_to_maelstrom_are_rejected(tmp_path):
     process = quorate("serve", "--maelstrom", "--listen", "127.0.0.1:0", "--data-dir", tmp_path, stderr=-1)
 
     _, said = process.communicate(timeout=T)
@@ -107,7 +107,7 @@ def test_options_that_mean_nothing_to_maelstrom_are_refused(tmp_path):
     assert len(said.splitlines()) == 1
 
 
-def test_a_data_directory_that_cannot_be_used_is_told_in_one_line(tmp_path):
+def test_unusable_data_directory_is_reported_in_one_line(tmp_path):
     (tmp_path / "n1").write_text("no directory")
     init = '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}\n'
     process = quorate("serve", "--maelstrom", "--data-dir", tmp_path, stdin=-1, stdout=-1, stderr=-1)
@@ -121,7 +121,7 @@ def test_a_data_directory_that_cannot_be_used_is_told_in_one_line(tmp_path):
 
 
 @pytest.mark.contract("A1")
-def test_an_id_that_leads_out_of_the_data_directory_is_refused(tmp_path):
+def test_id_that_escapes_the_data_directory_is_rejected(tmp_path):
     given = gather({"data-dir": str(tmp_path / "data")}, {})
     assert settled_for(given, "n1").data_dir == tmp_path / "data" / "n1"
     with pytest.raises(InvalidSetting, match="name of a directory"):
@@ -224,7 +224,7 @@ class Workers:
 
 
 @pytest.mark.contract("C3", "L1")
-def test_a_history_is_linearizable_though_messages_are_lost_and_late_and_nodes_cut_off(trio):
+def test_history_is_linearizable_under_message_loss_delay_and_partitions(trio):
     workers = Workers(trio)
     workers.have_done(20)
     trio.loss, trio.latest_s = 0.03, 0.05
@@ -247,7 +247,7 @@ def test_a_history_is_linearizable_though_messages_are_lost_and_late_and_nodes_c
 
 
 @pytest.mark.contract("C3", "S4")
-def test_a_history_is_linearizable_though_nodes_are_killed_and_come_back_with_their_disks(trio):
+def test_history_is_linearizable_under_kills_and_restarts(trio):
     workers = Workers(trio)
     workers.have_done(20)
 
