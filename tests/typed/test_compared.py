@@ -1,4 +1,4 @@
-"""The services of examples/compared: right under simulated faults, and as short as docs/comparison.md says."""
+"""The services in examples/compared are correct under simulated faults, and as short as docs/comparison.md says."""
 
 import re
 import sys
@@ -21,7 +21,7 @@ TRUE_CLOCKS = [kind for kind in KINDS if kind not in ("drift", "clock-jump")]  #
 
 
 @pytest.mark.system
-def test_both_services_answer_as_those_of_other_libraries():
+def test_both_services_respond_like_their_counterparts_in_other_libraries():
     command = [sys.executable, str(COMPARED / "same.py"), "quorate"]
 
     ran = patience.run(command, 60, {"PYTHONPATH": str(CHECKOUT)})
@@ -31,7 +31,7 @@ def test_both_services_answer_as_those_of_other_libraries():
 
 
 @pytest.mark.system
-def test_the_counter_counts_once_under_faults():
+def test_counter_applies_each_increment_once_under_faults():
     def count(client):
         counter, shared = Counter.on(client), client.shared
         while True:
@@ -47,7 +47,7 @@ def test_the_counter_counts_once_under_faults():
 
 
 @pytest.mark.system
-def test_nobody_takes_a_lock_before_its_time_is_over():
+def test_lock_is_not_granted_again_before_it_expires():
     # Nobody releases it here: a release whose outcome is unknown may come late, and end the next time.
     def work(client):
         locks, grants = Locks.on(client), client.shared.setdefault("grants", [])
@@ -68,7 +68,7 @@ def test_nobody_takes_a_lock_before_its_time_is_over():
         Simulation(seed, 3, TRUE_CLOCKS, 5, machine=Locks, clients=[work, work]).run().check()
 
 
-def test_the_page_has_the_lines_of_each_file():
+def test_documented_line_counts_match_the_files():
     page = (CHECKOUT / "docs" / "comparison.md").read_text(encoding="utf-8")
     told = {file: int(lines) for lines, file in re.findall(r"\[(\d+)\]\(\.\./examples/compared/(\w+\.\w+)\)", page)}
     files = {file.name: file for file in COMPARED.iterdir() if file.stem.endswith(LIBRARIES)}

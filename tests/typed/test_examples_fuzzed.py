@@ -45,7 +45,7 @@ def arguments_of(function, rng):
 @pytest.mark.long
 @pytest.mark.contract("A3", "T2")
 @pytest.mark.parametrize("machine", [Counter, Locks, RateLimiter, Scheduler, Users])
-def test_nonsense_stops_no_member(machine):
+def test_random_well_typed_commands_stop_no_member(machine):
     rng = random.Random(machine.name)
     names = sorted(machine._typed.calls)
     with LocalCluster(3, machine=machine, config=Config(snapshot_entries=200)) as cluster:

@@ -1,4 +1,4 @@
-"""Exceptions in commands and alarms, and requests that exceed a limit."""
+"""Exceptions in commands and timers, and requests that exceed a limit."""
 
 import tracemalloc
 from decimal import Decimal
@@ -78,7 +78,7 @@ def test_an_exception_fails_the_call_and_keeps_its_partial_effect():
     ("make", "error"),
     [*[(Faulty, name) for name in list(ERRORS)[2:]], (Strict, "KeyError"), (at_level_4, "KeyError")],
 )
-def test_exceptions_that_still_stop_the_member(make, error):
+def test_fatal_exceptions_stop_the_member(make, error):
     machine = make()
     with pytest.raises(ERRORS[error]):
         do(machine, "fail", error)
@@ -88,7 +88,7 @@ def test_exceptions_that_still_stop_the_member(make, error):
 
 
 @pytest.mark.contract("T2")
-def test_a_failed_alarm_does_not_hold_up_the_next():
+def test_failed_timer_does_not_block_the_next():
     machine = Faulty()
     for error in ("KeyError", "Refused"):
         do(machine, "fail_later", error)
@@ -142,7 +142,7 @@ def test_large_and_deep_arguments_within_the_limits_are_stored_and_restored():
 
 
 @pytest.mark.contract("A3")
-def test_lengths_that_a_request_only_claims_get_no_memory():
+def test_claimed_lengths_in_a_request_are_not_allocated():
     claims = b"01 store(value)" + b"\xdc\x10\x00" * 900 + bytes(5000)
     tracemalloc.start()
     try:
@@ -157,7 +157,7 @@ def test_lengths_that_a_request_only_claims_get_no_memory():
 
 
 @pytest.mark.contract("A3")
-def test_the_check_before_the_log_rejects_only_what_exceeds_a_limit():
+def test_check_before_append_rejects_only_requests_over_a_limit():
     hooks = at_level_4().__quorate__
     hooks.check(b"1 store(value)" + b"\xc1" * 5000)
     with pytest.raises(EntryTooLarge, match="the command has an integer of more than"):
@@ -165,7 +165,7 @@ def test_the_check_before_the_log_rejects_only_what_exceeds_a_limit():
 
 
 @pytest.mark.contract("A3")
-def test_pending_alarms_are_bounded(monkeypatch):
+def test_pending_timers_are_bounded(monkeypatch):
     monkeypatch.setattr(machine_module, "MAX_ALARMS", 1)
     machine = Faulty()
     do(machine, "fail_later", "KeyError")

@@ -1,4 +1,4 @@
-"""What travels comes back as it was, and what cannot travel is refused by name."""
+"""Supported values survive a round trip, and unsupported ones are rejected with an error that names them."""
 
 from collections import Counter, defaultdict, deque
 from dataclasses import dataclass, field
@@ -115,7 +115,7 @@ def types(value):
 
 @pytest.mark.parametrize(("annotation", "values"), VALUES, ids=lambda each: str(each)[:40])
 @given(data=st.data())
-def test_a_value_comes_back_as_it_was(annotation, values, data):
+def test_value_survives_a_round_trip(annotation, values, data):
     value = data.draw(values)
     kind = kind_of(annotation)
 
@@ -169,7 +169,7 @@ foreign = st.recursive(
 @settings(max_examples=500)
 @given(st.integers(0, len(ANNOTATIONS) - 1), foreign, st.binary(max_size=3))
 @pytest.mark.long
-def test_no_foreign_bytes_stop_a_member(number, plain, junk):
+def test_malformed_request_does_not_stop_a_member(number, plain, junk):
     machine = Complete()
     request = b"1 take_%d(value)" % number + pack([plain])
     for each in (request, request + junk, request[: -len(junk)] + junk):
@@ -179,7 +179,7 @@ def test_no_foreign_bytes_stop_a_member(number, plain, junk):
         b"".join(machine.snapshot())
 
 
-def test_a_set_has_the_same_bytes_whatever_its_order():
+def test_set_encoding_is_independent_of_order():
     kind = kind_of(set[int])
     assert list({8, 0}) != list({0, 8})
     assert kind.encode({8, 0}, VALUE_2) == kind.encode({0, 8}, VALUE_2)
@@ -219,7 +219,7 @@ def test_a_value_of_another_type_is_refused(annotation, value, told):
     assert refused.value.told("x") == told
 
 
-def test_what_is_too_deep_is_refused_on_every_member():
+def test_too_deeply_nested_value_is_rejected_on_every_member():
     value = []
     for _ in range(100):
         value = [value]
@@ -248,7 +248,7 @@ class Late:
     ],
     ids=str,
 )
-def test_a_type_that_cannot_travel_is_refused(annotation, told):
+def test_unsupported_type_is_rejected(annotation, told):
     with pytest.raises(InvalidMachine, match=told):
         kind_of(annotation)
 
@@ -274,7 +274,7 @@ def test_dataclasses_may_gain_lose_and_reorder_fields():
         then.read({"dropped": 1}, VALUE_2)
 
 
-def test_what_came_later_is_left_out_while_it_has_its_default():
+def test_newer_field_is_omitted_while_it_has_its_default():
     @dataclass
     class Job:
         id: str
@@ -287,7 +287,7 @@ def test_what_came_later_is_left_out_while_it_has_its_default():
     assert kind.read(old, REQUEST_2) == {"a": Job("a")}
 
 
-def test_a_snapshot_with_a_member_of_an_enum_that_is_gone_is_refused_by_name():
+def test_snapshot_with_removed_enum_member_is_rejected_and_names_it():
     content = saved(kind_of(list[Color]), [Color.RED])
     less = kind_of(list[Enum("Color", "GREEN")])
     with pytest.raises(ValueError, match=r"field\[…\] is Color.RED, which this program does not know"):

@@ -1,4 +1,4 @@
-"""A typed machine by its bytes: what every member must do alike, and what is refused when the class is written."""
+"""Typed machines at the byte level: behaviour that all members must share, and checks at class definition."""
 
 import logging
 import re
@@ -123,7 +123,7 @@ def copy(machine, make=None):
     return other
 
 
-def test_a_command_changes_fields_and_answers():
+def test_command_updates_fields_and_returns_a_result():
     machine = First()
     assert do(machine, "add", "a") == Job("a")
     assert do(machine, "claim", "a", owner="ann") is None
@@ -131,7 +131,7 @@ def test_a_command_changes_fields_and_answers():
     assert First().jobs == {}, "machines share nothing"
 
 
-def test_refusals_reach_the_caller_as_they_are():
+def test_refusals_reach_the_caller_unchanged():
     machine = First()
     with pytest.raises(NoSuchJob, match="^there is no x$"):
         do(machine, "claim", "x", "ann")
@@ -177,7 +177,7 @@ def test_a_wrong_argument_is_refused_before_it_is_sent(args, kwargs, told):
         b"9999999999 add(id)\x91\xa1a",
     ],
 )
-def test_bytes_that_are_no_command_are_refused_and_change_nothing(junk):
+def test_invalid_command_bytes_are_rejected_without_effect(junk):
     machine = First()
     before = saved(machine)
     with pytest.raises(UnknownCommand):
@@ -207,7 +207,7 @@ def test_nested_refusals_in_a_request_are_rejected_without_recursion(depth, inne
     assert rejected.value.argument == blamed  # part of the stored reply, so every release must agree on it
 
 
-def test_a_result_that_does_not_fit_is_told_to_the_caller_alone():
+def test_invalid_result_is_reported_only_to_the_caller():
     class Wrong(Machine):
         @command
         def add(self) -> int:
@@ -225,7 +225,7 @@ def test_a_result_that_does_not_fit_is_told_to_the_caller_alone():
         do(Wrong(), "get")
 
 
-def test_names_and_descriptions_for_logs_and_traces():
+def test_commands_have_names_and_descriptions_for_logs_and_traces():
     machine = First()
     claim = request(machine, "claim", "a", owner="ann")
     assert machine.command_name(claim) == "claim"
@@ -236,7 +236,7 @@ def test_names_and_descriptions_for_logs_and_traces():
 # Time
 
 
-def test_alarms_ring_in_their_order_and_survive_a_snapshot():
+def test_timers_fire_in_order_and_survive_a_snapshot():
     machine = First()
     machine.pass_time(1000)
     for id, lease_ms in (("a", 50), ("b", 20), ("c", 20)):
@@ -252,7 +252,7 @@ def test_alarms_ring_in_their_order_and_survive_a_snapshot():
         assert (each.jobs["b"].owner, each.due_ms()) == (None, None)
 
 
-def test_an_alarm_that_sets_itself_again_does_not_ring_for_ever():
+def test_self_rescheduling_timer_does_not_fire_forever():
     class Clock(Machine):
         ticks: int
 
@@ -273,7 +273,7 @@ def test_an_alarm_that_sets_itself_again_does_not_ring_for_ever():
     assert clock.due_ms() is None
 
 
-def test_alarms_that_are_moved_take_no_memory():
+def test_rescheduled_timers_do_not_leak_memory():
     machine = First()
     do(machine, "add", "a")
     for number in range(10_000):
@@ -281,7 +281,7 @@ def test_alarms_that_are_moved_take_no_memory():
     assert len(machine._inside.alarms._heap) < 100
 
 
-def test_an_alarm_calls_a_method_of_the_machine_with_simple_arguments():
+def test_timer_calls_a_machine_method_with_simple_arguments():
     machine = First()
     with pytest.raises(TypeError, match="no method of this machine"):
         machine.alarm(5, First().free, "a")
@@ -304,7 +304,7 @@ def test_a_snapshot_does_not_change_with_later_commands():
 
 
 @pytest.mark.long
-def test_a_large_state_is_taken_in_a_moment_and_comes_in_pieces():
+def test_large_state_is_captured_quickly_and_streamed_in_chunks():
     machine = First()
     machine.jobs = {f"job-{number}": Job(f"job-{number}", "somebody") for number in range(50_000)}
     calls = []
@@ -321,19 +321,19 @@ def test_a_large_state_is_taken_in_a_moment_and_comes_in_pieces():
     assert (other.jobs, list(other.jobs)) == (machine.jobs, list(machine.jobs))
 
 
-def test_a_snapshot_without_its_end_is_refused():
+def test_truncated_snapshot_is_rejected():
     chunks = list(First().snapshot())
     for cut in (chunks[:-1], []):
         with pytest.raises(ValueError, match="the end of the snapshot is missing"):
             First().restore(cut)
 
 
-def test_a_snapshot_without_a_heading_is_refused():
+def test_snapshot_without_header_is_rejected():
     with pytest.raises(ValueError, match="not written by a typed machine"):
         First().restore([b"\x90"])
 
 
-def test_a_value_that_could_not_be_restored_is_named():
+def test_unrestorable_value_is_named_in_the_error():
     machine = First()
     machine.jobs["a"] = Job("a", 5)
     with pytest.raises(WrongState, match=r"First: jobs\[…\].owner must be str | None, not int"):
@@ -356,7 +356,7 @@ def pair():
     return machines
 
 
-def test_what_came_later_is_refused_alike_by_old_and_new_programs():
+def test_newer_commands_are_rejected_identically_by_old_and_new_versions():
     new = Second()
     requests = [
         request(new, "cancel", "a"),
@@ -376,7 +376,7 @@ def test_what_came_later_is_refused_alike_by_old_and_new_programs():
         new._typed.calls["cancel"].answer(First().apply(requests[0]))
 
 
-def test_a_machine_under_an_earlier_version_answers_as_if_there_were_no_later_one():
+def test_machine_under_an_earlier_version_behaves_like_that_version():
     new = Second()
     put = request(new, "put", Labeled("a", None, "x"))
     _, under_first = pair()
@@ -385,7 +385,7 @@ def test_a_machine_under_an_earlier_version_answers_as_if_there_were_no_later_on
     assert under_first.apply(put) == before
 
 
-def test_both_programs_have_the_same_state_and_answers_under_the_first_version():
+def test_old_and_new_code_have_the_same_state_and_results_under_version_1():
     old, new = pair()
     for each in (request(new, "add", "a"), request(new, "claim", "a", "ann")):
         assert old.apply(each) == new.apply(each)
@@ -419,7 +419,7 @@ State = Enum("State", "READY CANCELED")
         (query, NotAnswerable, timedelta, str, "a", "cannot read it: the result must be timedelta"),
     ],
 )
-def test_an_old_client_says_that_it_does_not_know_a_result(decorate, error, then, now, result, problem):
+def test_old_client_reports_an_unknown_result(decorate, error, then, now, result, problem):
     def version(number, annotation):
         def do(self):
             return result
@@ -433,7 +433,7 @@ def test_an_old_client_says_that_it_does_not_know_a_result(decorate, error, then
         old.answer((new.apply if decorate is command else new.read)(old.encode((), {})))
 
 
-def test_a_member_logs_once_that_it_lacks_a_command_of_the_version_in_force():
+def test_member_logs_once_that_it_lacks_a_command_of_the_active_version():
     class Old(Machine):
         @command
         def add(self, id: str) -> None: ...
@@ -461,7 +461,7 @@ def test_a_member_logs_once_that_it_lacks_a_command_of_the_version_in_force():
     assert "secret" not in "".join(lines)
 
 
-def test_a_class_has_the_name_that_it_gives_itself():
+def test_machine_name_is_declared_inherited_or_defaults_to_the_class_name():
     class Third(First):
         pass
 
@@ -471,7 +471,7 @@ def test_a_class_has_the_name_that_it_gives_itself():
     assert (First.name, Third.name, Other.name, Other().name) == ("Scheduler", "Scheduler", "Other", "Other")
 
 
-def test_a_default_that_is_left_out_is_a_new_one_for_each_command():
+def test_omitted_argument_gets_a_fresh_default_for_each_command():
     class Tags(Machine):
         version = 2
         tags: dict[str, list[str]]
@@ -488,7 +488,7 @@ def test_a_default_that_is_left_out_is_a_new_one_for_each_command():
     assert machine.tags == {"a": ["x"], "b": ["y"], "c": ["z", "x"]}
 
 
-def test_an_alarm_whose_method_is_gone_is_named_at_the_start():
+def test_timer_with_missing_method_is_reported_at_startup():
     class Other(Machine):
         jobs: dict[str, Job]
         limit: int
@@ -562,12 +562,12 @@ async def waiting(self) -> None: ...
     ],
     ids=lambda each: each if isinstance(each, str) else "",
 )
-def test_a_class_that_cannot_be_a_machine_is_refused(body, told):
+def test_invalid_machine_class_is_rejected(body, told):
     with pytest.raises(InvalidMachine, match=told.replace("(", r"\(")):
         type("Bad", (Machine,), {"__module__": __name__, **body})
 
 
-def test_annotations_may_be_text_and_commands_may_be_called_like_types():
+def test_string_annotations_and_commands_named_like_types_are_accepted():
     class Texts(Machine):
         jobs: "dict[str, Job]"
         others: dict[str, "Job"]
@@ -586,7 +586,7 @@ def test_annotations_may_be_text_and_commands_may_be_called_like_types():
     assert do(machine, "int") == 0
 
 
-def test_what_is_no_field():
+def test_class_variables_are_not_fields():
     class Jobs(Machine):
         LIMIT: ClassVar[int] = 5
         TABLE: ClassVar["dict[str, int]"] = {"a": 1}
@@ -627,12 +627,12 @@ class Plain:
     ],
     ids=lambda each: type(each).__name__,
 )
-def test_what_machines_would_share_is_refused(value, told):
+def test_unannotated_mutable_class_attribute_is_rejected(value, told):
     with pytest.raises(InvalidMachine, match=re.escape(told)):
         type("Bad", (Machine,), {"__module__": __name__, "x": value})
 
 
 @pytest.mark.parametrize("since", [0, "2", None])
-def test_a_version_is_a_number(since):
+def test_invalid_since_version_is_rejected(since):
     with pytest.raises(InvalidMachine, match="since is"):
         command(since=since)

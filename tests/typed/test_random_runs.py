@@ -1,4 +1,4 @@
-"""Typed machines under random faults, and what the simulator says about their mistakes."""
+"""Typed machines under random faults, and how the simulator reports their bugs."""
 
 import os
 from collections import deque

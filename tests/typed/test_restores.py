@@ -47,7 +47,7 @@ def test_generated_machines_survive_a_restore_at_a_random_point(seed):
     assert list(disagreements(range(seed, seed + 50))) == []
 
 
-def test_generated_machines_notice_lost_sharing(monkeypatch):
+def test_generated_machines_detect_lost_object_sharing(monkeypatch):
     monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
     assert len(list(disagreements(range(10)))) >= 5
 
@@ -145,7 +145,7 @@ def cyclic():
         (Any, cyclic, "must not contain itself"),
     ],
 )
-def test_what_cannot_be_kept_is_named(annotation, make, problem):
+def test_unrestorable_state_is_named_in_the_error(annotation, make, problem):
     machine = holder(items=list[annotation])()
     machine.items.append(make())
 
@@ -196,7 +196,7 @@ def test_an_unknown_zone_is_refused(key):
         "dict[str, None | Annotated[Literal['a|', 'b]'], Field(gt=1, tags=[1, 2])]]",
     ],
 )
-def test_all_spellings_have_one_name(text):
+def test_equivalent_annotations_have_one_canonical_name(text):
     assert canonical(text) == "dict[str, Literal['a|', 'b]'] | None]"
 
 
@@ -233,7 +233,7 @@ def test_the_order_of_fields_changes_no_snapshot():
 
 
 @pytest.mark.parametrize("level", [4, 5])
-def test_a_field_may_go_only_when_oldest_says_so(level):
+def test_field_can_be_removed_only_if_oldest_allows_it(level):
     @dataclass
     class Shorter:
         id: str
@@ -251,7 +251,7 @@ def test_a_field_may_go_only_when_oldest_says_so(level):
     assert compared(new)[0] != compared(old)[0], "or the upgrade would stop members"
 
 
-def test_a_rename_is_refused_whatever_oldest_says():
+def test_rename_is_rejected_regardless_of_oldest():
     old = holder({"version": 2}, users=set[str])()
     old.users.add("ann")
 
@@ -259,7 +259,7 @@ def test_a_rename_is_refused_whatever_oldest_says():
         copy(old, holder({"version": 3, "oldest": 2}, accounts=set[str]))
 
 
-def test_since_counts_inside_an_optional_and_is_refused_deeper():
+def test_since_applies_inside_an_optional_and_is_rejected_when_nested_deeper():
     assert holder({"version": 2}, zone=Annotated[str, Since(2)] | None)._typed.fields["zone"].since == 2
     with pytest.raises(InvalidMachine, match="Holder.zones: Since in .* marks only a part of a value"):
         holder({"version": 2}, zones=list[Annotated[str, Since(2)]])

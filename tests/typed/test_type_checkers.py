@@ -1,4 +1,4 @@
-"""What mypy and pyright make of typed clients, without a plugin."""
+"""mypy and pyright check typed clients without a plugin."""
 
 import re
 import subprocess
@@ -52,7 +52,7 @@ async def awaited() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("checker", ["mypy", "pyright"])
-def test_right_calls_pass_and_wrong_ones_fail(checker, tmp_path, monkeypatch):
+def test_type_checkers_accept_valid_calls_and_reject_invalid_ones(checker, tmp_path, monkeypatch):
     (tmp_path / "program.py").write_text(PROGRAM, encoding="utf-8")
     for name in ("MYPYPATH", "PYTHONPATH"):
         monkeypatch.setenv(name, str(CHECKOUT))
