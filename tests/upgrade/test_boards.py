@@ -1,4 +1,4 @@
-"""A member of the released program meets a board in its configuration, which it cannot reach."""
+"""A member on the previous release has a board in its configuration, which it cannot reach."""
 
 import re
 import subprocess
@@ -8,7 +8,7 @@ from tests.transport_zmq.daemon.daemons import Daemon, free_ports, quorate, unti
 from tests.transport_zmq.daemon.operated import QUICK
 
 
-def test_the_released_program_leaves_a_board_out_and_says_so(released, interpreter, tmp_path, closing):  # noqa: F811
+def test_previous_release_skips_a_board_and_reports_it(released, interpreter, tmp_path, closing):  # noqa: F811
     ports = free_ports(9)
     board_address = f"127.0.0.1:{ports[8]}"
     create(tmp_path / "mesh", f"b={board_address}", "--witness", "b", *addresses(ports))

@@ -1,4 +1,4 @@
-"""What the released program has written opens in today's: directories, backups, snapshots, keys, allow-lists."""
+"""The current version reads the previous release's directories, backups, snapshots, keys and allow-lists."""
 
 import json
 import shutil
@@ -51,7 +51,7 @@ def stored(released, keys, tmp_path_factory):
     return daemon.data, json.loads(told)
 
 
-def test_todays_program_goes_on_with_a_directory_and_keys_of_the_released_one(stored, keys, tmp_path, closing):
+def test_current_version_runs_on_directory_and_keys_of_previous_release(stored, keys, tmp_path, closing):
     directory, told = stored
     daemon = closing(member(tmp_path, keys))
     shutil.copytree(directory, daemon.data)
@@ -67,9 +67,7 @@ def test_todays_program_goes_on_with_a_directory_and_keys_of_the_released_one(st
 
 
 @pytest.mark.contract("M14")
-def test_todays_program_restores_a_backup_of_the_released_one_and_both_serve_it(
-    stored, released, keys, tmp_path, closing
-):
+def test_backup_of_previous_release_is_restored_and_served_by_both_versions(stored, released, keys, tmp_path, closing):
     directory, told = stored
     released.run("backup", directory, tmp_path / "backup", "--machine", "actors:KeyValue")
     for program in (TODAYS, released):
@@ -87,14 +85,14 @@ def test_todays_program_restores_a_backup_of_the_released_one_and_both_serve_it(
             watch.next(WAIT_S)
 
 
-def test_todays_program_takes_a_snapshot_that_the_released_one_has_exported(stored, released, tmp_path):
+def test_current_version_imports_snapshot_exported_by_previous_release(stored, released, tmp_path):
     directory, _ = stored
     released.run("snapshot", "export", directory, tmp_path / "copy")
     TODAYS.run("snapshot", "import", tmp_path / "copy", tmp_path / "n2")
     TODAYS.run("wal", "verify", tmp_path / "n2")
 
 
-def test_todays_program_reads_and_extends_an_allow_list_of_the_released_one(keys, tmp_path):
+def test_current_version_reads_and_extends_allow_list_of_previous_release(keys, tmp_path):
     shutil.copy(keys.folder / "allowed", tmp_path)
     before = json.loads(TODAYS.run("keys", "show", tmp_path / "allowed", "--json"))
     assert {each["name"]: (each["public_key"], each["roles"]) for each in before} == {

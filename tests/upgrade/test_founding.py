@@ -1,4 +1,4 @@
-"""First members of the released program and of today's found one cluster, and none beside data (contract M12)."""
+"""Initial members on mixed versions bootstrap one cluster, and never a second beside existing data (contract M12)."""
 
 import shutil
 
@@ -12,7 +12,7 @@ T = 30.0
 
 
 @pytest.mark.contract("M12", "M10")
-def test_both_programs_found_a_cluster_and_a_survivor_of_the_released_one_is_asked(released, tmp_path, closing):
+def test_mixed_versions_bootstrap_a_cluster_and_consult_a_survivor_on_the_previous_release(released, tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     for daemon, program in zip(daemons, [released, released, TODAYS], strict=True):
         daemon.start(**program.place)

@@ -1,4 +1,4 @@
-"""Programs of both versions wait for the same locks while a cluster is upgraded."""
+"""Clients of both versions compete for the same locks during an upgrade."""
 
 from contextlib import ExitStack
 from pathlib import Path
@@ -11,7 +11,7 @@ from transport_zmq import Client
 USERS = Path(__file__).with_name("lock_users.py")
 
 
-def test_programs_of_both_versions_never_hold_a_lock_at_once(released, tmp_path, closing):
+def test_clients_of_both_versions_never_hold_a_lock_at_the_same_time(released, tmp_path, closing):
     ports = free_ports(3)
     member = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}")).start()
     until(lambda: member.is_ready, "does it lead")

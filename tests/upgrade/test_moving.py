@@ -1,4 +1,4 @@
-"""Members of the released program and of today's start elsewhere with their disks, and find together."""
+"""Members on mixed versions restart at new addresses with their disks, and reconnect."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def start(daemons, programs, serving=3):
 
 
 @pytest.mark.contract("M11", "M10")
-def test_members_of_both_programs_that_have_all_moved_find_together(released, tmp_path, closing):
+def test_mixed_version_members_reconnect_after_all_have_moved(released, tmp_path, closing):
     before = [closing(daemon) for daemon in trio(tmp_path)]
     start(before, [released] * 3)
     for daemon in before:

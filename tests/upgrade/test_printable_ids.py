@@ -1,4 +1,4 @@
-"""The released program takes any text for an id: a cluster that has such a member gets today's program and goes on."""
+"""The previous release accepts any string as an id; a cluster with such a member can still be upgraded."""
 
 import pytest
 
@@ -11,7 +11,7 @@ SHOWN = "n4\\x1b[2J\\nn5"
 
 
 @pytest.mark.contract("A4", "M10")
-def test_a_member_with_an_id_that_cannot_be_printed_outlives_an_upgrade_and_can_be_removed(released, tmp_path, closing):
+def test_member_with_unprintable_id_survives_an_upgrade_and_can_be_removed(released, tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     for daemon in daemons:
         daemon.start(**released.place)

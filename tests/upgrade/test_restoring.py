@@ -1,4 +1,4 @@
-"""A member whose state machine is being restored tells its leader how far it is, of whatever program that is."""
+"""A member that is restoring its state machine reports its progress to a leader of either version."""
 
 import json
 from pathlib import Path
@@ -11,7 +11,7 @@ LEADER = Path(__file__).with_name("restoring_leader.py")
 
 
 @pytest.mark.contract("N7", "M10")
-def test_a_leader_of_either_program_is_not_misled_by_what_a_restoring_member_tells(released):
+def test_leader_of_either_version_is_not_misled_by_restore_progress_reports(released):
     for program in (released, TODAYS):
         for step, before, after in json.loads(program.run_file(LEADER)):
             assert after == before, f"{program.name}: {step}"

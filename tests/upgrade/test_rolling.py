@@ -1,4 +1,4 @@
-"""A cluster of the released program gets today's, member by member, under clients of both."""
+"""A rolling upgrade from the previous release, under load from clients of both versions."""
 
 import signal
 from pathlib import Path
@@ -129,7 +129,7 @@ class Cluster:
 
 
 @pytest.mark.contract("M10", "C3", "N6", "M4")
-def test_a_cluster_of_the_released_program_is_upgraded_while_it_serves(released, keys, tmp_path, closing):
+def test_cluster_keeps_serving_during_a_rolling_upgrade(released, keys, tmp_path, closing):
     cluster = Cluster(tmp_path, closing, released, keys)
     cluster.go_on()
     last = leader_of(cluster.founders)

@@ -1,4 +1,4 @@
-"""Members that trace, beside one of the released program, which is sent nothing that it does not know."""
+"""Members with tracing enabled send nothing that a member on the previous release cannot parse."""
 
 import pytest
 from opentelemetry.sdk.trace import TracerProvider
@@ -14,7 +14,7 @@ from tests.upgrade.programs import TODAYS
 pytestmark = pytest.mark.contract("M10")
 
 
-def test_a_released_member_among_those_that_trace(released, tmp_path, closing, monkeypatch):
+def test_previous_release_rejects_no_message_from_tracing_members(released, tmp_path, closing, monkeypatch):
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     collector = closing(Collector())
     daemons = [closing(daemon) for daemon in trio(tmp_path)]

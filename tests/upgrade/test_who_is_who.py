@@ -1,6 +1,6 @@
-"""Clusters that move, lose disks and are restored while some members run the released program.
+"""Clusters that move, lose disks and are restored while some members run the previous release.
 
-That program does not know what to say of it, and may have to be replaced before all is well; but nothing gets lost.
+That release cannot diagnose these cases and may need upgrading before the cluster recovers, but no data is lost.
 """
 
 import pytest
@@ -47,7 +47,7 @@ def add(cluster, *ids):
 
 
 @HALVES
-def test_members_start_late_and_all_again_each_with_the_other_program(old, released, tmp_path, closing):
+def test_members_start_late_and_all_restart_on_the_other_version(old, released, tmp_path, closing):
     cluster = Cluster(tmp_path, closing, dict.fromkeys(old, released))
     cluster.start("n3", "n2")
     cluster.write()
@@ -63,7 +63,7 @@ def test_members_start_late_and_all_again_each_with_the_other_program(old, relea
 
 
 @HALVES
-def test_a_member_of_either_program_that_has_lost_its_disk_is_replaced(mixed):
+def test_member_of_either_version_is_replaced_after_disk_loss(mixed):
     for id in ("n1", "n2"):
         mixed.lose_disk(id)
         mixed.start(id)
@@ -73,7 +73,7 @@ def test_a_member_of_either_program_that_has_lost_its_disk_is_replaced(mixed):
 
 
 @HALVES
-def test_no_empty_cluster_is_founded_if_one_of_two_lost_members_runs_todays_program(mixed):
+def test_no_empty_cluster_is_bootstrapped_if_one_of_two_wiped_members_runs_the_current_version(mixed):
     mixed.lose_disk("n1", "n2")
     mixed.start("n1", "n2")
     mixed.why_not("n2", DISK_LOST)
@@ -92,7 +92,7 @@ def test_no_empty_cluster_is_founded_if_one_of_two_lost_members_runs_todays_prog
 
 
 @HALVES
-def test_members_that_have_moved_lose_nothing_and_find_each_other_once_they_are_back(mixed):
+def test_moved_members_lose_nothing_and_reconnect_after_moving_back(mixed):
     home = [mixed.ports(id) for id in IDS]
     mixed.stop()
     mixed.move()
@@ -114,7 +114,7 @@ def test_members_that_have_moved_lose_nothing_and_find_each_other_once_they_are_
 
 
 @HALVES
-def test_members_of_both_programs_serve_a_restored_cluster(mixed, tmp_path):
+def test_mixed_version_members_serve_a_restored_cluster(mixed, tmp_path):
     mixed.stop()
     quorate("backup", mixed.members["n1"].data, tmp_path / "backup", "--machine", "actors:KeyValue")
     quorate("restore", tmp_path / "backup", tmp_path / "new", "--members", mixed.peers)
