@@ -1,7 +1,7 @@
-"""The clients, on the network of the members: python3 -m tests.containers.clients ENDPOINTS SEED FOLDER
+"""The clients, on the members' network: python3 -m tests.containers.clients ENDPOINTS SEED FOLDER
 
-They work until SIGTERM. Then verdict.json in the folder has what was found: that what they saw is linearizable, that
-nothing acknowledged is lost, and that all members hold the same.
+They run until SIGTERM, then write verdict.json to the folder: whether their history is linearizable, no acknowledged
+write is lost, and all members have the same state.
 """
 
 import json

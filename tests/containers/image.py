@@ -1,4 +1,4 @@
-"""The image, built from this checkout by the very command of its Dockerfile."""
+"""The image, built from this checkout with the exact command given in its Dockerfile."""
 
 import fcntl
 import os

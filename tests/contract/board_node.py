@@ -1,9 +1,9 @@
-"""A member of `boards.py`, for MicroPython: the program of a board with the store of the tests, and with weather.
+"""A member of `boards.py`, for MicroPython: the board program with the tests' store and injected network faults.
 
     micropython -m tests.contract.board_node '{"loss": 0, "deaf_to": [], "session_timeout_ms": 3600000}'
 
 It runs in the folder of its `board.json`. Each line on stdin is a request, [ticket, name, arguments…] as JSON; each on
-stdout an answer, [ticket, error, value]. An error is its class, its text, and the leader that it names.
+stdout a response, [ticket, error, value]. An error consists of its class, its message and its leader hint.
 """
 
 import asyncio

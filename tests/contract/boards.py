@@ -1,7 +1,7 @@
-"""The cluster under test as boards: processes of MicroPython on the loopback, each with its flash in a folder.
+"""The cluster under test as boards: MicroPython processes on the loopback, each with its flash in a folder.
 
-They run the program of a board, unchanged but for its state machine. Clients are in this process and ask whomever they
-like by its stdin, so cuts and losses are between the boards alone.
+They run the board program, unchanged except for its state machine. Clients run in this process and reach any board
+through its stdin, so partitions and packet loss affect only the traffic between boards.
 """
 
 from __future__ import annotations

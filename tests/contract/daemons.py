@@ -1,8 +1,8 @@
-"""The cluster under test as real daemons: processes of `quorate serve` that speak over ZeroMQ, and a real client.
+"""The cluster under test as real daemons: `quorate serve` processes that communicate over ZeroMQ, and a real client.
 
-Nobody can cut links on the loopback without privileges. A member is silenced by SIGSTOP, so clients do not reach it
-either; what a test wants to ask must be among those that it does not silence. Starting processes takes longest, so one
-cluster serves many tests: after each it is mended, and has three voters again, maybe others.
+Cutting links on the loopback needs privileges, so a member is isolated with SIGSTOP. Clients cannot reach it either,
+so a test can query only the members that it has not isolated. Starting processes is the slowest part, so one cluster
+serves many tests: after each it is repaired to three voters, not necessarily the same ones.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Clients whose calls are written down, so that the project's checker can judge what they were answered."""
+"""Clients that record their calls, so that the project's checker can verify the results."""
 
 from __future__ import annotations
 

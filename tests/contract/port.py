@@ -1,7 +1,7 @@
-"""A cluster under test, whatever it consists of: what the tests of the contract ask for, and what they can see.
+"""The interface of a cluster under test: what the contract tests can do to it and observe.
 
-There are four realizations: `simulated.py`, `local.py`, `daemons.py` and `boards.py`. A test is written once, in plain
-blocking calls, and runs against each. What one cannot do is a `Capability` that it lacks; a test that needs it says so.
+There are four implementations: `simulated.py`, `local.py`, `daemons.py` and `boards.py`. A test is written once, with
+blocking calls, and runs against each. A test declares any `Capability` it needs that an implementation may lack.
 """
 
 from __future__ import annotations

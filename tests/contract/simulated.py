@@ -1,7 +1,7 @@
-"""The cluster under test as the simulator has it: virtual time, machines that lose power, every promise checked.
+"""The cluster under test in the simulator: virtual time, machines that lose power, and every promise checked.
 
-A test calls, and blocks; while it does, events happen. Of functions that run together each is a greenlet, which goes on
-when what it waits for has come. Nothing else decides who goes on, so a run is the same each time.
+Simulated events run while a test's call blocks. Concurrent functions are greenlets, each resumed when the event it
+waits for occurs. Nothing else affects scheduling, so runs are deterministic.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""What was wrong when, and whether writes went on where they should have.
+"""Records which faults were active when, and checks that writes continued whenever they should have.
 
-The promise holds while nothing changes and a majority of the voters is able to go on:
+The liveness guarantee applies while conditions are stable and a majority of the voters is healthy:
 
-- they run, and reach each other both ways without loss or delay;
-- their disks have room and complete every write;
-- a full voter is among them;
-- each other voter is linked both ways with all of them, or with none.
+- they are running, and reach each other in both directions without loss or delay;
+- their disks have free space and complete every write;
+- at least one of them is a full voter;
+- every other voter is connected in both directions to all of them, or to none.
 
-Then writes succeed again within 20 times the sum of an election timeout and their longest sync, and a lease promise.
+Writes then resume within 20 times the sum of an election timeout and their longest sync, plus a lease promise.
 """
 
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""What goes wrong with disks; kinds of faults as in `kinds.py`."""
+"""Disk faults, with the same interface as the faults in `kinds.py`."""
 
 import os
 from contextlib import ExitStack, suppress

@@ -1,4 +1,4 @@
-"""The verdict in the end, when all that was broken is whole again: what was acknowledged is there, everywhere, once."""
+"""The final check, after all faults have healed: every acknowledged write is on every member, exactly once."""
 
 import time
 

@@ -1,7 +1,7 @@
-"""What goes wrong: each kind of fault begins, lasts, and ends, and tells what has come of it.
+"""The kinds of fault. Each starts, lasts for a while, ends, and reports its effect.
 
-A fault is a function of the cluster, of how long it lasts in seconds, and of the chance that it draws from. Several may
-be under way at once. It returns a text that says what was done, or raises `NotDone` when it could not be.
+A fault is a function of the cluster, a duration in seconds and a random source. Several may be active at once.
+It returns a description of what it did, or raises `NotDone` if it could not be injected.
 """
 
 import signal

@@ -1,6 +1,6 @@
-"""A network of namespaces: a host of its own for each node and each process of clients, on one bridge.
+"""A network of namespaces: one host for each node and each client process, on one bridge.
 
-Only in namespaces of one's own (`namespaces.py`): what is made here is never taken away.
+Use it only inside private namespaces (`namespaces.py`), because it never removes what it creates.
 """
 
 import json

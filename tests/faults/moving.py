@@ -1,6 +1,6 @@
-"""Members whose names lead to other addresses after a restart: python -m tests.faults.moving FOLDER
+"""Members whose names resolve to new addresses after a restart: python -m tests.faults.moving FOLDER
 
-Runs in namespaces of its own. What was found is printed as one JSON object.
+Runs in private namespaces and prints the result as one JSON object.
 """
 
 import json

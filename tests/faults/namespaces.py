@@ -1,4 +1,4 @@
-"""Whether, and how, a command gets a network, file systems and processes of its own."""
+"""Runs a command in private network, mount and PID namespaces, where the system allows it."""
 
 import os
 import subprocess

@@ -1,6 +1,6 @@
-"""A partition while a large frame is on its way between two members: python -m tests.faults.partition
+"""A partition while a large frame is in flight between two members: python -m tests.faults.partition
 
-Runs in a network of its own. It prints for how long frames did not arrive after the network had healed.
+Runs in a private network and prints how long frames took to arrive again after the partition healed.
 """
 
 import gevent

@@ -1,4 +1,4 @@
-"""A client that writes all the time, from a host that reaches all members whatever is in their way."""
+"""A client that writes continuously, from a host that reaches all members regardless of network faults."""
 
 from contextlib import suppress
 

@@ -1,7 +1,7 @@
 """Faults on real processes: python -m tests.faults.run SECONDS SEED FOLDER
 
-Runs in namespaces of its own, for which `python -m tests.faults` cares. What was found is printed as one JSON object.
-The folder gets the schedule, the logs and the histories; the same seed makes the same schedule.
+Runs in private namespaces, which `python -m tests.faults` sets up, and prints the result as one JSON object.
+The schedule, logs and histories are written to the folder. The same seed gives the same schedule.
 """
 
 import json

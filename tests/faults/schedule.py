@@ -1,7 +1,7 @@
-"""What goes wrong when: drawn from a seed, and from nothing else.
+"""The fault schedule, determined by the seed alone.
 
-Acts follow each other. In the first ones every kind of fault comes once, some alone; after that, two kinds at a time, a
-moment apart. Some acts last until it would be noticed if no write succeeded any more.
+Acts run in sequence. The first ones inject every kind of fault once, some in isolation; later ones inject two kinds a
+moment apart. Some acts last long enough for a write stall to be detected.
 """
 
 import random

@@ -1,4 +1,4 @@
-"""Whom faults hit, and what is said of one that did not come about."""
+"""Chooses the targets of faults, and reports a fault that could not be injected."""
 
 from contextlib import contextmanager
 

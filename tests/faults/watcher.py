@@ -1,4 +1,4 @@
-"""Looks at all members all the time, and takes note of what must never be."""
+"""Polls all members continuously and records invariant violations."""
 
 import gevent
 

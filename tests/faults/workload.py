@@ -1,6 +1,7 @@
-"""A process of clients: python -m tests.faults.workload ENDPOINTS FIRST SEED FOLDER
+"""A client process: python -m tests.faults.workload ENDPOINTS FIRST SEED FOLDER
 
-They work until SIGTERM; then what they did is in two files, for `quorate sim check`. All processes share one clock.
+Its clients run until SIGTERM, then write their history to two files for `quorate sim check`. All processes share
+one clock.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""A frame at the port for clients, with the queries and changes in it; and one that a client is answered."""
+"""A request frame on the client port, including its queries and changes, and a response frame."""
 
 from contextlib import suppress
 

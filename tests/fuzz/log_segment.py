@@ -1,4 +1,4 @@
-"""A log of one segment, with the other files of a data directory beside it, as a start reads them."""
+"""A log of one segment and the other files of a data directory, as they are read at startup."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""A small file of a data directory; the first byte tells which."""
+"""A small file of a data directory; the first byte selects which."""
 
 from actors.address_book import Entry as Place
 from actors.storage import address_file, first_limits

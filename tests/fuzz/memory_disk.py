@@ -1,4 +1,4 @@
-"""A disk that holds what somebody has made up: it counts what is read, and refuses what only claims would ask for."""
+"""An in-memory disk for fuzzed content. It counts reads, and rejects those that only a forged length would cause."""
 
 from contextlib import contextmanager
 from unittest.mock import patch

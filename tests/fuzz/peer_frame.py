@@ -1,4 +1,4 @@
-"""A frame at the port for members; what its messages hold is judged by the core."""
+"""A frame on the peer port; the core validates the content of its messages."""
 
 from raft.config import Config
 from raft.messages import Message

@@ -1,4 +1,4 @@
-"""The file of settings of a daemon."""
+"""A daemon's configuration file."""
 
 from quorate.daemon.errors import SettingsError
 from quorate.daemon.settings import gather, settle

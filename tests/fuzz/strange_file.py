@@ -1,4 +1,4 @@
-"""Files for parsers that open what they parse; in memory, where there is a file system for that."""
+"""Temporary files for parsers that take a path, on an in-memory file system where there is one."""
 
 import tempfile
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What today's program finds in a data directory, or in a backup, as an object that a person can read."""
+"""Describes what the current version reads from a data directory or a backup, as a human-readable object."""
 
 from actors.machine import with_sessions
 from actors.storage.backup_file import opened_backup

@@ -1,10 +1,10 @@
-"""Makes the golden files of today's formats: python -m tests.golden.make FOLDER
+"""Generates the golden files of the current formats: python -m tests.golden.make FOLDER
 
-It writes the same bytes each time. Whoever changes a format raises its version in `storage/`, keeps the golden files
-of the old one, and makes those of the new one beside them.
+The output is deterministic. If you change a format, raise its version in `storage/`, keep the old golden files, and
+generate the new ones beside them.
 
-The member `n2` founds a cluster with `n1` and the witness `w`, hears of another leader, whose entries replace its own,
-is sent a snapshot, grows behind it, loses entries again, and takes a snapshot of its own. Each is still in its files.
+Member `n2` bootstraps a cluster with `n1` and the witness `w`, has its entries replaced by another leader's, receives
+a snapshot, appends after it, loses entries again, and takes its own snapshot. Each step leaves a trace in its files.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""The chart, as Helm makes manifests of it; `tests/helm/fetch` brings the tools."""
+"""Renders the chart with Helm; `tests/helm/fetch` installs the tools."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Control groups, by path below their roots; all that runs on a host of the cluster is in one."""
+"""Control groups, addressed by path below their roots. Each host of the cluster runs all its processes in one."""
 
 import os
 import signal

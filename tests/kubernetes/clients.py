@@ -1,8 +1,8 @@
-"""Clients of a release: python -m tests.kubernetes.clients HISTORY
+"""Clients of a Helm release: python -m tests.kubernetes.clients HISTORY
 
-They know what the chart tells programs in their environment, and work all the time. For each line that is read here,
-one more write is acknowledged, and then "written" is printed. In the end they read everything, and the file has what
-they did, for `quorate sim check`.
+They take their configuration from the environment that the chart provides, and run continuously. For each line of
+input, "written" is printed once another write is acknowledged. At the end they read everything and save their history
+for `quorate sim check`.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""What a cluster has once: etcd, the API server, controllers, the scheduler, names and volumes."""
+"""The control plane: etcd, the API server, controllers, the scheduler, DNS and volumes."""
 
 import json
 

@@ -1,8 +1,8 @@
 """The inside of a cluster: python -m tests.kubernetes.inside FOLDER CGROUP NODES ARCHIVE...
 
-Runs in namespaces of its own as their first process, so all that it starts ends with it. A node is a host on a bridge,
-with a kubelet, a containerd and a kube-proxy. The rest of Kubernetes is on the bridge itself, and so is whoever enters
-these namespaces. It says "ready" when the nodes are.
+Runs as the first process of private namespaces, so everything it starts exits with it. A node is a host on a bridge,
+with a kubelet, a containerd and a kube-proxy. The rest of Kubernetes is on the bridge itself, as is any process that
+enters these namespaces. Prints "ready" when the nodes are ready.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""The programs of a cluster, which `tests/kubernetes/fetch` brings."""
+"""The binaries of a cluster, installed by `tests/kubernetes/fetch`."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""A real Prometheus, which `tests/ops/fetch` brings."""
+"""A real Prometheus, installed by `tests/ops/fetch`."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""A cluster of three daemons with all the troubles that there are alerts for."""
+"""A cluster of three daemons that can produce every fault for which there is an alert."""
 
 import os
 import signal

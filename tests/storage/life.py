@@ -1,4 +1,4 @@
-"""Carries out a script on a disk."""
+"""Runs a storage script against a disk."""
 
 from raft.messages import SnapshotChunk
 from raft.ready import Write

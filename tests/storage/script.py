@@ -1,4 +1,4 @@
-"""A life of a storage: what a member writes over time, and what must be found after each step of it."""
+"""A storage workload: what a member writes over time, and the state expected after each step."""
 
 import random
 from dataclasses import dataclass, field, replace

@@ -1,6 +1,6 @@
-"""Asks AWS through boto3: a line of standard input is [service, operation, arguments], the answer a line of output.
+"""Calls AWS through boto3: each input line is [service, operation, arguments], and each output line a response.
 
-It runs in the Python of moto, so that the project does not need boto3.
+It runs in moto's Python, so that the project does not need boto3.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""A stand-in for AWS on the loopback interface, and what keeps everything else from being asked."""
+"""A mock AWS on the loopback interface, and the guards that keep requests from going anywhere else."""
 
 import json
 import os

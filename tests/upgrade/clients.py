@@ -1,7 +1,7 @@
-"""A process of clients, of whichever program runs it: clients.py ENDPOINTS KEY_FILE SERVER_KEYS FIRST HISTORY
+"""A client process that runs under any release: clients.py ENDPOINTS KEY_FILE SERVER_KEYS FIRST HISTORY
 
-They write and read until SIGTERM, say a line for each write that was acknowledged, and leave the history of what they
-did, for `quorate sim check`. Here stands only what the released program knows too.
+Its clients write and read until SIGTERM, print a line for each acknowledged write, and save their history for
+`quorate sim check`. This file may use only APIs that earlier releases have too.
 """
 
 import random

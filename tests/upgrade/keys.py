@@ -1,6 +1,6 @@
-"""Keys, and a list of who may do what, by whichever program runs this: keys.py FOLDER NAME=ROLE ...
+"""Creates keys and an allow-list under any release: keys.py FOLDER NAME=ROLE ...
 
-The last line that is printed is one JSON object: the public keys, by name.
+The last line of output is one JSON object: the public keys, by name.
 """
 
 import json

@@ -1,6 +1,6 @@
-"""A process that takes locks and permits, of whichever program runs it: lock_users.py ENDPOINT
+"""A process that acquires locks and permits under any release: lock_users.py ENDPOINT
 
-It fails if more than the allowed number hold one at once. Here stands only what the released program knows too.
+It fails if there are more concurrent holders than allowed. This file may use only APIs that earlier releases have too.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""What the leader's side of this program makes of a follower that tells how far its state machine is restored."""
+"""Shows how the running version's leader handles a follower's reports of its restore progress."""
 
 import json
 

@@ -1,6 +1,6 @@
-"""Writes of every kind, by whichever program runs this: writes.py ENDPOINT KEY_FILE SERVER_KEY
+"""Makes writes of every kind under any release: writes.py ENDPOINT KEY_FILE SERVER_KEY
 
-What a reader must find is printed as one JSON object.
+Prints the state that a reader should find as one JSON object.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""One message of every class, no field as by default: what each wire version makes of them is fixed."""
+"""One message of every class, with no field at its default. Their encoding in each wire version is fixed."""
 
 from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
 from raft.members.machine_versions import MachineNote

@@ -1,9 +1,9 @@
-"""Writes the golden frames, one folder a wire version and one file a message class, as lines of hexadecimal digits.
+"""Writes the golden frames as lines of hexadecimal digits: one folder per wire version, one file per message class.
 
     .venv/bin/python -m tests.golden.wire.write
 
-Only a new wire version may bring new files, and none may change one that is there: members of two versions talk to each
-other while a cluster is brought up to date.
+Only a new wire version may add files, and existing files must never change: members on two versions talk to each
+other during a rolling upgrade.
 """
 
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Real daemons: processes of the very command that users type."""
+"""Real daemons, started with the same command that users type."""
 
 import itertools
 import json

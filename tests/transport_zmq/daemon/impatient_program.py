@@ -1,4 +1,4 @@
-"""Today's program, which waits for a hanging disk only for a moment.
+"""The current version, with a short timeout for a hung disk.
 
 python -m tests.transport_zmq.daemon.impatient_program serve …
 """

@@ -1,5 +1,5 @@
-"""The program to come, as far as members of today must get along with it: it supports a feature level and a version of
-the frames between members that today's does not, and sends such frames once that level is in force.
+"""A stand-in for a future version that current members must interoperate with. It supports a higher feature level and
+a newer peer frame version, and sends such frames once that level is active.
 
 python -m tests.transport_zmq.daemon.later_program serve …
 """

@@ -1,4 +1,4 @@
-"""Three daemons as their operator has them: the command lines of README, and disks and hosts that come and go."""
+"""Three daemons run as an operator would, with the README's command lines and replaceable disks and hosts."""
 
 import re
 import shutil

@@ -1,4 +1,4 @@
-"""A watcher of `/events`, by plain HTTP: what a browser would be sent."""
+"""A plain HTTP client of `/events`, which receives what a browser would."""
 
 import json
 from contextlib import suppress
