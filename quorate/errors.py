@@ -10,6 +10,8 @@
 All of them can be imported from `quorate` too. Each is defined next to the code that raises it.
 """
 
+from importlib import import_module
+
 _EXPORTS = {
     "actors.errors": (
         "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
@@ -55,11 +57,10 @@ else:
     __all__ = sorted(" ".join(_EXPORTS.values()).split())
 
     def __getattr__(name: str) -> object:
-        if name not in __all__:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        import quorate
-
-        return getattr(quorate, name)
+        for module, names in _EXPORTS.items():
+            if name in names.split():
+                return getattr(import_module(module), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__() -> list[str]:
         return __all__

@@ -17,7 +17,8 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from actors.errors import NodeStopped, Unavailable
-from actors.runtime.loop import GEVENT, Outcome, Tasks, TimedOut, run
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Outcome, Tasks, TimedOut, run
 from raft.errors import (
     ChangeInProgress,
     MemberRemoved,

@@ -146,21 +146,6 @@ class Loop(Tasks):
         """Report an error that has no caller to go to."""
 
 
-class _Gevent:
-    """gevent's event loop, imported lazily: not every client runs on it."""
-
-    def __getattr__(self, name: str) -> Any:
-        from .gevent_loop import GeventLoop
-
-        found = getattr(GeventLoop(), name)
-        if name != "now_s":  # not cached: the clock may be replaced
-            self.__dict__[name] = found
-        return found
-
-
-GEVENT: Loop = _Gevent()  # type: ignore[assignment]
-
-
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that blocks on gevent instead of suspending, and return its result."""
     try:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from actors.client.requester import LeaderTracker
-from actors.runtime.loop import GEVENT, Tasks
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Tasks
 from raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
 from raft.membership import Configuration
 from raft.quorum import WON, tally

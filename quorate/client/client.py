@@ -6,7 +6,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
 
-from actors.runtime.loop import GEVENT, Loop, run
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop, run
 from actors.tracing.client import ClientTracing
 from raft.machines.kv import KeyValue
 from transport_zmq.security.keys import KeyPair

@@ -13,7 +13,8 @@ from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.client.stale_read import StaleRead
 from actors.errors import CommandRefused, LeaseExpired, TooManyLeases
-from actors.runtime.loop import GEVENT, Loop, run
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop, run
 from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import InvalidConfig
 from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions

@@ -15,8 +15,8 @@ from actors.arguments import as_bytes, checked_timeout
 from actors.errors import WrongThread
 from actors.runtime import background
 from actors.runtime.affinity import this_process
+from actors.runtime.default_loop import GEVENT
 from actors.runtime.gevent_actor import GeventFuture
-from actors.runtime.loop import GEVENT
 from raft.errors import InvalidCommand, InvalidConfig, RaftError
 from raft.machines import kv_commands
 from raft.machines.kv import DONE, Result

@@ -10,7 +10,8 @@ from actors.client.deadline import Deadline
 from actors.errors import Unavailable
 from actors.runtime import background
 from actors.runtime.affinity import this_process
-from actors.runtime.loop import GEVENT, Loop, Stop, run
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop, Stop, run
 from actors.runtime.timers import MonotonicClock
 from quorate.client.kv_calls import AsyncKeyValueCalls
 from quorate.client.kv_types import BaseLease

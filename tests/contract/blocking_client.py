@@ -2,7 +2,7 @@
 
 from functools import cached_property
 
-from actors.runtime.loop import GEVENT
+from actors.runtime.default_loop import GEVENT
 from quorate.client.dispatch import Dispatcher, Runner
 from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
 

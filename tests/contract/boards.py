@@ -22,7 +22,8 @@ from actors.client.requester import LeaderTracker, Requester
 from actors.client.session_client import SessionClient
 from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped, Unavailable
-from actors.runtime.loop import GEVENT, run
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import run
 from raft import errors
 from raft.changes import LEARNER, VOTER, Change
 from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership

@@ -4,7 +4,7 @@ import gevent
 import pytest
 import zmq
 
-from actors.runtime.loop import GEVENT
+from actors.runtime.default_loop import GEVENT
 from transport_zmq.sockets.watcher import FEW, NOBLOCK, Watcher
 
 WAIT_S = 0.05

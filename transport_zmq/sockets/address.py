@@ -9,7 +9,8 @@ import ipaddress
 from collections.abc import Callable
 from typing import NamedTuple
 
-from actors.runtime.loop import GEVENT, run
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import run
 from actors.runtime.native_threads import original
 from raft.membership import MAX_ADDRESS_LENGTH
 from transport_zmq.errors import InvalidAddress

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from actors.runtime.loop import GEVENT, Loop, Stop
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop, Stop
 
 
 class Alarm:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from random import uniform
 
-from actors.runtime.loop import GEVENT, Loop
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop
 
 from .address import Address, Resolve
 from .connection import Connection, Route

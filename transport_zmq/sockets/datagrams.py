@@ -5,7 +5,8 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable
 
-from actors.runtime.loop import GEVENT, Loop, Stop
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop, Stop
 
 from .address import Address, Resolve
 from .binding import open_one

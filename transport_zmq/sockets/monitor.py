@@ -8,7 +8,8 @@ from itertools import count
 
 import zmq
 
-from actors.runtime.loop import GEVENT, Loop
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop
 
 from .watcher import NOBLOCK, Watcher
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import zmq
 
 from actors.log import logger
-from actors.runtime.loop import GEVENT, Loop
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop
 from transport_zmq.errors import InsecureBind
 from transport_zmq.statistics import Statistics
 

@@ -11,7 +11,8 @@ from __future__ import annotations
 import zmq
 from zmq.utils import z85
 
-from actors.runtime.loop import GEVENT, Loop
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop
 from transport_zmq.refusal import MECHANISM, REVOKED, ROLE, UNKNOWN_KEY, Refusal
 from transport_zmq.security.allow_list import AllowList, Grant
 from transport_zmq.security.keys import KeyPair
