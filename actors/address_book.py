@@ -91,8 +91,8 @@ class AddressBook:
         self.proofs: dict[str, dict[str, int]] = {}
         self.passed_on: dict[str, Proven] = {}
         self._given = dict(entries or {})
-        self._founding = dict(founding or {})
-        self.entries = {id: Entry(address) for id, address in self._founding.items()} | dict(remembered or {})
+        self._bootstrapping = dict(founding or {})
+        self.entries = {id: Entry(address) for id, address in self._bootstrapping.items()} | dict(remembered or {})
         self._configuration = Configuration.unknown()
         self._last_index = 0  # of the log at startup
         self._started_elsewhere = False  # whether this member's own entry counted at startup
@@ -286,5 +286,5 @@ class AddressBook:
         if report is None or not report.cluster or report.cluster != configuration.cluster:
             return NOWHERE
         # Base-level releases report their bootstrap address wherever they run, and do not answer probes.
-        may_repeat = configuration.feature_level == BASE_LEVEL and report.address == self._founding.get(member)
+        may_repeat = configuration.feature_level == BASE_LEVEL and report.address == self._bootstrapping.get(member)
         return NOWHERE if may_repeat and not self._is_proven(member, report.address) else report.address

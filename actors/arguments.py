@@ -10,12 +10,12 @@ from raft.machines.kv_commands import OutOfBounds
 
 from .errors import InvalidGroups
 
-_LONGEST_S = sys.float_info.max
+_MAX_S = sys.float_info.max
 
 
 def checked_timeout(timeout: object) -> float:
     """Return a timeout in seconds, or raise `InvalidConfig` if it is negative or not a finite number."""
-    if isinstance(timeout, (int, float)) and not isinstance(timeout, bool) and 0 <= timeout <= _LONGEST_S:
+    if isinstance(timeout, (int, float)) and not isinstance(timeout, bool) and 0 <= timeout <= _MAX_S:
         return timeout
     raise InvalidConfig("timeout", timeout, "a number of seconds, 0 or more")
 

@@ -21,8 +21,8 @@ from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 SLOW_COMMAND_S = 0.05
 SLOW_SNAPSHOT_S = 0.25  # a quarter of the usual election timeout
 SAME_S = 10.0  # slow calls of one kind are logged once in this time
-MOST_KINDS = 100
-MOST_CHARACTERS = 100  # of a name
+MAX_KINDS = 100
+MAX_CHARACTERS = 100  # of a name
 
 
 class MachineGuard(MachineWrapper):
@@ -51,7 +51,7 @@ class MachineGuard(MachineWrapper):
     @property
     def name(self) -> str:
         """The name of the machine, or else that of its class."""
-        return str(getattr(self._machine, "name", "") or type(self._machine).__name__)[:MOST_CHARACTERS]
+        return str(getattr(self._machine, "name", "") or type(self._machine).__name__)[:MAX_CHARACTERS]
 
     def apply(self, entry: Entry) -> Reply:
         """Apply an entry; an exception gets a note that names the command."""
@@ -90,7 +90,7 @@ class MachineGuard(MachineWrapper):
             return ""
         try:
             command = _command_in(entry.data)
-            name = "" if command is None else str(name_of(command))[:MOST_CHARACTERS]
+            name = "" if command is None else str(name_of(command))[:MAX_CHARACTERS]
         except Exception as error:
             return f"command without a name ({type(error).__name__}), "
         return f"command {name}, " if name else ""
@@ -102,7 +102,7 @@ class MachineGuard(MachineWrapper):
         if now_s - last_s < SAME_S:
             self._reported[kind] = (last_s, more + 1)
             return
-        if len(self._reported) > MOST_KINDS:
+        if len(self._reported) > MAX_KINDS:
             self._reported.clear()
         self._reported[kind] = (now_s, 0)
         again = f", and {more:,} times before that" if more else ""

@@ -15,7 +15,7 @@ from actors.machine import make_machine, takes_snapshots
 from actors.runtime.gevent_actor import describe
 from raft.machines.chunks import chunks_of
 
-PATIENCE_S = 0.1
+TIMEOUT_S = 0.1
 """A machine that takes longer than this to construct is not tested."""
 
 _tried: WeakSet[type] = WeakSet()
@@ -36,7 +36,7 @@ def _problem_of(factory: type) -> str:
     began_s = time.perf_counter()
     try:
         machine = make_machine(factory)
-        if not takes_snapshots(machine) or time.perf_counter() - began_s > PATIENCE_S:
+        if not takes_snapshots(machine) or time.perf_counter() - began_s > TIMEOUT_S:
             return ""
         other = make_machine(factory)
     except Exception:
@@ -47,7 +47,7 @@ def _problem_of(factory: type) -> str:
     except Exception as error:
         return f"snapshot() of a fresh machine raises {describe(error)}"
     try:
-        other.restore(_halves(saved))
+        other.restore(_voter_sets(saved))
     except Exception as error:
         return f"restore() raises {describe(error)} when given the output of snapshot() in two chunks"
     try:
@@ -59,7 +59,7 @@ def _problem_of(factory: type) -> str:
     return ""
 
 
-def _halves(content: bytes) -> Iterator[bytes]:
+def _voter_sets(content: bytes) -> Iterator[bytes]:
     """Yield the content in two chunks, because members may split it anywhere."""
     middle = len(content) // 2
     for half in (content[:middle], content[middle:]):

@@ -29,7 +29,7 @@ from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, t
 from raft.config import Config
 from raft.errors import RaftError
 
-PATIENCE_S = 60.0  # timeout of each step
+TIMEOUT_S = 60.0  # timeout of each step
 SETTLED = 100  # acknowledged writes to wait for before and after each failover
 READERS = 32  # concurrent reads at the end
 ELECTION_TIMEOUT_MS = Config().election_timeout_ms
@@ -137,7 +137,7 @@ class _Cluster:
         """Return the acknowledged writes that are missing."""
         self._writer.kill()
         numbers = range(len(self.acknowledged_s))
-        read = Pool(READERS).map(lambda number: self.client.get(f"key {number}", PATIENCE_S), numbers)
+        read = Pool(READERS).map(lambda number: self.client.get(f"key {number}", TIMEOUT_S), numbers)
         return [str(number) for number in numbers if read[number] != b"%d" % number]
 
     def close(self) -> None:
@@ -148,12 +148,12 @@ class _Cluster:
 
     def wait(self, condition: Callable[[], Any]) -> Any:
         """Wait until a condition is true, and return its result."""
-        until_s = time.monotonic() + PATIENCE_S
+        until_s = time.monotonic() + TIMEOUT_S
         while not (result := condition()):
             if self._writer.dead:
                 raise Stuck(f"the client has stopped writing: {self._writer.exception}")
             if time.monotonic() > until_s:
-                raise Stuck(f"the cluster has not recovered within {PATIENCE_S:g} s")
+                raise Stuck(f"the cluster has not recovered within {TIMEOUT_S:g} s")
             gevent.sleep(0.02)
         return result
 
@@ -173,7 +173,7 @@ class _Cluster:
     def _write_on(self) -> None:
         while True:
             number = len(self.acknowledged_s)
-            self.client.put(f"key {number}", str(number), PATIENCE_S)
+            self.client.put(f"key {number}", str(number), TIMEOUT_S)
             self.acknowledged_s.append(time.monotonic())
 
 
@@ -210,7 +210,7 @@ def _kill(daemon: DaemonProcess) -> None:
 
 
 def _stop(daemon: DaemonProcess) -> None:
-    if (code := daemon.stop(PATIENCE_S)) != 0:
+    if (code := daemon.stop(TIMEOUT_S)) != 0:
         raise Stuck(f"{daemon.id} has ended with {code} on SIGTERM")
 
 

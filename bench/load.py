@@ -8,7 +8,7 @@ import gevent
 
 from actors import LocalCluster, OutcomeUnknown, RaftError
 
-PATIENCE_S = 60.0  # timeout of a command; only a broken cluster takes this long
+TIMEOUT_S = 60.0  # timeout of a command; only a broken cluster takes this long
 
 
 def feed(cluster: LocalCluster, commands: Iterator[bytes], in_flight: int, answered: Callable[[], None]) -> int:
@@ -29,7 +29,7 @@ def feed(cluster: LocalCluster, commands: Iterator[bytes], in_flight: int, answe
         nonlocal unknown
         for command in commands:
             try:
-                cluster.propose(command, PATIENCE_S, session=False)
+                cluster.propose(command, TIMEOUT_S, session=False)
             except OutcomeUnknown:
                 unknown += 1
             except RaftError as error:

@@ -22,10 +22,10 @@ from gevent.event import Event
 from rich.console import Console
 from rich.table import Table
 
-from actors.storage.batches import MOST_BATCHES
+from actors.storage.batches import MAX_BATCHES
 from actors.storage.directory import DirectoryStorage
 from quorate.cli.path_type import PathType
-from raft.driver.actor import Persisted, RoomLeft
+from raft.driver.actor import Persisted, SpaceLeft
 from raft.entries import COMMAND, Entry
 from raft.ready import Write
 from raft.storage.segment import BATCH_BYTES, RECORD_BYTES
@@ -44,7 +44,7 @@ class Mailbox:
         self._rings = Event()
 
     def tell(self, report: object) -> None:
-        if isinstance(report, RoomLeft):
+        if isinstance(report, SpaceLeft):
             return
         assert isinstance(report, Persisted), report
         self.persisted += 1
@@ -88,7 +88,7 @@ def stored(folder: Path, batches: int) -> tuple[float, float]:
         entries = tuple([Entry(first + place, 1, COMMAND, data, first) for place in range(ENTRIES)])
         storage.write(Write(number + 2, None, None, entries))
         gevent.sleep(0)  # yield like an actor does, so that each batch is written separately
-        mailbox.wait_for(number + 2 - MOST_BATCHES)
+        mailbox.wait_for(number + 2 - MAX_BATCHES)
     mailbox.wait_for(batches + 1)
     rate = batches / (perf_counter() - begin)
     storage.close()

@@ -31,11 +31,11 @@ from raft.node import Node
 
 from .load import feed
 
-MOST_ON_PERCENT = 5.0
-MOST_OFF_PERCENT = 1.0
+MAX_ON_PERCENT = 5.0
+MAX_OFF_PERCENT = 1.0
 TIMES = 20_000  # repetitions for timing a step
 COMMAND = bytes(100)
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 class Step(NamedTuple):
@@ -70,7 +70,7 @@ class Report(NamedTuple):
 
     @property
     def is_within_bounds(self) -> bool:
-        return self.on_percent < MOST_ON_PERCENT and self.off_percent < MOST_OFF_PERCENT
+        return self.on_percent < MAX_ON_PERCENT and self.off_percent < MAX_OFF_PERCENT
 
 
 class CountingNode(NodeMetrics):
@@ -125,7 +125,7 @@ def measure(commands: int, in_flight: int) -> Report:
         tempfile.TemporaryDirectory() as folder,
         LocalCluster(3, machine=Nothing, metrics=metrics, directory=folder) as cluster,
     ):
-        cluster.wait_for_leader(PATIENCE_S)
+        cluster.wait_for_leader(TIMEOUT_S)
         before = metrics.counts()
         began_s = time.process_time()
         feed(cluster, repeat(COMMAND, commands), in_flight, lambda: None)
@@ -195,7 +195,7 @@ def _print_report(report: Report, console: Console) -> None:
     console.print(table)
     console.print(
         f"\nMetrics take {report.on_percent:.2f} %, and {report.off_percent:.3f} % while they are off. "
-        f"The bounds are {MOST_ON_PERCENT:.0f} % and {MOST_OFF_PERCENT:.0f} %.",
+        f"The bounds are {MAX_ON_PERCENT:.0f} % and {MAX_OFF_PERCENT:.0f} %.",
         markup=False,
     )
 

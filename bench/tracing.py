@@ -40,7 +40,7 @@ BATCH = 64  # commands per batch
 FOLLOWERS = 2
 # How often a command checks whether tracing is enabled, if it shares its batches with no other.
 CHECKS = {"client": 3, "leader": 6, "follower": 4}
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 PARENT = TraceContext(1 << 100, 1)
 
 
@@ -133,11 +133,11 @@ def command_us(commands: int) -> float:
         for daemon in daemons:
             daemon.start()
         with Client([daemon.client_address for daemon in daemons]) as client:
-            client.put("begin", "", PATIENCE_S)
+            client.put("begin", "", TIMEOUT_S)
             before_s = _processor_s(daemons)
             with client.pipeline() as pipeline:
                 for number in range(commands):
-                    pipeline.put(b"%d" % (number % 1000), b"x" * 100, PATIENCE_S)
+                    pipeline.put(b"%d" % (number % 1000), b"x" * 100, TIMEOUT_S)
             return (_processor_s(daemons) - before_s) * 1e6 / commands
     finally:
         for daemon in daemons:

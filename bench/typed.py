@@ -22,8 +22,8 @@ from rich.console import Console
 from actors import LocalCluster
 from quorate.typed import Machine, command
 
-MOST_PERCENT = 10.0
-PATIENCE_S = 60.0
+MAX_PERCENT = 10.0
+TIMEOUT_S = 60.0
 NAMES = 100
 
 
@@ -52,20 +52,20 @@ class Counters:
 
 def by_bytes(cluster: LocalCluster) -> Callable[[int], object]:
     """Return a function that increments a counter with a raw command."""
-    return lambda number: cluster.propose(f"visits-{number % NAMES} 1".encode(), PATIENCE_S)
+    return lambda number: cluster.propose(f"visits-{number % NAMES} 1".encode(), TIMEOUT_S)
 
 
 def by_types(cluster: LocalCluster) -> Callable[[int], object]:
     """Return a function that increments a counter with a typed command."""
     counters = TypedCounters.on(cluster)
-    return lambda number: counters.add(f"visits-{number % NAMES}", 1, timeout=PATIENCE_S)
+    return lambda number: counters.add(f"visits-{number % NAMES}", 1, timeout=TIMEOUT_S)
 
 
 def measure(machine: Callable[[], Any], calls: Callable[[LocalCluster], Any], commands: int, in_flight: int) -> float:
     """Return the CPU time per command, in microseconds."""
     numbers = iter(range(commands))
     with LocalCluster(3, machine=machine) as cluster:
-        cluster.wait_for_leader(PATIENCE_S)
+        cluster.wait_for_leader(TIMEOUT_S)
         call = calls(cluster)
         call(0)  # opens the session
 
@@ -105,10 +105,10 @@ def main(rounds: int, commands: int, in_flight: int, as_json: bool) -> None:
     else:
         Console(highlight=False).print(
             f"A command takes {typed_us:.1f} µs of processor time with types, and {bytes_us:.1f} µs with bytes.\n"
-            f"Types take {percent:.1f} % of the throughput. The bound is {MOST_PERCENT:.0f} %.",
+            f"Types take {percent:.1f} % of the throughput. The bound is {MAX_PERCENT:.0f} %.",
             markup=False,
         )
-    sys.exit(0 if percent <= MOST_PERCENT else 1)
+    sys.exit(0 if percent <= MAX_PERCENT else 1)
 
 
 if __name__ == "__main__":

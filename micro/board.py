@@ -19,7 +19,7 @@ from .map import delete, put
 from .requests import Request, Response
 
 _REPEAT_MS = const(300)  # a request without an answer is sent again after this time
-_PATIENCE_TIMEOUTS = const(8)  # election timeouts until a command that finds no leader is refused
+_GRACE_TIMEOUTS = const(8)  # election timeouts until a command that finds no leader is refused
 NUMBERS = 1 << 32  # commands that a board can send between two starts; each start draws other numbers
 
 _UNKNOWN = const(1)  # results of a `Response` with an error: the command may have taken effect,
@@ -140,7 +140,7 @@ class Board(Actor):
         if len(command) > limit_bytes:
             raise Refused(str(EntryTooLarge(len(command), limit_bytes)))  # it might not even reach the leader
         async with self._turn_to_ask:
-            deadline_ms = self.now_ms() + _PATIENCE_TIMEOUTS * self.node.config.election_timeout_ms
+            deadline_ms = self.now_ms() + _GRACE_TIMEOUTS * self.node.config.election_timeout_ms
             while self.now_ms() < deadline_ms and not self.is_stopped:
                 leader = self.node.role.leader
                 if leader is not None:

@@ -17,7 +17,7 @@ from raft.snapshot import Snapshot
 from .requests import Request, Response
 
 END = b"\xc0"  # nil
-MOST_ROWS = 64  # in one body, so that a short one cannot fill the memory of a board with objects
+MAX_ROWS = 64  # in one body, so that a short one cannot fill the memory of a board with objects
 
 # The core's kinds have the same numbers as in the frames of the daemons, and more may come there.
 _REQUEST = const(126)
@@ -103,7 +103,7 @@ def _appends(message: Append, size: int) -> "list[tuple[bytes, int]]":
     room = size - _APPEND_BYTES
     for entry in message.entries:
         row = _row(entry.index, entry.term, entry.kind, entry.data, entry.stamp_ms)
-        if rows and (len(row) > room or len(rows) == MOST_ROWS - 1):
+        if rows and (len(row) > room or len(rows) == MAX_ROWS - 1):
             parts.append(_append(message, prev_index, prev_term, rows))
             prev_index, prev_term = index, term
             rows = []
@@ -149,7 +149,7 @@ def unpack(body: bytes, at: int, sender: str, signature: "tuple[int, int]") -> "
     """
     incarnation, cluster = signature
     messages = []
-    left = MOST_ROWS
+    left = MAX_ROWS
     try:
         while body[at] != _NONE:
             fields, at = _fields(body, at)

@@ -8,7 +8,7 @@ from .transport import DatagramTransport
 SCHEME = "espnow://"  # of addresses
 DATAGRAM_BYTES = 250
 PEERS = 20  # that a radio can send to
-ON_THE_WAY = 8  # datagrams whose end the radio has not reported yet; with more, its `send` could wait for seconds
+IN_TRANSIT = 8  # datagrams whose end the radio has not reported yet; with more, its `send` could wait for seconds
 SILENT_MS = 500  # after so long without a report, none will come
 RECEIVE_BUFFER_BYTES = 4096  # 15 datagrams
 
@@ -82,7 +82,7 @@ class Radio:
 
     def send(self, address: bytes, datagram: bytes) -> bool:
         """Begin to send a datagram; return False if the radio is busy."""
-        if self._on_the_way() >= ON_THE_WAY:
+        if self._in_transit() >= IN_TRANSIT:
             return False
         try:
             if address not in self._peers:
@@ -93,7 +93,7 @@ class Radio:
             pass  # lost, like any that nobody hears
         return True
 
-    def _on_the_way(self) -> int:
+    def _in_transit(self) -> int:
         sent, reported = self.source.stats()[:2]
         pending: int = sent - reported
         now = self._now()

@@ -7,7 +7,7 @@ capacity: it tells the node how much room is left, and holds back a reserve for 
 import os
 
 from raft import const
-from raft.driver.actor import ChunkRead, DownloadChecked, RoomLeft, SnapshotSaved
+from raft.driver.actor import ChunkRead, DownloadChecked, SnapshotSaved, SpaceLeft
 from raft.entries import OVERHEAD_BYTES
 from raft.errors import InvalidConfig
 from raft.ready import Restored
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 _SAVED = const("saved.part")
 _RECEIVED = const("received.part")
 _LEAST_BYTES = const(4096)
-MOST_ENTRY_BYTES = 3840  # of a command; more would not fit into what a `link.Link` takes at once
+MAX_ENTRY_BYTES = 3840  # of a command; more would not fit into what a `link.Link` takes at once
 _MEMBER_BYTES = const(40)  # of a configuration, beside the id
 _MARGIN_BYTES = const(1 << 14)  # a few blocks for the file system itself
 
@@ -63,9 +63,9 @@ class Flash:
         self._snapshots: "list[SnapshotFile]" = []  # the last two
         self._saving: "Iterator[None] | None" = None  # saves a snapshot as far as there is space
         self._received: "SnapshotFile | None" = None
-        self._room_bytes = 0  # how much more of a snapshot there is certainly space for
+        self._free_bytes = 0  # how much more of a snapshot there is certainly space for
         self._taken_bytes = 0  # total size of the entries written since the start
-        self._told = (-1, False)  # the last report of `RoomLeft`
+        self._told = (-1, False)  # the last report of `SpaceLeft`
 
     def load(self) -> Restored:
         """Return everything durable; create the storage if the folder has none.
@@ -95,7 +95,7 @@ class Flash:
         else:
             stored.incarnation = 1 + int.from_bytes(os.urandom(7), "big")
         stored.rewrite()  # without a torn end, and with nothing that a crashed process has written but not synced
-        self._tell_room(self._ring.used_bytes)
+        self._report_space(self._ring.used_bytes)
         return Restored(
             stored.term,
             stored.vote,
@@ -138,14 +138,14 @@ class Flash:
                 break
             else:
                 self._saving = None
-        self._tell_room(self._ring.used_bytes)
+        self._report_space(self._ring.used_bytes)
 
     def close(self) -> None:
         """Close the files; nothing else may be called after that."""
         self._drop_received()
         self._wal.close()
 
-    def _tell_room(self, used_bytes: int) -> None:
+    def _report_space(self, used_bytes: int) -> None:
         """Report how much room the log has for commands, if that has risen, or whether it is full, if that has changed.
 
         It is full when even the reserve is half used, or when no snapshot can be saved, so that nothing will leave it.
@@ -158,7 +158,7 @@ class Flash:
         is_full = self._saving is not None or used_bytes > capacity_bytes - reserve_bytes // 2
         if limit_bytes > self._told[0] or is_full != self._told[1]:
             self._told = (limit_bytes, is_full)
-            self._tell(RoomLeft(limit_bytes, is_full))
+            self._tell(SpaceLeft(limit_bytes, is_full))
 
     # Snapshots
 
@@ -170,9 +170,9 @@ class Flash:
     def _save(self, saved: SnapshotFile, chunks: "Iterable[bytes]") -> "Iterator[None]":
         """Save a snapshot; yields when there is no space, to be continued when there may be some."""
         saved.begin(_SAVED)
-        self._room_bytes = 0
+        self._free_bytes = 0
         for data in chunks:
-            while not self._has_room(len(data)):
+            while not self._has_space(len(data)):
                 yield
             saved.add(data)
         saved.finish()
@@ -185,12 +185,12 @@ class Flash:
             self._drop_received()
             self._received = SnapshotFile(self.files, chunk.snapshot)
             self._received.begin(_RECEIVED)
-            self._room_bytes = 0
+            self._free_bytes = 0
         received = self._received
         if received is None:
             return  # there was no space; the node is about to learn that
         assert received.size_bytes == chunk.offset, "a chunk is out of order"
-        fits = self._has_room(len(chunk.data))
+        fits = self._has_space(len(chunk.data))
         if fits:
             received.add(chunk.data)
             fits = not chunk.last or received.fingerprint == chunk.fingerprint
@@ -231,7 +231,7 @@ class Flash:
         self._keep(received)
         stored.base = (snapshot.index, snapshot.term)
         stored.append(snapshot.index + 1, ())
-        self._tell_room(0)
+        self._report_space(0)
 
     def _keep(self, newest: SnapshotFile) -> None:
         """Keep this snapshot and the previous one, which may be on its way to a follower."""
@@ -245,12 +245,12 @@ class Flash:
             self._received = None
             self.files.remove(_RECEIVED)
 
-    def _has_room(self, size: int) -> bool:
+    def _has_space(self, size: int) -> bool:
         """Whether there is space for so much more of a snapshot, beside what the log may need."""
-        if size > self._room_bytes:
-            self._room_bytes = self.files.free_bytes - 3 * self._capacity_bytes - _MARGIN_BYTES
-        self._room_bytes -= size
-        return self._room_bytes >= 0
+        if size > self._free_bytes:
+            self._free_bytes = self.files.free_bytes - 3 * self._capacity_bytes - _MARGIN_BYTES
+        self._free_bytes -= size
+        return self._free_bytes >= 0
 
 
 def _reserve_bytes(capacity_bytes: int) -> int:
@@ -275,7 +275,7 @@ def fitting(capacity_bytes: int, is_witness: bool = False, members=()) -> "dict[
     """
     if capacity_bytes < _LEAST_BYTES:
         raise InvalidConfig("capacity_bytes", capacity_bytes, f"{_LEAST_BYTES} or more")
-    max_entry_bytes = min(capacity_bytes // 32, MOST_ENTRY_BYTES)
+    max_entry_bytes = min(capacity_bytes // 32, MAX_ENTRY_BYTES)
     if is_witness:
         return {
             "max_entry_bytes": max_entry_bytes,

@@ -35,7 +35,7 @@ import struct
 from raft import const
 from raft.errors import InvalidConfig
 
-from .codec import END, MOST_ROWS, Malformed, pack, unpack
+from .codec import END, MAX_ROWS, Malformed, pack, unpack
 from .parts import Arrival, Departure
 
 HELLO_MS = 250  # between two of them
@@ -53,7 +53,7 @@ _SIGNATURE_BYTES = const(16)
 _SMALLEST_BODY = const(64)
 _UNIT = const(64)  # of `room`
 _WINDOW = const(30)  # datagrams may overtake each other by less than this; a small integer on every board
-_MOST_FRAMES = const((1 << 30) - 1)  # in one session
+_MAX_FRAMES = const((1 << 30) - 1)  # in one session
 
 # Why a datagram is refused, or a message not sent.
 OTHER = "not for this link"
@@ -225,7 +225,7 @@ class Link:
         datagrams = []
         body = [signed]
         room = self._body_bytes - around
-        left = MOST_ROWS
+        left = MAX_ROWS
         for message in messages:
             if getattr(message, "candidate", 0) not in (0, self.incarnation):
                 continue  # a vote for another disk with the peer's id and key: here it could elect a second leader
@@ -234,7 +234,7 @@ class Link:
                     datagrams += self._send_body(body, now)
                     body = [signed]
                     room = self._body_bytes - around
-                    left = MOST_ROWS
+                    left = MAX_ROWS
                 body.append(rows)
                 room -= len(rows)
                 left -= count
@@ -258,7 +258,7 @@ class Link:
         """Return a datagram of this session."""
         self._sent += 1
         datagram = self._datagram(kind, self._number_of_peer, self._number, self._sent, body)
-        if self._sent == _MOST_FRAMES:
+        if self._sent == _MAX_FRAMES:
             self._begin(b"", 0)
         return datagram
 

@@ -22,7 +22,7 @@ from raft.errors import InvalidConfig, PortableError
 from raft.membership import Configuration
 
 from .board import Board
-from .flash import MOST_ENTRY_BYTES, Flash, fitting
+from .flash import MAX_ENTRY_BYTES, Flash, fitting
 from .map import Map
 
 TYPE_CHECKING = const(False)
@@ -56,20 +56,20 @@ def make_board(settings, transport, now_ms, machine=None) -> Board:
     configured = fitting(capacity_bytes, is_witness, list(peers) + [id])
     configured.update(settings.get("config", {}))
     config = Config(**configured)
-    if config.max_entry_bytes > MOST_ENTRY_BYTES:
-        raise InvalidConfig("max_entry_bytes", config.max_entry_bytes, f"at most {MOST_ENTRY_BYTES}")
-    founders = None
+    if config.max_entry_bytes > MAX_ENTRY_BYTES:
+        raise InvalidConfig("max_entry_bytes", config.max_entry_bytes, f"at most {MAX_ENTRY_BYTES}")
+    initial_members = None
     if not settings.get("join"):
         members = tuple(sorted([peer for peer in peers if not peers[peer].get("join")] + [id]))
         witnesses = [peer for peer in members if (peers[peer].get("witness") if peer != id else is_witness)]
-        founders = Configuration(members, witnesses=tuple(witnesses))
+        initial_members = Configuration(members, witnesses=tuple(witnesses))
 
     def make_storage(tell) -> Flash:
         return Flash(settings.get("files", "data"), capacity_bytes, tell, id, is_witness)
 
     if machine is None and not is_witness:
         machine = Map(settings.get("map_bytes", 4096))
-    return Board(id, founders, config, make_storage, transport, machine, now_ms, os.urandom)
+    return Board(id, initial_members, config, make_storage, transport, machine, now_ms, os.urandom)
 
 
 def make_transport(settings, now_ms) -> "DatagramTransport":

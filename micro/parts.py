@@ -12,13 +12,13 @@ from .codec import Malformed
 
 _REPEAT_MS = const(100)
 _TRIES = const(30)  # without an answer, until a body is given up
-_UNDER_WAY = const(8)  # parts that are sent before the first answer, so that no buffer on the way overflows
+_IN_FLIGHT = const(8)  # parts that are sent before the first answer, so that no buffer on the way overflows
 _WAITING = const(2)  # bodies, with the one under way
 
 _HEAD = const(">IHH")
 _HEAD_BYTES = const(8)
 _SMALLEST = const(32)  # no part but the last is smaller
-_MOST = const(4096)  # parts of a body, so that the answer fits into a datagram
+_MAXIMUM = const(4096)  # parts of a body, so that the answer fits into a datagram
 
 
 class Arrival:
@@ -46,7 +46,7 @@ class Arrival:
             raise Malformed  # an empty part
         number, index, count = struct.unpack_from(_HEAD, part, 0)
         if number > self._number:
-            if count > min(self._capacity_bytes // _SMALLEST + 1, _MOST):
+            if count > min(self._capacity_bytes // _SMALLEST + 1, _MAXIMUM):
                 raise Malformed  # too many parts
             self._number = number
             self._count = count
@@ -105,7 +105,7 @@ class Departure:
         self._number += 1
         self._count = (len(self._waiting[0]) + self._size_bytes - 1) // self._size_bytes
         self._got = self._tries = 0
-        self._sent = min(self._count, _UNDER_WAY)
+        self._sent = min(self._count, _IN_FLIGHT)
         self.repeat_at = now + _REPEAT_MS
         return [self._part(index) for index in range(self._sent)]
 
@@ -133,7 +133,7 @@ class Departure:
         if self._tries > _TRIES:
             return self._end(now)
         self.repeat_at = now + _REPEAT_MS
-        missing = [index for index in range(self._count) if not self._got >> index & 1][:_UNDER_WAY]
+        missing = [index for index in range(self._count) if not self._got >> index & 1][:_IN_FLIGHT]
         self._sent = max(self._sent, missing[-1] + 1)
         return [self._part(index) for index in missing]
 

@@ -2,7 +2,7 @@
 
 from . import const
 
-LONGEST_BACK_OFF = const(64)  # election timeouts
+MAX_BACK_OFF = const(64)  # election timeouts
 
 
 class BackOff:
@@ -22,11 +22,11 @@ class BackOff:
 
     def elected(self, now: int) -> None:
         """Wait before the first attempt of a new term as leader."""
-        if now - self.due_ms > LONGEST_BACK_OFF * self._timeout_ms:
+        if now - self.due_ms > MAX_BACK_OFF * self._timeout_ms:
             self._pause_ms = self._timeout_ms
         self.due_ms = now + self._pause_ms
 
     def attempted(self, now: int) -> None:
         """Wait longer after this attempt."""
-        self._pause_ms = min(2 * self._pause_ms, LONGEST_BACK_OFF * self._timeout_ms)
+        self._pause_ms = min(2 * self._pause_ms, MAX_BACK_OFF * self._timeout_ms)
         self.due_ms = now + self._pause_ms

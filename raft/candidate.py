@@ -39,7 +39,7 @@ class PreVote:
     @property
     def is_won(self) -> bool:
         """Whether a quorum has granted it."""
-        return tally(self.granted, self._node.configuration.halves) == WON
+        return tally(self.granted, self._node.configuration.voter_sets) == WON
 
 
 class PreCandidate(Role):
@@ -86,7 +86,7 @@ class PreCandidate(Role):
             self.node.become_candidate(now)
 
 
-PATIENCE_TIMEOUTS = 12
+GRACE_TIMEOUTS = 12
 """Election timeouts for which a candidate waits for voters that have not answered: twice what a slow disk may need."""
 
 
@@ -144,14 +144,14 @@ class Candidate(Role):
         if self._asked_ms is None:
             self.deadline = now + timeout_ms  # the disk is still writing this node's vote
             return
-        until = self._asked_ms + (self._patience_ms() if self._is_refused else PATIENCE_TIMEOUTS * timeout_ms)
+        until = self._asked_ms + (self._grace_ms() if self._is_refused else GRACE_TIMEOUTS * timeout_ms)
         if now >= until:
             node.campaign(now)
             return
         self._ask()
         self.deadline = min(until, now + timeout_ms // 2)
 
-    def _patience_ms(self) -> int:
+    def _grace_ms(self) -> int:
         """Return how long to wait for more votes after a refusal: voters may have to write them first."""
         return self._timeout_ms + 2 * self.node.eligibility.slowest_write_ms
 
@@ -162,11 +162,11 @@ class Candidate(Role):
             self._incarnations[message.sender] = message.incarnation
         elif self._asked_ms is not None:
             self._is_refused = True
-            self.deadline = max(now, self._asked_ms + self._patience_ms())
+            self.deadline = max(now, self._asked_ms + self._grace_ms())
         self._count(now)
 
     def _count(self, now: int) -> None:
-        outcome = tally(self.votes, self.node.configuration.halves)
+        outcome = tally(self.votes, self.node.configuration.voter_sets)
         if outcome == WON:
             self.node.become_leader(now, self._incarnations)
         elif outcome == LOST:

@@ -77,8 +77,8 @@ class NotLeader(ProposalRefused):
 
     def __init__(self, leader: "str | None", address: "str | None" = None) -> None:
         where = "" if address is None else f" at {address}"
-        way_out = f"propose to {leader}{where}" if leader is not None else "no leader is known: wait and try again"
-        super().__init__(f"this node is not the leader; {way_out}")
+        remedy = f"propose to {leader}{where}" if leader is not None else "no leader is known: wait and try again"
+        super().__init__(f"this node is not the leader; {remedy}")
         self.leader = leader
         self.address = address
 
@@ -381,14 +381,14 @@ class MachineDiffers(FatalError):
         own = f"this member runs {own_name or 'a machine without a name'}"
         versions = f"version {newest}" if oldest == newest else f"versions {oldest} to {newest}"
         if name != own_name and not (own_name and not name and version < oldest):
-            way_out = "start it with the machine that the others run, which --machine names"
+            remedy = "start it with the machine that the others run, which --machine names"
         elif newest < version:
-            way_out = "start it with the newer program"
+            remedy = "start it with the newer program"
         else:
-            way_out = f"start it with a program that still has version {version}, until it has taken a snapshot"
+            remedy = f"start it with a program that still has version {version}, until it has taken a snapshot"
         super().__init__(
             f"the cluster runs version {version} of {name or 'a machine without a name'}, and {own}, {versions}; "
-            f"{way_out}"
+            f"{remedy}"
         )
         self.name = name
         self.version = version

@@ -42,15 +42,15 @@ class Follower(Role):
 
     def hears_leader(self, now: int) -> bool:
         """Whether the leader was heard within an election timeout; then this node helps nobody to depose it."""
-        patience_ms = self.node.config.election_timeout_ms + self._quiet_ms
-        return self.heard_ms is not None and now - self.heard_ms < patience_ms
+        grace_ms = self.node.config.election_timeout_ms + self._quiet_ms
+        return self.heard_ms is not None and now - self.heard_ms < grace_ms
 
     def restart_timer(self, now: int) -> None:
         """Restart the election timer. A non-voter uses it to ask, after a while, whether it was removed."""
         node = self.node
         self.timer_start_ms = now
         self._campaigns = node.eligibility.may_campaign
-        wait_ms = self.timeout_ms if self._campaigns else node.identity.removal.patience_ms(self.leader)
+        wait_ms = self.timeout_ms if self._campaigns else node.identity.removal.grace_ms(self.leader)
         self.deadline = None if wait_ms is None else now + wait_ms + self._quiet_ms
 
     def on_configuration(self, now: int) -> None:
@@ -143,7 +143,7 @@ class Follower(Role):
             self._round = message.round
             node.reads.heard_commit(message, now)
         if node.snapshots.restoring is not None:
-            node.snapshots.tell_restoring(message.sender, node.snapshots.restoring)
+            node.snapshots.report_restoring(message.sender, node.snapshots.restoring)
         promise_ms = node.eligibility.promise(now)
         echo = HeartbeatEcho(
             node.id, node.term, message.round, node.log.appliable_index, promise_ms, node.config.feature_level

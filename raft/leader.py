@@ -143,7 +143,7 @@ class Leader(Role):
         if member == self.node.id:
             return True
         progress = self.progress[member]
-        return progress.echoed_round > 0 and now - progress.heard_ms <= self.patience_ms
+        return progress.echoed_round > 0 and now - progress.heard_ms <= self.grace_ms
 
     def follower_statuses(self) -> "tuple[FollowerStatus, ...]":
         """Return the status of every other member, in order of id."""
@@ -155,17 +155,17 @@ class Leader(Role):
 
     def hears_leader(self, now: int) -> bool:
         """Whether a quorum hears this leader, or has had no chance to since a pause; then it refuses pre-votes."""
-        return now - max(self.quorum_heard_ms(now), self._woke_ms) < self.patience_ms
+        return now - max(self.quorum_heard_ms(now), self._woke_ms) < self.grace_ms
 
     @property
-    def patience_ms(self) -> int:
+    def grace_ms(self) -> int:
         """How long a quorum may be silent: an election timeout, or two pauses of a quiescent leader (contract L4)."""
         return self.node.config.election_timeout_ms + 2 * self._pause_ms
 
     def on_deadline(self, now: int) -> None:
         """Send heartbeats; step down without a quorum (thesis 6.2), or if this disk is stalled and another's is not."""
         node = self.node
-        if now - max(self.quorum_heard_ms(now), self._woke_ms) > self.patience_ms:
+        if now - max(self.quorum_heard_ms(now), self._woke_ms) > self.grace_ms:
             # Others may have elected a leader that this node cannot see; clients must not wait here (contract E5).
             node.become_follower(node.term, None, now, "no quorum is heard")
         elif node.eligibility.disk_is_stalled(now) and self.transfers.has_quicker(now):
@@ -236,13 +236,13 @@ class Leader(Role):
     def _reached(self, own: int, others: "dict[str, int]") -> int:
         """Return the highest value that a quorum has reached, given this node's value and those of its followers."""
         others[self.node.id] = own
-        return reached(others, self.node.configuration.halves)
+        return reached(others, self.node.configuration.voter_sets)
 
     def _report_health(self, now: int) -> None:
         for follower in self._followers:
             progress = self.progress[follower]
             progress.note_if_current(self.sendable_to(follower), now)
-            stuck = progress.is_stuck(now, self.patience_ms)
+            stuck = progress.is_stuck(now, self.grace_ms)
             if stuck and follower not in self._stuck:
                 self._stuck.append(follower)
                 self.node.tracer.follower_health(follower, True)

@@ -6,7 +6,7 @@ although they hear a leader or have made a lease promise. If the target has not 
 the leader resumes.
 """
 
-from .back_off import LONGEST_BACK_OFF as LONGEST_BACK_OFF
+from .back_off import MAX_BACK_OFF as MAX_BACK_OFF
 from .back_off import BackOff as BackOff
 from .entries import NOOP
 from .errors import TransferFailed, TransferRefused

@@ -12,7 +12,7 @@ MAX_MEMBERS = 64
 MAX_ID_LENGTH = 64
 MAX_ADDRESS_LENGTH = 255
 _MAX_PRIORITY = const(1000)
-LARGEST_INCARNATION = (1 << 64) - 1
+MAX_INCARNATION = (1 << 64) - 1
 _LEVEL = const("level ")  # precedes the feature level in an encoded configuration; the base level is left out
 
 
@@ -39,14 +39,14 @@ class Configuration:
 
     Attributes:
         members: all ids, sorted.
-        halves: the sets of voters that must each reach a majority: one, or the two halves of a joint configuration.
+        voter_sets: the sets of voters that must each reach a majority: one, or the two halves of a joint configuration.
     """
 
     __slots__ = (
         "addresses",
         "cluster",
         "feature_level",
-        "halves",
+        "voter_sets",
         "incarnations",
         "learners",
         "members",
@@ -79,7 +79,7 @@ class Configuration:
         self.members = united(self.voters + self.outgoing, self.learners)
         if len(self.members) > MAX_MEMBERS:
             raise InvalidConfig("members", len(self.members), f"at most {MAX_MEMBERS}")
-        self.halves = (self.voters, self.outgoing) if self.outgoing else (self.voters,)
+        self.voter_sets = (self.voters, self.outgoing) if self.outgoing else (self.voters,)
         self.witnesses = _checked("witnesses", witnesses)
         self.addresses = _of_members(
             "addresses", addresses, self.members, _is_address, "a string of up to 255 characters"
@@ -93,7 +93,7 @@ class Configuration:
         for witness in self.witnesses:
             if witness not in self.members:
                 raise InvalidConfig("witnesses", witness, "a member")
-        for half in self.halves:
+        for half in self.voter_sets:
             witnesses_in_it = [voter for voter in half if voter in self.witnesses]
             if 2 * len(witnesses_in_it) > len(half):
                 raise InvalidConfig("witnesses", tuple(witnesses_in_it), "at most half of the voters")
@@ -124,7 +124,7 @@ class Configuration:
         """Return the empty configuration of a member that waits to be added to a cluster."""
         nobody = cls(("nobody",))  # the constructor insists on a voter; nobody else has seen this object yet
         nobody.voters = nobody.members = ()
-        nobody.halves = ((),)
+        nobody.voter_sets = ((),)
         return nobody
 
     @property
@@ -431,7 +431,7 @@ def _is_text(value: str) -> bool:
 
 
 def _is_incarnation(value: object) -> bool:
-    return type(value) is int and 1 <= value <= LARGEST_INCARNATION
+    return type(value) is int and 1 <= value <= MAX_INCARNATION
 
 
 def _is_priority(value: object) -> bool:

@@ -21,8 +21,8 @@ from . import errors
 from .entries import CONFIGURATION, KINDS, Entry
 from .errors import MalformedConfiguration
 from .features import BASE_LEVEL, is_level
-from .membership import LARGEST_INCARNATION, MAX_ID_LENGTH, Configuration
-from .snapshot import LARGEST_FINGERPRINT, Snapshot
+from .membership import MAX_ID_LENGTH, MAX_INCARNATION, Configuration
+from .snapshot import MAX_FINGERPRINT, Snapshot
 
 LIMIT = (1 << 62) - 1
 
@@ -71,9 +71,9 @@ class Message:
 
     def _identity_problem(self) -> "str | None":
         incarnation, cluster = self.incarnation, self.cluster
-        if type(incarnation) is not int or not 0 <= incarnation <= LARGEST_INCARNATION:
+        if type(incarnation) is not int or not 0 <= incarnation <= MAX_INCARNATION:
             return "incarnation must fit in 64 bits"
-        if type(cluster) is not int or not 0 <= cluster <= LARGEST_INCARNATION:
+        if type(cluster) is not int or not 0 <= cluster <= MAX_INCARNATION:
             return "cluster must fit in 64 bits"
         return None
 
@@ -254,7 +254,7 @@ class WrongIncarnation(Message):
         self.bound = bound
 
     def _body_problem(self) -> "str | None":
-        if type(self.bound) is not int or not 1 <= self.bound <= LARGEST_INCARNATION:
+        if type(self.bound) is not int or not 1 <= self.bound <= MAX_INCARNATION:
             return "bound must be an incarnation"
         return None
 
@@ -281,7 +281,7 @@ class NotMember(Message):
         self.bound = bound
 
     def _body_problem(self) -> "str | None":
-        if type(self.bound) is not int or not 0 <= self.bound <= LARGEST_INCARNATION:
+        if type(self.bound) is not int or not 0 <= self.bound <= MAX_INCARNATION:
             return "bound must be an incarnation"
         return log_position_problem(self.commit_index, self.commit_term)
 
@@ -461,7 +461,7 @@ class SnapshotChunk(Message):
             return "the snapshot's index and term must be possible in a log of this term"
         if not is_number(snapshot.stamp_ms):
             return "the snapshot's timestamp must be a number"
-        if type(self.fingerprint) is not int or not 0 <= self.fingerprint <= LARGEST_FINGERPRINT:
+        if type(self.fingerprint) is not int or not 0 <= self.fingerprint <= MAX_FINGERPRINT:
             return "fingerprint must fit in 64 bits"
         if not is_number(self.offset) or type(self.data) is not bytes or type(self.last) is not bool:
             return "offset must be a number, data bytes and last a boolean"

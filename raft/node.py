@@ -464,7 +464,7 @@ class Node:
         self.role.left()
         self.role = role
         self.leading = leading
-        self.reads.ask_anew()
+        self.reads.ask_again()
         self.tracer.role_changed()
 
     @property

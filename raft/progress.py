@@ -63,8 +63,8 @@ class Progress:
         "_flying_bytes",
         "_latency_ms",
         "_echoes_since",
-        "_most_bytes",
-        "_most_restored",
+        "_max_bytes",
+        "_max_restored",
         "_probe_is_repeat",
         "_probe_repeats",
         "_probe_sent_ms",
@@ -111,9 +111,9 @@ class Progress:
         self.snapshot_offset = 0
         self.restoring: "tuple[int, int] | None" = None
         self.restored_ms = now
-        self._most_restored = (0, 0)  # (snapshot index, bytes): the most that the state machine has ever taken
+        self._max_restored = (0, 0)  # (snapshot index, bytes): the most that the state machine has ever taken
         self._echoes_since = 0  # echoes since the follower last reported on its state machine
-        self._most_bytes = 0  # the most bytes of the current snapshot that have ever arrived
+        self._max_bytes = 0  # the most bytes of the current snapshot that have ever arrived
         self._probe_sent_ms: "int | None" = None  # when the one outstanding probe, or chunk, was last sent
         self._probe_is_repeat = False  # whether it was sent before, so that its reply shows no latency
         self._probe_repeats = 0  # repetitions since a latency could last be measured
@@ -173,7 +173,7 @@ class Progress:
         probed = self.state == PROBE and match_index >= self.match_index
         installed = self.snapshot is not None and match_index >= self.snapshot.index
         if probed or installed:
-            if self.snapshot is not None and self._most_restored[0] < self.snapshot.index:
+            if self.snapshot is not None and self._max_restored[0] < self.snapshot.index:
                 # Its state machine may need to be restored, and the first report about that is still on its way.
                 self.restoring = PRESUMED
                 self.restored_ms = now
@@ -187,7 +187,7 @@ class Progress:
         """Send a snapshot instead of entries, from its beginning."""
         self.state = SNAPSHOT
         self.snapshot = snapshot
-        self.snapshot_offset = self._most_bytes = 0
+        self.snapshot_offset = self._max_bytes = 0
         self._begin_probing()
         self._flights = []
         self._flying_bytes = 0
@@ -205,9 +205,9 @@ class Progress:
             if offset >= size_bytes:
                 self._restore_reported(index, size_bytes, offset, now)
             return
-        if size_bytes > self._most_bytes:
+        if size_bytes > self._max_bytes:
             # Chunks that are resent again and again, because the disk has no space, are not progress.
-            self._most_bytes = size_bytes
+            self._max_bytes = size_bytes
             self.advanced_ms = now
         self.snapshot_offset = size_bytes
         self._probe_is_answered(now)
@@ -219,9 +219,9 @@ class Progress:
         """
         self.restoring = (taken_bytes, size_bytes) if taken_bytes < size_bytes else None
         self._echoes_since = 0
-        if (index, taken_bytes) > self._most_restored:
+        if (index, taken_bytes) > self._max_restored:
             # A state machine that starts over again and again, because it crashes halfway, makes no progress.
-            self._most_restored = (index, taken_bytes)
+            self._max_restored = (index, taken_bytes)
             self.restored_ms = now
 
     def rejected(self, prev_index: int, next_index: int, now: int) -> None:
@@ -298,24 +298,24 @@ class Progress:
         if round > self.sent_commit_round:
             self.sent_commit = min(self.sent_commit, commit)
 
-    def retry_lost(self, now: int, least_ms: int, most_ms: int) -> None:
+    def retry_lost(self, now: int, least_ms: int, max_ms: int) -> None:
         """Resend what has been unanswered for too long: a lost probe or chunk, or an append by probing again.
 
         Args:
             now: milliseconds.
             least_ms: lower bound of the retry timeout. The timeout is twice the recent latency, because a follower with
                 a slow disk replies late although nothing was lost.
-            most_ms: upper bound of the retry timeout.
+            max_ms: upper bound of the retry timeout.
         """
-        patience_ms = max(least_ms, min(2 * self._latency_ms, most_ms))
+        grace_ms = max(least_ms, min(2 * self._latency_ms, max_ms))
         if self.state != REPLICATE:
             # Each repetition doubles the timeout, until a reply shows the latency again.
-            patience_ms = max(least_ms, min(patience_ms << min(self._probe_repeats, 8), most_ms))
-            if self._probe_sent_ms is not None and now - self._probe_sent_ms >= patience_ms:
+            grace_ms = max(least_ms, min(grace_ms << min(self._probe_repeats, 8), max_ms))
+            if self._probe_sent_ms is not None and now - self._probe_sent_ms >= grace_ms:
                 self._probe_sent_ms = None
                 self._probe_is_repeat = True
                 self._probe_repeats += 1
-        elif self._flights and now - self._flights[0][2] >= patience_ms:
+        elif self._flights and now - self._flights[0][2] >= grace_ms:
             self._probe_again()
 
     def _probe_is_answered(self, now: int) -> None:
@@ -338,9 +338,9 @@ class Progress:
         if self.match_index >= last_index:
             self.advanced_ms = now
 
-    def is_stuck(self, now: int, patience_ms: int) -> bool:
-        """Whether the follower lacks entries and has received none for `patience_ms` (contract R8)."""
-        return now - self.advanced_ms >= patience_ms
+    def is_stuck(self, now: int, grace_ms: int) -> bool:
+        """Whether the follower lacks entries and has received none for `grace_ms` (contract R8)."""
+        return now - self.advanced_ms >= grace_ms
 
     def _replicate(self) -> None:
         self.state = REPLICATE

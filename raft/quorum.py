@@ -1,6 +1,6 @@
-"""Majorities and quorums. Pure functions over `halves`, so that a joint configuration is not a special case.
+"""Majorities and quorums. Pure functions over `voter_sets`, so that a joint configuration is not a special case.
 
-`halves` is a tuple of one or two tuples of voter ids: the current voters and, while the configuration is joint, the
+`voter_sets` is a tuple of one or two tuples of voter ids: the current voters and, while the configuration is joint, the
 outgoing voters. A decision needs a majority of *each* half (thesis section 4.3).
 """
 
@@ -14,7 +14,7 @@ def majority(size: int) -> int:
     return size // 2 + 1
 
 
-def reached(values: "dict[str, int]", halves: "tuple[tuple[str, ...], ...]") -> int:
+def reached(values: "dict[str, int]", voter_sets: "tuple[tuple[str, ...], ...]") -> int:
     """Return the largest value that a majority of each half has reached.
 
     For match indexes this is the index that may be committed (paper section 5.3); for times it is the latest moment at
@@ -22,25 +22,25 @@ def reached(values: "dict[str, int]", halves: "tuple[tuple[str, ...], ...]") -> 
 
     Args:
         values: a dict from every voter id to its integer.
-        halves: see the module's docstring.
+        voter_sets: see the module's docstring.
     """
     lowest = []
-    for half in halves:
+    for half in voter_sets:
         ranked = sorted([values[voter] for voter in half])
         lowest.append(ranked[len(ranked) - majority(len(ranked))])
     return min(lowest)
 
 
-def tally(votes: "dict[str, bool]", halves: "tuple[tuple[str, ...], ...]") -> int:
+def tally(votes: "dict[str, bool]", voter_sets: "tuple[tuple[str, ...], ...]") -> int:
     """Return `WON`, `LOST` or `PENDING` for an election.
 
     Args:
         votes: a dict from id to True (granted) or False (refused), without voters that have not answered; ids of
             non-voters do not count.
-        halves: see the module's docstring.
+        voter_sets: see the module's docstring.
     """
     outcome = WON
-    for half in halves:
+    for half in voter_sets:
         granted = 0
         refused = 0
         for voter in half:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from .messages import Heartbeat
     from .node import Node
 
-PATIENCE_TIMEOUTS = 4  # election timeouts after which a read fails: time for an election and another round
+GRACE_TIMEOUTS = 4  # election timeouts after which a read fails: time for an election and another round
 
 UNCONFIRMED = "no leader confirmed it in time"
 BEHIND = const("this node did not apply the entries committed before the read in time")
@@ -104,7 +104,7 @@ class Reads:
         pending = len(self._fresh) + len(self._asked) + len(self._leased) + len(self._confirmed)
         if pending >= config.max_pending_reads:
             raise TooManyReads(pending, config.max_pending_reads)
-        read = Read(self._node.draw_ticket(), by_lease, now + PATIENCE_TIMEOUTS * config.election_timeout_ms)
+        read = Read(self._node.draw_ticket(), by_lease, now + GRACE_TIMEOUTS * config.election_timeout_ms)
         leader = self._node.leading
         if by_lease and leader is not None and leader.lease_holds(now):
             read.index = self._node.log.commit_index
@@ -147,7 +147,7 @@ class Reads:
                 self._node.answer(read.ticket, ReadFailed(reason), None)
         return [read for read in reads if read.deadline > now]
 
-    def ask_anew(self) -> None:
+    def ask_again(self) -> None:
         """Ask again, because leadership may have changed before the reads were confirmed."""
         for read in self._leased:
             read.index = None
@@ -250,7 +250,7 @@ class Reads:
             return
         leader = self._node.leading
         if leader is None or not leader.lease_holds(now):
-            self.ask_anew()
+            self.ask_again()
         for read in self._leased:
             if _is_due(read, applied):
                 self.served_by_lease += 1
@@ -272,7 +272,7 @@ def freshness_index(leader: "Leader") -> int:
     """
     log = leader.node.log
     now = leader.node.now
-    if now - leader.quorum_heard_ms(now) >= leader.patience_ms:
+    if now - leader.quorum_heard_ms(now) >= leader.grace_ms:
         return log.last_index + 1
     return log.commit_index if leader.has_committed else leader.first_index
 

@@ -218,12 +218,12 @@ class Reconfiguration:
             if 0 < told < level:
                 self._fail(errors.MemberTooOld(one.member, level, told))
                 return
-            patience_ms = _STUCK_TIMEOUTS * timeout_ms
+            grace_ms = _STUCK_TIMEOUTS * timeout_ms
             if progress.restoring is not None:
                 # Its log may be complete, but it could not lead yet: start the round again once it is restored.
                 one.goal = leader.sendable_to(one.member)
                 one.began_ms = now
-                if now - max(progress.restored_ms, one.asked_ms) >= patience_ms:
+                if now - max(progress.restored_ms, one.asked_ms) >= grace_ms:
                     self._fail(errors.NotCaughtUp(one.member, progress.match_index, leader.node.log.last_index))
                     return
                 continue
@@ -236,7 +236,7 @@ class Reconfiguration:
                 one.goal = leader.sendable_to(one.member)
                 one.began_ms = now
             since_ms = max(one.asked_ms, progress.restored_ms)
-            is_stuck = now - since_ms >= patience_ms and progress.is_stuck(now, patience_ms)
+            is_stuck = now - since_ms >= grace_ms and progress.is_stuck(now, grace_ms)
             if one.rounds >= _MAX_ROUNDS or is_stuck:
                 self._fail(errors.NotCaughtUp(one.member, progress.match_index, leader.node.log.last_index))
                 return

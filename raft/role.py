@@ -124,8 +124,8 @@ class Role:
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
         """For a pre-candidate, and for a node that asks whether a cluster exists already (contract M12)."""
-        if self.node.eligibility.founder is not None:
-            self.node.eligibility.founder.answered(message)
+        if self.node.eligibility.bootstrapper is not None:
+            self.node.eligibility.bootstrapper.answered(message)
 
     def on_vote_reply(self, message: "VoteReply", now: int) -> None:
         """For a candidate."""
@@ -167,17 +167,17 @@ class Role:
         """Report to observers that others refuse this node's incarnation (contract M6)."""
         if message.bound != self.node.identity.incarnation:
             self.node.tracer.refused(message.sender, message.bound)
-            if self.node.eligibility.founder is not None:
-                self.node.eligibility.founder.refused(message, now)
+            if self.node.eligibility.bootstrapper is not None:
+                self.node.eligibility.bootstrapper.refused(message, now)
 
     def on_not_member(self, message: "NotMember", now: int) -> None:
         """Stop campaigning and listen: this node was removed (contract M13), perhaps after it lost its disk (M12)."""
         node = self.node
         if message.bound and message.bound == node.identity.incarnation:
             node.drop("wrong incarnation", message.sender)  # the answer is for another storage that had this id
-        elif node.eligibility.founder is not None:
+        elif node.eligibility.bootstrapper is not None:
             node.tracer.refused(message.sender, message.bound)
-            node.eligibility.founder.refused(message, now)
+            node.eligibility.bootstrapper.refused(message, now)
         else:
             node.identity.removal.told(message, now)
 

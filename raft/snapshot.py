@@ -4,7 +4,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .membership import Configuration
 
-LARGEST_FINGERPRINT = (1 << 64) - 1
+MAX_FINGERPRINT = (1 << 64) - 1
 
 
 class Snapshot:

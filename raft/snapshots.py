@@ -93,10 +93,10 @@ class Snapshots:
         node = self._node
         if node.leading is None:
             return False
-        patience_ms = node.config.election_timeout_ms
+        grace_ms = node.config.election_timeout_ms
         progress = node.leading.progress
         return any(
-            progress[follower].snapshot is not None and node.now - progress[follower].advanced_ms < patience_ms
+            progress[follower].snapshot is not None and node.now - progress[follower].advanced_ms < grace_ms
             for follower in sorted(progress)
         )
 
@@ -216,22 +216,22 @@ class Snapshots:
         self._node.log.is_held = True
         self._node.tracer.restore_progress(restoring, restoring.size_bytes)
         if self._node.role.leader is not None:
-            self.tell_restoring(self._node.role.leader, restoring)  # before it learns that the log is complete
+            self.report_restoring(self._node.role.leader, restoring)  # before it learns that the log is complete
         if self.installing is not None:
-            self._begin_log_anew(restoring.snapshot)
+            self._reset_log(restoring.snapshot)
 
-    def tell_restoring(self, leader: str, restoring: "Restoring") -> None:
+    def report_restoring(self, leader: str, restoring: "Restoring") -> None:
         """Report to the leader how far the state machine is restored."""
-        self._tell_machine(leader, restoring.snapshot, restoring.taken_bytes, restoring.size_bytes)
+        self._notify_machine(leader, restoring.snapshot, restoring.taken_bytes, restoring.size_bytes)
 
-    def _tell_machine(self, leader: str, snapshot: Snapshot, taken_bytes: int, size_bytes: int) -> None:
+    def _notify_machine(self, leader: str, snapshot: Snapshot, taken_bytes: int, size_bytes: int) -> None:
         node = self._node
         node.outbox.send_in_term(leader, SnapshotReceived(node.id, node.term, snapshot.index, size_bytes, taken_bytes))
 
     def restored(self, snapshot: Snapshot) -> None:
         """Record that the state machine has been restored from a snapshot: the installed one, if there is one."""
         if self.installing is not None:
-            self._begin_log_anew(snapshot)
+            self._reset_log(snapshot)
         restoring, self.restoring = self.restoring, None
         if restoring is None:
             return
@@ -240,9 +240,9 @@ class Snapshots:
         node.tracer.restore_progress(restoring, restoring.taken_bytes)
         node.reads.applied(node.log.applied_index)
         if node.role.leader is not None:
-            self._tell_machine(node.role.leader, snapshot, restoring.taken_bytes, restoring.taken_bytes)
+            self._notify_machine(node.role.leader, snapshot, restoring.taken_bytes, restoring.taken_bytes)
 
-    def _begin_log_anew(self, snapshot: Snapshot) -> None:
+    def _reset_log(self, snapshot: Snapshot) -> None:
         """Replace the log by the installed snapshot."""
         self.installing = None
         self._install_write = 0

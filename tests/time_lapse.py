@@ -17,7 +17,7 @@ from threading import get_ident
 
 import gevent
 
-PATIENCE_S = 10.0  # how long a thread of this process may work before time goes on without it
+TIMEOUT_S = 10.0  # how long a thread of this process may work before time goes on without it
 LATE_S = 0.0001  # a timer never rings early, and hardly ever at its very moment
 QUICKNESS = 4  # how much quicker than this machine the one is that is imagined, so that a slow one does too
 
@@ -134,27 +134,27 @@ class Lapse:
         if delay <= 0 or self._loop._callbacks:
             self._hurry.start(int)
         elif self._loop.works_apart():
-            self._wait(PATIENCE_S, delay)
+            self._wait(TIMEOUT_S, delay)
         elif self._loop.waits_for_others():
             self._wait(delay, delay)
         else:
             self._skipped += delay + LATE_S
             self._hurry.start(int)
 
-    def _wait(self, most_s, delay):
+    def _wait(self, max_s, delay):
         """Lets the loop wait for events, but no longer than so many seconds; then the delay is over."""
-        self._outside = _real_monotonic(), most_s, delay
-        self._alarm = _Loop.timer(self._loop, most_s)
+        self._outside = _real_monotonic(), max_s, delay
+        self._alarm = _Loop.timer(self._loop, max_s)
         self._alarm.start(int, update=True)
 
     def _after_waiting(self):
         if self._outside is not None:
-            since, most_s, delay = self._outside
+            since, max_s, delay = self._outside
             self._outside = None
             waited_s = _real_monotonic() - since
-            if waited_s >= most_s:
+            if waited_s >= max_s:
                 self._skipped += delay
-            elif most_s == delay:
+            elif max_s == delay:
                 self._skipped += waited_s
 
     def _ring_due(self):

@@ -7,7 +7,7 @@ member may diverge silently: each must either reach the leader's state or stop w
 from __future__ import annotations
 
 from raft.errors import CommittedEntryConflict
-from transport_sim.checks.quorums import halves_of, is_quorum
+from transport_sim.checks.quorums import is_quorum, voter_sets_of
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 
@@ -79,7 +79,7 @@ class Aftermath:
         configuration = host.node.configuration
         voters = [other.id for other in self._members(host) if other.disk.end <= host.disk.end]
         may_campaign = host.node.eligibility.may_campaign
-        return may_campaign and is_quorum(voters, halves_of(configuration))
+        return may_campaign and is_quorum(voters, voter_sets_of(configuration))
 
     def _members(self, host: Host) -> list[Host]:
         """Return the running hosts in `host`'s configuration."""

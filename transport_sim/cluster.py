@@ -35,7 +35,7 @@ from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, REAL, Host, World
 from transport_sim.world.loop import SimLoop
-from transport_sim.world.network import Network, Weather
+from transport_sim.world.network import Network, NetworkConditions
 from transport_sim.world.places import Places
 from transport_sim.world.programs import Programs
 from transport_sim.world.rng import RandomSource
@@ -53,7 +53,7 @@ class Setting:
         config: the `Config` of every node.
         limits: limits of client sessions, until the log sets others.
         wanted_limits: limits that some hosts set when they lead; hosts that are not listed keep `limits`.
-        weather: quality of the network.
+        network_conditions: quality of the network.
         disk_speed: speed of every disk.
         policy: when the disks sync entries.
         storage: the storage on every disk, one of `STORAGES`.
@@ -71,7 +71,7 @@ class Setting:
     witnesses: Collection[str]
     config: Config
     limits: SessionLimits
-    weather: Weather
+    network_conditions: NetworkConditions
     disk_speed: DiskSpeed
     policy: SyncPolicy = ALWAYS
     storage: str = MODEL
@@ -150,7 +150,7 @@ class Cluster:
             heritage,
             config.heartbeat_interval_ms,
         )
-        self.network = Network(self.scheduler, rng, setting.weather, self._deliver)
+        self.network = Network(self.scheduler, rng, setting.network_conditions, self._deliver)
         self.situations = Situations()
         self.hosts: list[Host] = []
         self.levels = Levels(self.hosts)

@@ -32,7 +32,7 @@ from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, SnapshotError
 from transport_sim.world.membership import Membership
-from transport_sim.world.network import Weather
+from transport_sim.world.network import NetworkConditions
 from transport_sim.world.programs import LATEST
 
 from .cluster import Cluster, Setting
@@ -46,8 +46,8 @@ if TYPE_CHECKING:
     from transport_sim.world.host import Host
     from transport_sim.world.rng import RandomSource
 
-FOUNDED, RECOVERED, RESTORED = "founded", "recovered", "restored"
-SHARES = {FOUNDED: 0.05, RECOVERED: 0.05, RESTORED: 0.05}
+BOOTSTRAPPED, RECOVERED, RESTORED = "founded", "recovered", "restored"
+SHARES = {BOOTSTRAPPED: 0.05, RECOVERED: 0.05, RESTORED: 0.05}
 """Share of the runs with a second cluster, by its origin."""
 
 MEMBERS = 3
@@ -57,7 +57,7 @@ RESTART_US = 1_500_000  # typical time between two crashes of its leader, which 
 OWN = (b"beside-", b"old-", b"fresh-")  # prefixes of the commands of its own clients
 AGAIN_US = 300_000  # retry interval
 
-LARGEST_ID = (1 << 53) - 1
+MAX_ID = (1 << 53) - 1
 
 SKIPPED = 1_000
 """Indexes and numbers that a restored cluster skips here. Few, because the checker keeps a list of all indexes."""
@@ -95,7 +95,7 @@ class Neighbour:
         self._scheduler = first.scheduler
         self._stopped = False
         self._oldest_backup: bytes | None = None
-        if origin == FOUNDED:
+        if origin == BOOTSTRAPPED:
             self._stand_beside(Cluster(rng, calm(first, self._ids), first.scheduler))
 
     def _stand_beside(self, second: Cluster) -> None:
@@ -123,7 +123,7 @@ class Neighbour:
         if self.cluster is None:
             return
         self._client.stop()
-        if self._origin == FOUNDED:
+        if self._origin == BOOTSTRAPPED:
             for host in self.cluster.hosts:
                 host.crash()
 
@@ -219,7 +219,7 @@ class Neighbour:
 
     def check(self) -> None:
         """Check that a derived cluster recovers, and holds exactly the data that it was created from (M9)."""
-        if self.cluster is None or self._origin == FOUNDED:
+        if self.cluster is None or self._origin == BOOTSTRAPPED:
             return
         recovery = Recovery(self.cluster)
         recovery.elect()
@@ -266,7 +266,7 @@ def calm(first: Cluster, ids: Sequence[str]) -> Setting:
         ids=ids,
         configuration=Configuration(tuple(ids)),
         witnesses=(),
-        weather=Weather(),
+        network_conditions=NetworkConditions(),
         disk_speed=DiskSpeed(),
         policy=ALWAYS,
         storage=MODEL,
@@ -311,7 +311,7 @@ def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
     The copy keeps the disk's incarnation or gets a new one, at random (contract M6).
     """
     disk = survivor.disk
-    incarnation = disk.incarnation if rng.happens(0.5) else rng.between(1, LARGEST_ID)
+    incarnation = disk.incarnation if rng.happens(0.5) else rng.between(1, MAX_ID)
     snapshots = list(disk.snapshots)
     held = Restored(
         disk.term,
@@ -328,7 +328,7 @@ def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
         survivor.id,
         Configuration.first(survivor.id, None if survivor.joins else setting.configuration),
         held,
-        rng.between(1, LARGEST_ID),
+        rng.between(1, MAX_ID),
         LATEST,
     )
     entries, _ = first.checker.on_disk(survivor)
@@ -349,8 +349,8 @@ def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
 
 def restored(first: Cluster, rng: RandomSource, backup: Snapshot, content: bytes, ids: Sequence[str]) -> Cluster:
     """Return a cluster of `ids` that all start from a backup of `first`, as after `quorate restore`."""
-    incarnations = {id: rng.between(1, LARGEST_ID) for id in ids}
-    id = rng.between(1, LARGEST_ID)
+    incarnations = {id: rng.between(1, MAX_ID) for id in ids}
+    id = rng.between(1, MAX_ID)
     snapshot = found_new_cluster_with_a_backup(backup, incarnations, {}, id, LATEST, SKIPPED)
     level = first.checker.memberships.at(backup.index).feature_level
     heritage = Heritage(

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterable
 from math import ceil, log
 from typing import Protocol
 
-from raft.members.machine_versions import LONGEST_PAUSE, MACHINE_LEVEL
-from transport_sim.checks.quorums import halves_of, is_quorum
+from raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
+from transport_sim.checks.quorums import is_quorum, voter_sets_of
 from transport_sim.workloads.proposer import Client
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
@@ -18,7 +18,7 @@ from .cluster import Cluster
 HEALING_TIMEOUTS = 20
 """Election timeouts after healing within which a cluster must have a leader (contract E4)."""
 
-LONGEST_RECOVERY_S = 600
+MAX_RECOVERY_S = 600
 """Limit for the recovery of a healed cluster in virtual time, even if it makes progress all the time."""
 
 ANSWER_TIMEOUTS = 150
@@ -92,7 +92,7 @@ class Recovery:
             self._machine_has_risen,
             "the version of the state machine does not rise",
             "M15",
-            standstill_timeouts=(1 + self._tries(messages)) * LONGEST_PAUSE,
+            standstill_timeouts=(1 + self._tries(messages)) * MAX_PAUSE,
         )
 
     def _level_has_risen(self) -> bool:
@@ -118,7 +118,7 @@ class Recovery:
         """
         cluster = self._cluster
         scheduler, audit = cluster.scheduler, cluster.audit
-        latest_us = scheduler.now_us + LONGEST_RECOVERY_S * 1_000_000
+        latest_us = scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         reached: list[tuple[int, int, int]] = []
         while not scheduler.run_until(scheduler.now_us + ANSWER_TIMEOUTS * self._timeout_us, audit.owes_nothing):
             before, reached = reached, [_reached(host) for host in cluster.hosts]
@@ -141,7 +141,7 @@ class Recovery:
         After half of the time, no more messages are lost: otherwise leaders might lose their quorum so often that a
         snapshot of many small chunks never completes.
         """
-        self._cluster.scheduler.after(LONGEST_RECOVERY_S * 1_000_000 // 2, self._lose_nothing)
+        self._cluster.scheduler.after(MAX_RECOVERY_S * 1_000_000 // 2, self._lose_nothing)
         self._reunite_moved_members()
         self.run_while_alive(self._converged, "the logs differ")
         self.settled = self._members()  # before a pending membership change adds others
@@ -153,13 +153,13 @@ class Recovery:
         if places is None or scheduler.run_until(scheduler.now_us + 3 * self._timeout_us, self._converged):
             return
         lost = [cluster.host(id) for id in sorted({id for id, _ in places.lost_links()})]
-        places.tell_addresses(lost)
+        places.announce_addresses(lost)
         for host in lost:
             host.crash()
             host.start()
 
     def _lose_nothing(self) -> None:
-        self._cluster.network.weather.drop = 0.0
+        self._cluster.network.network_conditions.drop = 0.0
 
     def check_told(self, told: Iterable[Told], at_most_once: Iterable[bytes] = ()) -> None:
         """Check that every acknowledged command was applied exactly once, and no refused one.
@@ -175,7 +175,7 @@ class Recovery:
 
     def _tries(self, messages: int) -> int:
         """Return how many attempts almost certainly include a success, if each needs `messages` deliveries."""
-        in_vain = 1 - (1 - self._cluster.network.weather.drop) ** messages
+        in_vain = 1 - (1 - self._cluster.network.network_conditions.drop) ** messages
         return ceil(log(UNLIKELY, in_vain)) if 0 < in_vain < 1 else 0
 
     def run_while_alive(
@@ -197,7 +197,7 @@ class Recovery:
         scheduler = cluster.scheduler
         # A lost request or answer is sent again after an election timeout.
         standstill_timeouts = max(standstill_timeouts, self._tries(2))
-        latest_us = scheduler.now_us + LONGEST_RECOVERY_S * 1_000_000
+        latest_us = scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         reached: list[tuple[int, int, int]] = []
         while not scheduler.run_until(scheduler.now_us + standstill_timeouts * self._timeout_us, done):
             before, reached = reached, [_reached(host, backlog) for host in cluster.hosts]
@@ -206,7 +206,7 @@ class Recovery:
                     promise, f"{complaint}, and no node made progress within {standstill_timeouts} election timeouts"
                 )
             if scheduler.now_us > latest_us:
-                raise InvariantError(promise, f"{complaint} within {LONGEST_RECOVERY_S} s")
+                raise InvariantError(promise, f"{complaint} within {MAX_RECOVERY_S} s")
 
     def _majority_has_leader(self) -> bool:
         """Whether a majority follows one leader in its term; a leader from before the healing may have no followers."""
@@ -218,7 +218,7 @@ class Recovery:
             for host in self._cluster.hosts
             if host.actor is not None and host.node.term == leader.node.term and host.node.role.leader == leader.id
         ]
-        return is_quorum(followers, halves_of(leader.node.configuration))
+        return is_quorum(followers, voter_sets_of(leader.node.configuration))
 
     def _converged(self) -> bool:
         first = self._cluster.leader()

@@ -35,7 +35,7 @@ from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, Host
-from transport_sim.world.network import Weather
+from transport_sim.world.network import NetworkConditions
 from transport_sim.world.places import first_place
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.traffic import Rule, Traffic
@@ -145,7 +145,7 @@ class Scenario:
             config=Config(**{"may_lose_acknowledged": int(policy.may_lose_acknowledged), **settings}),
             limits=SessionLimits(),
             wanted_limits=wanted_limits or {},
-            weather=Weather(),
+            network_conditions=NetworkConditions(),
             disk_speed=DiskSpeed(hasty=0.0),
             policy=policy,
             drifts_ppm=drifts_ppm or {},

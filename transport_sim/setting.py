@@ -148,7 +148,7 @@ def draw_setting(
         config=config,
         limits=limits,
         wanted_limits={} if of_users else wanted,
-        weather=profile.weather,
+        network_conditions=profile.network_conditions,
         disk_speed=replace(profile.disk_speed, at_once=rng.fork("at once").pick((0.0, 0.0, 0.0, 0.8))),
         policy=policy,
         storage=storage,

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from actors.storage.policy import ALWAYS
-from raft.reads import PATIENCE_TIMEOUTS
+from raft.reads import GRACE_TIMEOUTS
 from transport_sim.checks.cost import Meter
 from transport_sim.faults.fault_profile import draw_climate, draw_profile
 from transport_sim.faults.idle_period import IdlePeriods
@@ -40,7 +40,7 @@ from transport_sim.world.checker_state import CommittedLost, InvariantError
 from transport_sim.world.decision_log import DecisionLog
 from transport_sim.world.host import Host
 from transport_sim.world.initial_state import write_initial_state
-from transport_sim.world.network import Weather
+from transport_sim.world.network import NetworkConditions
 from transport_sim.world.programs import LATEST
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.stopwatch import COMPARISON, SIMULATOR
@@ -50,7 +50,7 @@ from .cluster import Cluster, described, place_of
 from .epilogue import Epilogue
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
-from .recovery import LONGEST_RECOVERY_S, Recovery
+from .recovery import MAX_RECOVERY_S, Recovery
 from .result import COUNTED, Result, SimulationFailed, Violation
 from .setting import draw_setting, set_power_loss
 from .user_test import UserTest, checked_kinds, checked_run
@@ -457,8 +457,8 @@ class Simulation:
         timeout_us = self.config.election_timeout_ms * 1000
         rolling = RollingRestart(self.scheduler, self.hosts, timeout_us)
         rolling.begin(rng.shuffle(self.hosts), rng.happens(0.7), timeout_us // 10, timeout_us)
-        longest_us = self.scheduler.now_us + LONGEST_RECOVERY_S * 1_000_000
-        self.scheduler.run_until(longest_us, lambda: not rolling.is_under_way)
+        longest_us = self.scheduler.now_us + MAX_RECOVERY_S * 1_000_000
+        self.scheduler.run_until(longest_us, lambda: not rolling.is_in_flight)
 
     def _end_faults(self) -> None:
         """Stop the clients and the faults, and repair the network."""
@@ -483,7 +483,7 @@ class Simulation:
         for rolling in self._upgrades:
             rolling.stop()
         self._fall_silent(False)
-        self.network.weather = Weather()
+        self.network.network_conditions = NetworkConditions()
         self.cluster.world.disk_speed.stall = 0.0
         world = self.cluster.world
         world.busy = world.slow_restores = world.failing_snapshots = world.long_snapshots = 0.0
@@ -500,17 +500,17 @@ class Simulation:
         recovery.elect()
         recovery.commit()
         retrying: list[SessionClient | ProductClient | Process] = [*self.session_clients, *self.processes]
-        answered_us = self.scheduler.now_us + LONGEST_RECOVERY_S * 1_000_000
+        answered_us = self.scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         if not self.scheduler.run_until(answered_us, lambda: not any(client.waits for client in retrying)):
             raise InvariantError(
-                "C1", f"a command that its client keeps retrying got no answer within {LONGEST_RECOVERY_S} s"
+                "C1", f"a command that its client keeps retrying got no answer within {MAX_RECOVERY_S} s"
             )
-        self.network.weather = Weather(drop=0.1 if "drop" in self._kinds else 0.0)
+        self.network.network_conditions = NetworkConditions(drop=0.1 if "drop" in self._kinds else 0.0)
         self._injector.start_all()
-        replaced_us = self.scheduler.now_us + LONGEST_RECOVERY_S * 1_000_000
+        replaced_us = self.scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         if not self.scheduler.run_until(replaced_us, lambda: self._replacement.waiting is None):
-            raise InvariantError("M6", f"a lost machine was not replaced within {LONGEST_RECOVERY_S} s")
-        given_up_us = self.scheduler.now_us + 2 * PATIENCE_TIMEOUTS * self.config.election_timeout_ms * 1000
+            raise InvariantError("M6", f"a lost machine was not replaced within {MAX_RECOVERY_S} s")
+        given_up_us = self.scheduler.now_us + 2 * GRACE_TIMEOUTS * self.config.election_timeout_ms * 1000
         if not self.scheduler.run_until(given_up_us, lambda: not self.reader.readings.unanswered):
             raise InvariantError("L1", f"a read at {self.reader.readings.unanswered} was never answered")
         recovery.answer()

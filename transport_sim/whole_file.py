@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TextIO
 
-LONGEST_NAME = 100  # characters of the target's name kept in the temporary name
+MAX_NAME_LENGTH = 100  # characters of the target's name kept in the temporary name
 
 
 @contextmanager
@@ -24,7 +24,7 @@ def replacing(path: Path) -> Iterator[TextIO]:
         OSError: the file cannot be written, or `path` exists and is not a regular file.
     """
     check_replaceable(path)
-    unfinished = path.with_name(f"{path.name[:LONGEST_NAME]}.{secrets.token_hex(8)}.part")
+    unfinished = path.with_name(f"{path.name[:MAX_NAME_LENGTH]}.{secrets.token_hex(8)}.part")
     descriptor = os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
     try:
         with open(descriptor, "w", encoding="utf-8", newline="\n") as stream:

@@ -76,7 +76,7 @@ _OTHER_MEMBER = "if it is yours, compare its peers and its data directory with t
 _OTHER_PROGRAM = "if it is yours, upgrade the side that runs the older release"
 _TOO_MUCH = "if it is yours, make it reuse one connection and send fewer requests at a time"
 _STRANGER = "if it is not yours, block it with a firewall"
-WAYS_OUT = {
+REMEDIES = {
     **dict.fromkeys((UNKNOWN_KEY, REVOKED, ROLE, MECHANISM, NOT_ADMIN), _KEY),
     **dict.fromkeys((CLUSTER, RECEIVER, SENDER), _OTHER_MEMBER),
     **dict.fromkeys((VERSION, FRAME_KIND, MESSAGE_KIND), _OTHER_PROGRAM),

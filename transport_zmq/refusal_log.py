@@ -10,11 +10,11 @@ from dataclasses import dataclass
 
 from actors.log import logger
 
-from .refusal import WAYS_OUT
+from .refusal import REMEDIES
 
 EVERY_S = 10.0  # at most one line per reason in this interval
 AGAIN_S = (60.0, 600.0, 3600.0)  # backoff between lines about the same sender
-MOST_SENDERS = 1000
+MAX_SENDERS = 1000
 
 
 @dataclass
@@ -38,7 +38,7 @@ class RefusalLog:
         key = (reason, source.rpartition(":")[0] or source)  # ignore the port, which changes with each connection
         told = self._told.get(key)
         if told is None or now_s - told.last_s >= AGAIN_S[0]:  # after a pause, start over
-            if len(self._told) >= MOST_SENDERS:
+            if len(self._told) >= MAX_SENDERS:
                 del self._told[next(iter(self._told))]
             told = self._told[key] = _Told(now_s)
         told.last_s = now_s
@@ -51,5 +51,5 @@ class RefusalLog:
         told.lines += 1
         told.count = 0
         what = f"{reason} ({detail})" if detail else reason
-        way_out = f"; {WAYS_OUT[reason]}" if reason in WAYS_OUT else ""
-        logger.warning("refused data from {}: {}{}{}", source, what, more, way_out)
+        remedy = f"; {REMEDIES[reason]}" if reason in REMEDIES else ""
+        logger.warning("refused data from {}: {}{}{}", source, what, more, remedy)

@@ -7,7 +7,7 @@ from collections import Counter
 from .refusal_log import RefusalLog
 
 LOG_EVERY_S = 10.0  # unused here (see `refusal_log`); kept for code that imports it
-MOST_ERRORS = 50  # error classes that are counted separately
+MAX_ERRORS = 50  # error classes that are counted separately
 OTHER = "other"
 
 # Reasons not to send a frame.
@@ -62,7 +62,7 @@ class Statistics:
     def count_error(self, error: Exception) -> None:
         """Count an error returned to a client. Classes are capped, since a state machine may raise any number."""
         name = type(error).__name__
-        if name not in self.client_errors and len(self.client_errors) >= MOST_ERRORS:
+        if name not in self.client_errors and len(self.client_errors) >= MAX_ERRORS:
             name = OTHER
         self.client_errors[name] += 1
 

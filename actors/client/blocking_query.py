@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actors.errors import NodeStopped
-from actors.runtime.loop import Outcome, TimedOut, run
+from actors.runtime.loop import PendingResult, TimedOut, run
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
 
@@ -39,7 +39,7 @@ class Waiter:
     def __init__(
         self,
         members: Callable[[], tuple[str, ...]],
-        submit: Callable[[str, Any], Future[Any] | Outcome],
+        submit: Callable[[str, Any], Future[Any] | PendingResult],
         guide: LeaderTracker,
         decode: Callable[[Any], Any],
     ) -> None:

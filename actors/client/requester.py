@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.errors import NodeStopped, Unavailable
 from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Outcome, Tasks, TimedOut, run
+from actors.runtime.loop import PendingResult, Tasks, TimedOut, run
 from raft.errors import (
     ChangeInProgress,
     MemberRemoved,
@@ -45,7 +45,7 @@ MIN_READ_S = 0.1  # minimum time for one member to answer a read, if the deadlin
 _BUSY = (TransferInProgress, TermNotCommitted, ChangeInProgress)
 
 
-def patience_s(deadline: Deadline) -> float:
+def attempt_timeout_s(deadline: Deadline) -> float:
     """Return the time for one member to answer a read.
 
     It is half of the time left: a member that does not know yet that it is cut off must not use up all of it.
@@ -97,7 +97,7 @@ class Requester:
     def __init__(
         self,
         members: Callable[[], tuple[str, ...]],
-        submit: Callable[[str, Any], Future[Any] | Outcome],
+        submit: Callable[[str, Any], Future[Any] | PendingResult],
         leadership: LeaderTracker,
     ) -> None:
         self.loop = leadership.loop
@@ -176,7 +176,7 @@ class Requester:
         while True:
             for member in self._readers(leader_last) if node is None else (node,):
                 try:
-                    return await self.loop.outcome(self._submit(member, request), patience_s(deadline))
+                    return await self.loop.outcome(self._submit(member, request), attempt_timeout_s(deadline))
                 except TimedOut:
                     answers[member] = TimedOut("no answer")
                 except (ReadFailed, NodeStopped) as failure:

@@ -10,7 +10,7 @@ from raft.events.observer import INFO
 
 from .redaction import redacted
 
-MOST_EVENTS = 1000
+MAX_EVENTS = 1000
 
 
 class FlightRecorder:
@@ -22,7 +22,7 @@ class FlightRecorder:
     level = INFO
 
     def __init__(self) -> None:
-        self._events: deque[dict[str, Any]] = deque(maxlen=MOST_EVENTS)
+        self._events: deque[dict[str, Any]] = deque(maxlen=MAX_EVENTS)
 
     def observe(self, event: object) -> None:
         """Record an event, with user data redacted."""

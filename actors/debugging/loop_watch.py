@@ -27,8 +27,8 @@ SELDOM_S = 0.8 * WARNS_S  # poll interval while there are no blocks; still catch
 AGAIN_S = 60.0  # how long to keep polling fast after a block
 HANGS_S = 1.0  # a block this long is reported before it ends
 SAME_S = 10.0  # blocks in the same function are reported once per this interval
-MOST_PLACES = 5  # functions reported per interval: an overloaded host blocks everywhere
-MOST_BLOCKS = 50
+MAX_PLACES = 5  # functions reported per interval: an overloaded host blocks everywhere
+MAX_BLOCKS = 50
 
 
 class LoopWatch:
@@ -37,9 +37,9 @@ class LoopWatch:
     def __init__(self) -> None:
         self._since_s: float | None = None  # when the loop last stopped waiting; None while it waits
         self._stack = (0.0, "")  # (start time, stack) of the last sampled block
-        self._blocks: deque[dict[str, Any]] = deque(maxlen=MOST_BLOCKS)
+        self._blocks: deque[dict[str, Any]] = deque(maxlen=MAX_BLOCKS)
         self._reported: dict[str, tuple[float, int]] = {}  # by function: time of the last report, blocks since
-        self._reports_s: deque[float] = deque([-math.inf] * MOST_PLACES, maxlen=MOST_PLACES)  # times of recent reports
+        self._reports_s: deque[float] = deque([-math.inf] * MAX_PLACES, maxlen=MAX_PLACES)  # times of recent reports
         self._blocked_s = -math.inf  # when the last block ended
         self._thread_id = threading.get_ident()
         self._over = NativeEvent()
@@ -93,7 +93,7 @@ class LoopWatch:
         if now_s - max(last_s, self._reports_s[0]) < SAME_S:
             self._reported[place] = (last_s, more + 1)
             return
-        if len(self._reported) > MOST_BLOCKS:
+        if len(self._reported) > MAX_BLOCKS:
             self._reported.clear()
         self._reported[place] = (now_s, 0)
         self._reports_s.append(now_s)

@@ -10,7 +10,7 @@ from raft.membership import Configuration
 from raft.messages import Message
 from raft.snapshot import Snapshot
 
-MOST_CHARACTERS = 300  # per string
+MAX_CHARACTERS = 300  # per string
 _USER = re.compile(r"//[^/\s]*@")
 _PARTS = ("voters", "outgoing", "learners", "witnesses")
 
@@ -20,7 +20,7 @@ def redacted(value: object) -> Any:
     if value is None or isinstance(value, (int, float)):
         return value
     if isinstance(value, str):
-        return value[:MOST_CHARACTERS]
+        return value[:MAX_CHARACTERS]
     if isinstance(value, (bytes, bytearray, memoryview)):
         return f"{len(value)} bytes"
     if isinstance(value, Configuration):

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from actors.text import one_line
 
-MOST_CHARACTERS = 4000  # per message; a state machine's error can be any length
+MAX_CHARACTERS = 4000  # per message; a state machine's error can be any length
 _SHOWN = ("term", "role", "index", "trace_id")
 _BOLD, _PLAIN = "\033[1m", "\033[0m"
 _COLORS = {"TRACE": "\033[36m", "DEBUG": "\033[34m", "WARNING": "\033[33m", "ERROR": "\033[31m", "CRITICAL": "\033[31m"}

@@ -11,7 +11,7 @@ from actors.log import logger
 from actors.text import one_line, text_of
 
 from . import other_loggers
-from .line import MOST_CHARACTERS, Format, Line
+from .line import MAX_CHARACTERS, Format, Line
 from .stack import raised_at
 from .writer import Writer
 
@@ -60,7 +60,7 @@ class ProcessLog:
 
     def _take(self, message: Message) -> None:
         record = message.record
-        text = one_line(record["message"][:MOST_CHARACTERS])
+        text = one_line(record["message"][:MAX_CHARACTERS])
         fields = {**record["extra"]}
         for name, value in (*self.position().items(), ("trace_id", _trace_id())):
             if value is not None:
@@ -69,7 +69,7 @@ class ProcessLog:
         if error is None:
             line = Line(record["time"], record["level"].name, text, fields)
         else:
-            shown = one_line(text_of(error.value, repr)[:MOST_CHARACTERS])
+            shown = one_line(text_of(error.value, repr)[:MAX_CHARACTERS])
             line = Line(record["time"], record["level"].name, text, fields, shown, raised_at(error.traceback))
         self._writer.put(line)
 

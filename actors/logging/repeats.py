@@ -11,7 +11,7 @@ SHOWN = 3  # identical lines written before summarizing starts
 TROUBLE = ("WARNING", "ERROR", "CRITICAL")  # at these levels only the first line is written
 AFTER_S = (10.0, 60.0, 600.0, 3600.0)  # intervals between summaries while a line keeps repeating
 NEWS_S = 60.0  # after this much silence a line is written immediately again
-MOST_KNOWN = 1000  # distinct lines tracked
+MAX_KNOWN = 1000  # distinct lines tracked
 
 
 @dataclass
@@ -35,7 +35,7 @@ class Repeats:
         key = (line.level, line.message, line.exception)
         known = next((part[key] for part in self._known if key in part), None)
         if known is None:
-            if sum(map(len, self._known)) < MOST_KNOWN:
+            if sum(map(len, self._known)) < MAX_KNOWN:
                 self._known[0][key] = _Known(now_s, now_s, 1, line)
             return True
         silent_s = now_s - known.last_s

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from types import CodeType, FrameType, TracebackType
 
-MOST_CALLS = 25
+MAX_CALLS = 25
 _OWN = ("raft", "actors", "micro", "quorate", "transport_sim", "transport_zmq")
 _OF_LIBRARIES = {*_OWN, "gevent", "greenlet", "pykka", *sys.stdlib_module_names}
 
@@ -13,7 +13,7 @@ _OF_LIBRARIES = {*_OWN, "gevent", "greenlet", "pykka", *sys.stdlib_module_names}
 def stack_of(frame: FrameType | None) -> str:
     """Format the stack that ends in a frame."""
     calls: list[str] = []
-    while frame is not None and len(calls) < MOST_CALLS:
+    while frame is not None and len(calls) < MAX_CALLS:
         calls.append(_call(frame.f_code, frame.f_lineno))
         frame = frame.f_back
     return " < ".join(calls)
@@ -25,7 +25,7 @@ def raised_at(traceback: TracebackType | None) -> str:
     while traceback is not None:
         calls.append(_call(traceback.tb_frame.f_code, traceback.tb_lineno))
         traceback = traceback.tb_next
-    return " < ".join(calls[: -MOST_CALLS - 1 : -1])
+    return " < ".join(calls[: -MAX_CALLS - 1 : -1])
 
 
 def innermost(traceback: TracebackType) -> TracebackType:

@@ -13,7 +13,7 @@ from typing import Any
 from .line import Format, Line
 from .repeats import Repeats
 
-MOST_LINES = 5000  # queue capacity; further lines are dropped and counted
+MAX_LINES = 5000  # queue capacity; further lines are dropped and counted
 BATCH_BYTES = 64 * 1024
 
 
@@ -50,7 +50,7 @@ class Writer:
 
     def put(self, line: Line) -> None:
         """Queue a line, or drop it if the queue is full."""
-        if self._queue.qsize() < MOST_LINES:
+        if self._queue.qsize() < MAX_LINES:
             self._queue.put(line)
             return
         with self._lock:

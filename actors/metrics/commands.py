@@ -15,7 +15,7 @@ from raft.machines.protocols import StateMachine
 from .registry import Histogram, Sample
 
 DURATION = "machine_command_duration_seconds"
-MOST_NAMES = 100  # each is a label, and costs a time series for every bucket
+MAX_NAMES = 100  # each is a label, and costs a time series for every bucket
 MAX_NAME_LENGTH = 100  # a name is repeated in every line of its histogram
 OTHER = "other"  # the label for all further names
 
@@ -37,7 +37,7 @@ class CommandTimes:
     def _observe(self, name: str, took_s: float) -> None:
         durations = self._by_name.get(name)
         if durations is None:
-            if len(self._by_name) >= MOST_NAMES:
+            if len(self._by_name) >= MAX_NAMES:
                 name = OTHER
             durations = self._by_name.setdefault(name, Histogram(DURATION))
         durations.observe(took_s)

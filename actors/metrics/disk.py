@@ -15,7 +15,7 @@ from raft.storage.segment import number_of
 from .registry import Histogram, Sample
 
 BLOCK_BYTES = 512  # unit of st_blocks on every file system
-PATIENCE_S = 1.0
+TIMEOUT_S = 1.0
 
 
 class DiskMetrics:
@@ -37,7 +37,7 @@ class DiskMetrics:
         yield Sample("disk_wal_fsync_duration_seconds", self.fsyncs)
         if self._asking is None or self._asking.ready():
             self._asking = get_hub().threadpool.spawn(self._ask)
-        self._asking.wait(PATIENCE_S)
+        self._asking.wait(TIMEOUT_S)
         for name, size in self._sizes.items():
             yield Sample(name, size)
 

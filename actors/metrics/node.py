@@ -34,7 +34,7 @@ from .commands import CommandTimes
 from .registry import Histogram, Sample
 
 ROLES = ("follower", "pre-candidate", "candidate", "leader")
-MOST_BATCHES = 1024  # uncommitted batches being timed; without a quorum their number is unbounded
+MAX_BATCHES = 1024  # uncommitted batches being timed; without a quorum their number is unbounded
 
 # Events that are counted: the metric, and the field that is its label.
 _COUNTED: dict[type, tuple[str, str]] = {
@@ -97,7 +97,7 @@ class NodeMetrics:
         self._earlier_failures = 0  # state machine failures before the last restart
         self._batches = Histogram("raft_batch_entries")
         self._commits = Histogram("raft_commit_duration_seconds")
-        self._uncommitted: deque[tuple[int, float]] = deque(maxlen=MOST_BATCHES)  # (last index, batch start time)
+        self._uncommitted: deque[tuple[int, float]] = deque(maxlen=MAX_BATCHES)  # (last index, batch start time)
         self._member: Member | None = None
         self._node: Node | None = None
         self._first_index = 0  # the last log index when the node started
@@ -207,7 +207,7 @@ def _of_configuration(configuration: Configuration) -> Iterator[Sample]:
 
 def _of_leader(status: Status) -> Iterator[Sample]:
     sound = {status.id, *(each.id for each in status.followers if each.heard and not each.has_lost)}
-    spare = min(len(sound.intersection(half)) - majority(len(half)) for half in status.configuration.halves)
+    spare = min(len(sound.intersection(half)) - majority(len(half)) for half in status.configuration.voter_sets)
     yield Sample("cluster_failure_tolerance", max(0, spare))
     for follower in status.followers:
         labels = (follower.id,)

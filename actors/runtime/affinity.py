@@ -21,11 +21,11 @@ from greenlet import greenlet
 from actors.errors import WrongThread
 
 _process = object()  # differs in every process
-_open: set[Home] = set()  # open clusters and clients, in all threads
+_open: set[Affinity] = set()  # open clusters and clients, in all threads
 _abandoned: list[Any] = []  # hubs inherited from parents; garbage collection would run them once more
 
 
-class Home:
+class Affinity:
     """The thread and process in which an object was created.
 
     Args:

@@ -24,7 +24,7 @@ from gevent.event import Event
 from raft.errors import PortableError
 
 from .loop import Stop, TimedOut
-from .native_threads import LONGEST_WAIT_S, new_lock, start_thread
+from .native_threads import MAX_WAIT_S, new_lock, start_thread
 
 T = TypeVar("T")
 
@@ -117,7 +117,7 @@ class _BlockingAlarm:
         self._lock.release()
 
     def wait(self, timeout: float | None) -> bool:
-        return self._lock.acquire(timeout=LONGEST_WAIT_S if timeout is None else min(timeout, LONGEST_WAIT_S))
+        return self._lock.acquire(timeout=MAX_WAIT_S if timeout is None else min(timeout, MAX_WAIT_S))
 
 
 class _GeventAlarm:

@@ -27,7 +27,7 @@ from pykka._envelope import Envelope
 from pykka.messages import _ActorStop
 
 from actors.log import logger
-from actors.logging.stack import MOST_CALLS, innermost, users_calls
+from actors.logging.stack import MAX_CALLS, innermost, users_calls
 from actors.text import text_of
 
 from .loop import TimedOut
@@ -376,7 +376,7 @@ def describe(error: BaseException | None, *, with_text: bool = True) -> str:
     traceback = None if error is None else error.__traceback__
     if traceback is None:
         return text
-    calls = users_calls(traceback)[: -MOST_CALLS - 1 : -1] or [innermost(traceback)]
+    calls = users_calls(traceback)[: -MAX_CALLS - 1 : -1] or [innermost(traceback)]
     way = " < ".join(
         f"{call.tb_frame.f_code.co_filename}:{call.tb_lineno} in {call.tb_frame.f_code.co_name}" for call in calls
     )

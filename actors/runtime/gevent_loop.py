@@ -13,7 +13,7 @@ from gevent.event import Event as GeventEvent
 from gevent.lock import BoundedSemaphore
 
 from .gevent_actor import GeventFuture
-from .loop import Event, Lock, Loop, Outcome, Stop, run
+from .loop import Event, Lock, Loop, PendingResult, Stop, run
 
 T = TypeVar("T")
 
@@ -39,7 +39,7 @@ class GeventLoop(Loop):
         # Try without blocking first: with a timeout of 0, gevent reports even a free semaphore as taken.
         return lock.acquire(blocking=False) or lock.acquire(timeout=timeout)
 
-    def future(self) -> Outcome:
+    def future(self) -> PendingResult:
         return GeventFuture()
 
     async def outcome(self, future: GeventFuture[Any], timeout: float | None) -> Any:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Protocol, TypeVar
 
-from .native_threads import LONGEST_WAIT_S, start_thread
+from .native_threads import MAX_WAIT_S, start_thread
 
 T = TypeVar("T")
 
@@ -50,7 +50,7 @@ class Lock(Protocol):
         """Release the lock."""
 
 
-class Outcome(Protocol):
+class PendingResult(Protocol):
     """A result that may come later; see `Tasks.outcome`."""
 
     def answer(self, error: Exception | None, value: Any) -> None:
@@ -86,12 +86,12 @@ class Tasks(ABC):
         """Wait for a lock, for at most `timeout` seconds; return whether the caller holds it."""
 
     @abstractmethod
-    def future(self) -> Outcome:
-        """Return a new, unresolved `Outcome`."""
+    def future(self) -> PendingResult:
+        """Return a new, unresolved `PendingResult`."""
 
     @abstractmethod
     async def outcome(self, future: Any, timeout: float | None) -> Any:
-        """Wait for an `Outcome`, and return its value or raise its error; raise `TimedOut` after `timeout` seconds."""
+        """Return the value of a `PendingResult` or raise its error; raise `TimedOut` after `timeout` seconds."""
 
     @abstractmethod
     def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
@@ -122,7 +122,7 @@ class Loop(Tasks):
             call(partial(outcome.answer, problem, result))
 
         start_thread(work)
-        found: T = await self.outcome(outcome, LONGEST_WAIT_S)  # with no timeout, gevent would report a deadlock
+        found: T = await self.outcome(outcome, MAX_WAIT_S)  # with no timeout, gevent would report a deadlock
         return found
 
     @abstractmethod

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Protocol
 
-LONGEST_WAIT_S = 1e6  # locks reject infinite and very large timeouts
+MAX_WAIT_S = 1e6  # locks reject infinite and very large timeouts
 
 
 class NativeLock(Protocol):

@@ -17,7 +17,7 @@ from gevent import get_hub, getcurrent
 from .affinity import main_greenlet
 
 _holders = 0
-_on_its_way: Any = None  # a pending call that will interrupt the main greenlet
+_in_transit: Any = None  # a pending call that will interrupt the main greenlet
 
 
 def hold() -> bool:
@@ -47,15 +47,15 @@ def release() -> None:
 
 
 def _handle(signal_number: int, frame: FrameType | None) -> None:
-    global _on_its_way
+    global _in_transit
     hub, current, main = get_hub(), getcurrent(), main_greenlet()
-    waiting = _on_its_way is not None and _on_its_way.pending
+    waiting = _in_transit is not None and _in_transit.pending
     # A second Ctrl-C in the same batch means that the batch is stuck, for example in a looping state machine.
     if current is main or (waiting and current is not hub):
         _close_unstarted_coroutine(frame)
         signal.default_int_handler(signal_number, frame)
     if not waiting:
-        _on_its_way = hub.loop.run_callback(main.throw, KeyboardInterrupt)
+        _in_transit = hub.loop.run_callback(main.throw, KeyboardInterrupt)
 
 
 def _close_unstarted_coroutine(frame: FrameType | None) -> None:

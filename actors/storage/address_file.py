@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 FILE = "addresses"
 VERSION = 1
 MAGIC = b"QUORATEA"
-_LARGEST_BYTES = 1 << 20
+_MAX_BYTES = 1 << 20
 
 
 def encode(entries: Mapping[str, Entry]) -> bytes:
@@ -65,7 +65,7 @@ def read(directory: Path) -> dict[str, Entry]:
         return {}
     disk = ReadableDirectory(directory)
     try:
-        entries = decode(disk.read(FILE, 0, _LARGEST_BYTES))
+        entries = decode(disk.read(FILE, 0, _MAX_BYTES))
     finally:
         disk.close()
     if entries is None:

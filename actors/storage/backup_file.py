@@ -20,7 +20,7 @@ from raft.storage.snapshots import PART, SnapshotFile, SnapshotWriter
 
 from .real_disk import ReadableDirectory, WritableDirectory
 
-LARGEST_NUMBER = 1 << 62
+MAX_NUMBER = 1 << 62
 """No real index, term or log time is this large, and it leaves ample headroom below overflow."""
 
 CarryOut = Callable[[Any, list[Any]], object]
@@ -200,7 +200,7 @@ def opened_backup(file: Path) -> Iterator[SnapshotFile]:
     try:
         opened = SnapshotFile(disk, file.name)
         snapshot = opened.snapshot
-        if max(snapshot.index, snapshot.term, snapshot.stamp_ms) >= LARGEST_NUMBER:
+        if max(snapshot.index, snapshot.term, snapshot.stamp_ms) >= MAX_NUMBER:
             raise DamagedBackup(file, 0, "its index, term or log time is implausibly large")
         yield opened
     except DamagedStorage as damage:

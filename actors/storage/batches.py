@@ -19,7 +19,7 @@ from .policy import ALWAYS, SyncPolicy
 if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
-MOST_BATCHES = 2  # one being synced and one queued; later writes join the next batch
+MAX_BATCHES = 2  # one being synced and one queued; later writes join the next batch
 
 
 class Do(Protocol):
@@ -53,7 +53,7 @@ class Batches:
         self._tell = tell
         self._used = used
         self._waiting: list[Write] = []
-        self._under_way = 0
+        self._in_flight = 0
         self._is_closed = False
         self._flushing: Alarm | None = None  # a pending call of `flush`
         self._background_sync = BackgroundSync(store, policy, do, lambda: self.is_busy, alarms)
@@ -61,7 +61,7 @@ class Batches:
     @property
     def is_busy(self) -> bool:
         """Whether any writes are queued or in flight."""
-        return bool(self._waiting or self._under_way)
+        return bool(self._waiting or self._in_flight)
 
     @property
     def waiting(self) -> int:
@@ -80,7 +80,7 @@ class Batches:
     def write(self, write: Write) -> None:
         """Start a write; `Persisted` follows when it is as durable as the policy requires."""
         self._waiting.append(write)
-        if self._under_way:
+        if self._in_flight:
             self._flush_soon()
         else:
             self.flush()  # immediately, so that the disk works while the actor finishes its batch
@@ -95,7 +95,7 @@ class Batches:
             Whether the write is as durable as the policy requires; if not, `Persisted` follows.
         """
         operations, position = self._store.write([write], self._policy is ALWAYS)
-        self._under_way += 1
+        self._in_flight += 1
         left = carry_out(operations)
         if left:
             self._do(left, lambda: self._written([write], position), [write])
@@ -105,7 +105,7 @@ class Batches:
         return True
 
     def _flush_soon(self) -> None:
-        if self._flushing is None and self._under_way < MOST_BATCHES:
+        if self._flushing is None and self._in_flight < MAX_BATCHES:
             self._flushing = self._alarms.soon(self.flush)
 
     def flush(self) -> None:
@@ -117,7 +117,7 @@ class Batches:
             return
         writes, self._waiting = self._waiting, []
         operations, position = self._store.write(writes, self._policy is ALWAYS)
-        self._under_way += 1
+        self._in_flight += 1
         self._do(operations, lambda: self._written(writes, position), writes)
 
     def _written(self, writes: list[Write], position: tuple[int, int]) -> None:
@@ -128,7 +128,7 @@ class Batches:
 
     def _settle(self, position: tuple[int, int]) -> None:
         """Record that a batch is complete: as durable as the policy requires."""
-        self._under_way -= 1
+        self._in_flight -= 1
         if self._policy is ALWAYS:
             self._store.synced(position)
         if self._waiting:

@@ -37,7 +37,7 @@ from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
 from raft.machines.snapshot_reader import MalformedSnapshot
 from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
-from raft.membership import LARGEST_INCARNATION, Configuration, is_id
+from raft.membership import MAX_INCARNATION, Configuration, is_id
 from raft.snapshot import Snapshot
 from raft.storage.errors import DamagedStorage, StorageError
 from raft.storage.identity import Identity
@@ -55,7 +55,7 @@ Told = Callable[[int, int], object]
 Saved = Callable[[], Iterable[bytes]]
 """Returns the content of a snapshot; may be called again."""
 
-LARGEST_GAP = 1_000_000_000_000
+MAX_GAP = 1_000_000_000_000
 """More than any cluster writes in years. Revisions end at 2**63, which leaves room for a million restores."""
 
 EPOCH_S = 1_577_836_800  # 2020-01-01 UTC
@@ -164,8 +164,8 @@ def restore(
     """
     for node in members:
         _check_id(node)
-    if type(gap) is not int or not SKIPPED <= gap <= LARGEST_GAP:
-        raise InvalidConfig("gap", gap, f"an integer from {SKIPPED} to {LARGEST_GAP}")
+    if type(gap) is not int or not SKIPPED <= gap <= MAX_GAP:
+        raise InvalidConfig("gap", gap, f"an integer from {SKIPPED} to {MAX_GAP}")
     floor = floor_at(time.time())
     incarnations = {node: _drawn() for node in sorted(members)}
     addresses = {node: address for node, address in members.items() if address}
@@ -227,7 +227,7 @@ def _check_is_plain(members: Mapping[str, str], stored: Configuration) -> None:
 
 
 def _drawn() -> int:
-    return 1 + secrets.randbelow(LARGEST_INCARNATION)
+    return 1 + secrets.randbelow(MAX_INCARNATION)
 
 
 def floor_at(unix_time_s: float) -> int:

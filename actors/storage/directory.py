@@ -25,7 +25,7 @@ from actors.metrics.registry import Histogram
 from actors.runtime.native_threads import NativeEvent
 from raft.driver.actor import StorageBroke
 from raft.machines.session_table import SessionLimits
-from raft.membership import LARGEST_INCARNATION, Configuration
+from raft.membership import MAX_INCARNATION, Configuration
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot
@@ -134,7 +134,7 @@ class DirectoryStorage:
                 self._first = b""
         if self.policy is NEVER or not store.exists(disk):
             delete_stored(disk)  # including leftovers of an interrupted deletion
-            incarnation = 1 + secrets.randbelow(LARGEST_INCARNATION)
+            incarnation = 1 + secrets.randbelow(MAX_INCARNATION)
             store.create(disk, Identity(self._node, incarnation, self._is_witness, self._first), self._segment_bytes)
         self.store = Store(disk, self._segment_bytes)
         self.skipped = skipped.read(self.directory)

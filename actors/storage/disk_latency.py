@@ -12,7 +12,7 @@ AVERAGED_WRITES = 16
 """The window of the moving average; on a busy host, individual writes are slow by chance."""
 QUICK_WRITES = 32
 """The minimum number of consecutive fast writes before the next is expected to be fast."""
-MOST_QUICK_WRITES = 1 << 16
+MAX_QUICK_WRITES = 1 << 16
 """The cap on the number of consecutive fast writes required."""
 
 
@@ -39,7 +39,7 @@ class DiskLatency:
     def record(self, seconds: float) -> None:
         if seconds >= STALL_S:
             self._quick_writes = 0
-            self._required = min(2 * self._required, MOST_QUICK_WRITES)
+            self._required = min(2 * self._required, MAX_QUICK_WRITES)
             return
         self._average_s += (seconds - self._average_s) / AVERAGED_WRITES
         if self._average_s > (ALONE_S if self._alone else QUICK_S):

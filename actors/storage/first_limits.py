@@ -25,7 +25,7 @@ FILE = "limits"
 VERSION = 1
 MAGIC = b"QUORATEL"
 _HEADER_BYTES = len(MAGIC) + 4
-_LARGEST_BYTES = 1 << 16
+_MAX_BYTES = 1 << 16
 
 
 def encode(limits: SessionLimits) -> bytes:
@@ -69,6 +69,6 @@ def read(directory: Path) -> SessionLimits | None:
         return None
     disk = ReadableDirectory(directory)
     try:
-        return decode(disk.read(FILE, 0, _LARGEST_BYTES))
+        return decode(disk.read(FILE, 0, _MAX_BYTES))
     finally:
         disk.close()

@@ -13,7 +13,7 @@ from pykka import ActorRef
 from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
 from raft.driver.snapshot_schedule import SnapshotAborted
 from raft.entries import Entry
-from raft.membership import LARGEST_INCARNATION
+from raft.membership import MAX_INCARNATION
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Download, Snapshot
@@ -41,7 +41,7 @@ class MemoryStorage:
 
     def __init__(self, is_witness: bool = False) -> None:
         self._is_witness = is_witness
-        self.incarnation = 1 + secrets.randbelow(LARGEST_INCARNATION)
+        self.incarnation = 1 + secrets.randbelow(MAX_INCARNATION)
         self._term = 0
         self._vote: str | None = None
         self._cluster = 0

@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from raft.storage import files
-from raft.storage.ballot import read_ballot
+from raft.storage.ballot import read_hard_state
 from raft.storage.errors import NoDataDirectory, StorageError
 from raft.storage.identity import FILE as IDENTITY
 from raft.storage.identity import Identity, read_identity
@@ -28,7 +28,7 @@ _REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH)  # each 
 _BESIDE_THE_LOG = (LOCK,) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
-_LONGEST_NAME_BYTES = 255
+_MAX_NAME_BYTES = 255
 
 
 class DirectoryInTheWay(StorageError):
@@ -49,7 +49,7 @@ class DirectoryInTheWay(StorageError):
 def names_a_folder(node: str) -> bool:
     """Whether a member's id can be the name of its directory: not a path, and not the name of an unfinished one."""
     return not ("/" in node or "\0" in node or node in (".", "..") or is_unfinished(node)) and (
-        len(os.fsencode(node)) <= _LONGEST_NAME_BYTES
+        len(os.fsencode(node)) <= _MAX_NAME_BYTES
     )
 
 
@@ -121,13 +121,13 @@ def check_joins(directory: Path, owner: Identity, clusters: Collection[int]) -> 
     Raises:
         DirectoryInTheWay: it belongs to another cluster.
         DirectoryInUse: a node uses the directory.
-        NewerFormat, DamagedStorage: see `read_ballot`.
+        NewerFormat, DamagedStorage: see `read_hard_state`.
         OSError: the directory cannot be read.
     """
     disk = ReadableDirectory(directory)
     try:
         with held(directory):
-            stored = read_ballot(disk, owner.incarnation)[0].cluster
+            stored = read_hard_state(disk, owner.incarnation)[0].cluster
     finally:
         disk.close()
     if stored and stored not in clusters:

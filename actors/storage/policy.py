@@ -24,7 +24,7 @@ from dataclasses import dataclass
 
 from raft.errors import UsageError
 
-LONGEST_INTERVAL_MS = 60_000
+MAX_INTERVAL_MS = 60_000
 
 
 class InvalidPolicy(UsageError, ValueError):
@@ -36,7 +36,7 @@ class InvalidPolicy(UsageError, ValueError):
 
     def __init__(self, text: object) -> None:
         super().__init__(
-            f"{text!r} is not a sync policy; use always, never, or interval(ms) with 1 to {LONGEST_INTERVAL_MS:,} "
+            f"{text!r} is not a sync policy; use always, never, or interval(ms) with 1 to {MAX_INTERVAL_MS:,} "
             "milliseconds, for instance interval(100)"
         )
         self.text = text
@@ -74,7 +74,7 @@ class SyncPolicy:
         digits = text.removeprefix("interval(").removesuffix(")")
         if text == f"interval({digits})" and digits.isascii() and digits.isdigit():
             interval_ms = int(digits)
-            if 1 <= interval_ms <= LONGEST_INTERVAL_MS:
+            if 1 <= interval_ms <= MAX_INTERVAL_MS:
                 return cls(text, interval_ms)
         raise InvalidPolicy(text)
 

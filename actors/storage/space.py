@@ -11,7 +11,7 @@ import errno
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from raft.driver.actor import RoomLeft
+from raft.driver.actor import SpaceLeft
 from raft.storage.disk import CREATE, SYNC, WRITE, perform
 from raft.storage.store import Store
 
@@ -92,7 +92,7 @@ class Reserve:
         self._store = store
         self._run = run
         self._tell = tell
-        self._told_bytes = 0
+        self._reported_bytes = 0
         self._is_filling = False
         self._alarms = alarms
         self._alarm: Alarm | None = None
@@ -100,7 +100,7 @@ class Reserve:
     def begin(self, is_full: bool) -> None:
         """Report the reserve to a starting node; `is_full` says whether the initial fill hit a full disk."""
         self.is_full = is_full
-        self._tell_limit()
+        self._report_limit()
         if is_full:
             self._try_later()
 
@@ -109,8 +109,8 @@ class Reserve:
         if self._store.is_short:
             if self._alarm is None:
                 self._fill()
-        elif 2 * (self._store.limit_bytes - self._told_bytes) > self._store.room_bytes:
-            self._tell_limit()
+        elif 2 * (self._store.limit_bytes - self._reported_bytes) > self._store.room_bytes:
+            self._report_limit()
 
     def close(self) -> None:
         if self._alarm is not None:
@@ -130,11 +130,11 @@ class Reserve:
         self.is_full = number < len(wanted)
         if self.is_full:
             self._try_later()
-        self._tell_limit()
+        self._report_limit()
 
     def _try_later(self) -> None:
         self._alarm = self._alarms.after(int(RETRY_S * 1_000_000), self._fill)
 
-    def _tell_limit(self) -> None:
-        self._told_bytes = self._store.limit_bytes
-        self._tell(RoomLeft(self._told_bytes, self.is_full))
+    def _report_limit(self) -> None:
+        self._reported_bytes = self._store.limit_bytes
+        self._tell(SpaceLeft(self._reported_bytes, self.is_full))

@@ -28,7 +28,7 @@ class Worker:
     def __init__(self) -> None:
         self._queue = new_queue()
         self._finished: deque[tuple[Done, Any, BaseException | None]] = deque()
-        self._under_way = 0
+        self._in_flight = 0
         self._since_s = 0.0  # when the queue became busy, or a job last completed
         self._is_idle = Event()
         self._is_idle.set()
@@ -37,12 +37,12 @@ class Worker:
     @property
     def is_idle(self) -> bool:
         """Whether all work is done and reported."""
-        return not self._under_way
+        return not self._in_flight
 
     @property
     def hangs_s(self) -> float:
         """How long jobs have been pending without any completing; 0 if idle."""
-        return time.monotonic() - self._since_s if self._under_way else 0.0
+        return time.monotonic() - self._since_s if self._in_flight else 0.0
 
     def do(self, work: Work, done: Done) -> None:
         """Queue work for the thread; then call done(result, error) in the event loop."""
@@ -51,9 +51,9 @@ class Worker:
             self._bell.start(self._report)
             start_thread(self._run, self._queue, self._bell)
         self._bell.ref = True  # keeps the event loop alive
-        if not self._under_way:
+        if not self._in_flight:
             self._since_s = time.monotonic()
-        self._under_way += 1
+        self._in_flight += 1
         self._is_idle.clear()
         self._queue.put((work, done))
 
@@ -104,9 +104,9 @@ class Worker:
     def _report(self) -> None:
         while self._finished:
             done, result, error = self._finished.popleft()
-            self._under_way -= 1
+            self._in_flight -= 1
             self._since_s = time.monotonic()
-            if not self._under_way:
+            if not self._in_flight:
                 self._is_idle.set()
                 if self._bell is not None:
                     self._bell.ref = False

@@ -58,6 +58,6 @@ class Leadership(LeaderTracker):
                     for role in self._roles.values()
                     if (role.term, role.leader) == (claim.term, claim.node)
                 }
-                if tally(agree, self._configurations[claim.node].halves) == WON:
+                if tally(agree, self._configurations[claim.node].voter_sets) == WON:
                     return claim.node
         return None

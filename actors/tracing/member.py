@@ -36,8 +36,8 @@ from raft.messages import Append, Message
 from .context import TraceContext
 from .spans import CONSUMER, SERVER, Attributes, Span, Spans
 
-MOST_OPEN = 1024  # traced entries in flight; beyond this, a follower drops the oldest and a leader starts no more
-MOST_LINKS = 16  # per span
+MAX_OPEN = 1024  # traced entries in flight; beyond this, a follower drops the oldest and a leader starts no more
+MAX_LINKS = 16  # per span
 
 
 class _Command:
@@ -101,7 +101,7 @@ class MemberTracing:
             message: the proposal; its `reply` is wrapped to end the span.
             parent: the client's span; None if the client does not trace this command.
         """
-        if len(self.entries) + len(self._proposed) >= MOST_OPEN:
+        if len(self.entries) + len(self._proposed) >= MAX_OPEN:
             return
         command = _Command(self._spans.begin("propose", parent, kind=SERVER), message.data)
         self._proposed[id(message.data)] = command
@@ -136,7 +136,7 @@ class MemberTracing:
             return  # a retransmission
         if known is not None:
             self._give_up(known)
-        elif len(self.entries) >= MOST_OPEN:
+        elif len(self.entries) >= MAX_OPEN:
             self._give_up(next(iter(self.entries.values())))
         span = self._spans.begin("replicate", parent, {"quorate.index": index, "quorate.term": term}, kind=CONSUMER)
         self.entries[index] = _Command(span, None, index, term)
@@ -157,7 +157,7 @@ class MemberTracing:
             contexts = [command.span.context for command in commands]
             spans = []
             for context in contexts:
-                others = [other for other in contexts[: MOST_LINKS + 1] if other is not context][:MOST_LINKS]
+                others = [other for other in contexts[: MAX_LINKS + 1] if other is not context][:MAX_LINKS]
                 about: Attributes = {"quorate.write": number, "quorate.entries": len(entries)}
                 spans.append(self._spans.begin("sync", context, about, others))
             self._writes.append((number, spans))

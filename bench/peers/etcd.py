@@ -16,13 +16,13 @@ from gevent.socket import wait_read
 from quorate.cli.bench.run import BenchmarkFailed, Measured
 from quorate.daemon.local_daemons import LOCALHOST, free_ports
 
-from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
+from .system import TIMEOUT_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
 
 MEMBERS = range(3)
 PACKAGES = Path("/usr/share/gocode")  # where Debian installs Go packages
 INSTALL = "apt install etcd-server golang-go golang-etcd-server-dev"
 REQUESTS_OF_A_CONNECTION = 16
-MOST_CONNECTIONS = 4  # more are no faster
+MAX_CONNECTIONS = 4  # more are no faster
 
 
 def is_installed() -> bool:
@@ -86,7 +86,7 @@ class Etcd:
     def measure(self, load: Load, seconds: float) -> Measured:
         request = [str(load.outstanding), _connections(load.outstanding), str(seconds), str(VALUE_BYTES)]
         found = answer_of(
-            [self._program, self._leader(), "get" if load.reads else "put", *request], seconds + PATIENCE_S
+            [self._program, self._leader(), "get" if load.reads else "put", *request], seconds + TIMEOUT_S
         )
         failures = {"errors": found["failed"]} if found["failed"] else {}
         return Measured(load.outstanding, found["rate"], found["p50_ms"], found["p99_ms"], failures)
@@ -117,7 +117,7 @@ class Etcd:
                 probe.kill()
 
     def _leader(self) -> str:
-        endpoint: str = answer_of([self._program, ",".join(self._endpoints), "leader"], PATIENCE_S)
+        endpoint: str = answer_of([self._program, ",".join(self._endpoints), "leader"], TIMEOUT_S)
         return endpoint
 
 
@@ -134,11 +134,11 @@ def start(program: str) -> Iterator[Etcd]:
 
 
 def _connections(outstanding: int) -> str:
-    return str(min(MOST_CONNECTIONS, 1 + outstanding // REQUESTS_OF_A_CONNECTION))
+    return str(min(MAX_CONNECTIONS, 1 + outstanding // REQUESTS_OF_A_CONNECTION))
 
 
 def _line(descriptor: int) -> None:
     """Wait for a line of output from the load generator."""
-    wait_read(descriptor, PATIENCE_S, BenchmarkFailed("the client of etcd gets no answers"))
+    wait_read(descriptor, TIMEOUT_S, BenchmarkFailed("the client of etcd gets no answers"))
     if not os.read(descriptor, 100):
         raise BenchmarkFailed("the client of etcd has failed")

@@ -16,7 +16,7 @@ from gevent.event import Event
 from quorate.client.client import Client
 from quorate.client.pipeline import Pipeline
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 class _Filling:
@@ -33,7 +33,7 @@ class _Filling:
     def begin(self) -> None:
         if self._begun < self._keys:
             self._begun += 1
-            self._pipeline.put(b"key-%d" % self._begun, self._value, PATIENCE_S).when_done(self._done)
+            self._pipeline.put(b"key-%d" % self._begun, self._value, TIMEOUT_S).when_done(self._done)
 
     def _done(self, error: BaseException | None) -> None:
         if error is not None:

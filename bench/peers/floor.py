@@ -11,7 +11,7 @@ from quorate.cli.bench.histogram import Histogram
 from quorate.cli.bench.run import Measured
 from quorate.daemon.local_daemons import free_ports
 
-from .system import PATIENCE_S, VALUE_BYTES, Load, answer_of, home, measured
+from .system import TIMEOUT_S, VALUE_BYTES, Load, answer_of, home, measured
 
 
 class Floor:
@@ -22,7 +22,7 @@ class Floor:
 
     def measure(self, load: Load, seconds: float) -> Measured:
         settings = [str(self._client_port), str(load.outstanding), str(seconds), str(VALUE_BYTES)]
-        buckets = answer_of([sys.executable, "-m", "bench.floor", "client", *settings], seconds + PATIENCE_S)
+        buckets = answer_of([sys.executable, "-m", "bench.floor", "client", *settings], seconds + TIMEOUT_S)
         return measured(load, Histogram(buckets), seconds, failed=0)
 
 

@@ -19,7 +19,7 @@ from quorate.cli.bench.histogram import Histogram
 from quorate.cli.bench.run import BenchmarkFailed, Measured
 from quorate.daemon.local_daemons import LOCALHOST, free_ports
 
-from .system import PATIENCE_S, VALUE_BYTES, Load, home, measured
+from .system import TIMEOUT_S, VALUE_BYTES, Load, home, measured
 
 MEMBERS = range(3)
 INSTALL = "pip install pysyncobj"
@@ -62,7 +62,7 @@ class PySyncObj:
         return measured(load, Histogram(found["buckets"]), seconds, found["failed"])
 
     def _leader(self) -> subprocess.Popen[bytes]:
-        until_s = time.monotonic() + PATIENCE_S
+        until_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < until_s:
             members = [(member, _ask(member, [])) for member in self._members]
             leaders = [member for member, status in members if status["leads"]]
@@ -88,7 +88,7 @@ def _ask(member: subprocess.Popen[bytes], request: list[Any]) -> Any:
     assert member.stdout is not None
     member.stdin.write(json.dumps(request).encode() + b"\n")
     member.stdin.flush()
-    wait_read(member.stdout.fileno(), PATIENCE_S, BenchmarkFailed("a member of PySyncObj does not respond"))
+    wait_read(member.stdout.fileno(), TIMEOUT_S, BenchmarkFailed("a member of PySyncObj does not respond"))
     if not (line := member.stdout.readline()):
         raise BenchmarkFailed("a member of PySyncObj has failed")
     return json.loads(line)

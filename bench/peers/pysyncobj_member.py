@@ -29,7 +29,7 @@ class _Load:
         self._value = "x" * value_bytes
         self._name = str(outstanding)
         self._begun = 0
-        self._under_way = outstanding
+        self._in_flight = outstanding
         self._begin_s = time.perf_counter() + seconds * WARM_UP_PART
         self._end_s = self._begin_s + seconds
         self._ended = threading.Event()
@@ -37,7 +37,7 @@ class _Load:
         self._took_s: list[float] = []
 
     def run(self) -> dict[str, Any]:
-        for _ in range(self._under_way):
+        for _ in range(self._in_flight):
             self._begin()
         self._ended.wait(self._end_s - time.perf_counter() + LOST_S)
         histogram = Histogram()
@@ -58,8 +58,8 @@ class _Load:
             if now_s < self._end_s:
                 self._begin()
             else:
-                self._under_way -= 1
-                if not self._under_way:
+                self._in_flight -= 1
+                if not self._in_flight:
                     self._ended.set()
 
         self._values.set(f"{self._name}-{self._begun % KEYS}", self._value, callback=done)

@@ -11,7 +11,7 @@ from quorate.cli.bench.run import Measured, measure
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import DaemonProcess, three
 
-from .system import PATIENCE_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
+from .system import TIMEOUT_S, VALUE_BYTES, Growth, Load, answer_of, growth, home, idle_percent
 
 
 class Quorate:
@@ -21,7 +21,7 @@ class Quorate:
         self._daemons = daemons
         self._endpoints = ",".join(daemon.client_address for daemon in daemons)
         with Client(self._endpoints) as client:
-            client.put("begin", "", PATIENCE_S)
+            client.put("begin", "", TIMEOUT_S)
 
     def measure(self, load: Load, seconds: float) -> Measured:
         return measure(self._endpoints, load.outstanding, seconds=seconds, value_bytes=VALUE_BYTES, reads=load.reads)

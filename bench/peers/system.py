@@ -20,7 +20,7 @@ from quorate.cli.bench.load import WARM_UP_PART
 from quorate.cli.bench.run import BenchmarkFailed, Measured
 
 VALUE_BYTES = 128
-PATIENCE_S = 60.0  # timeout of each step
+TIMEOUT_S = 60.0  # timeout of each step
 
 
 class Load(NamedTuple):

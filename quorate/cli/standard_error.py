@@ -16,7 +16,7 @@ from contextlib import suppress
 from typing import Any
 
 NUMBER = 2
-PATIENCE_S = 2.0  # write timeout
+TIMEOUT_S = 2.0  # write timeout
 
 
 def set_up() -> None:
@@ -65,7 +65,7 @@ class _Patient(io.RawIOBase):
 
     def _write_some(self, data: memoryview) -> int:
         """Return how many bytes were written; 0 if none could be in time."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + TIMEOUT_S
         while (left_s := end - time.monotonic()) > 0 and select.select((), (self._descriptor,), (), left_s)[1]:
             with suppress(BlockingIOError):  # another writer was quicker
                 return os.write(self._descriptor, data)

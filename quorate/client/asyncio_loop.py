@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from actors.runtime.loop import Event, Lock, Loop, Outcome, Stop, TimedOut
+from actors.runtime.loop import Event, Lock, Loop, PendingResult, Stop, TimedOut
 from transport_zmq.errors import WrongLoop
 
 
@@ -61,7 +61,7 @@ class AsyncioLoop(Loop):
     async def acquire(self, lock: asyncio.Lock, timeout: float) -> bool:
         return await _within(timeout, lock.acquire)
 
-    def future(self) -> Outcome:
+    def future(self) -> PendingResult:
         return AsyncioFuture(self._loop.create_future())
 
     async def outcome(self, future: AsyncioFuture, timeout: float | None) -> Any:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import SOON_S, Deadline, Pause
-from actors.client.requester import Requester, patience_s
+from actors.client.requester import Requester, attempt_timeout_s
 from actors.client.session_client import SessionClient, Startable
 from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped, NotKeyValue, ResultNotKept, UnknownNode
@@ -174,7 +174,7 @@ class ClientCore:
         was_sent = self.links.start([Read(query, consistency, outcome.answer)])
         if was_sent:
             with suppress(TimedOut, ReadFailed, NodeStopped):
-                return self.decode(await self._loop.outcome(outcome, patience_s(deadline)))
+                return self.decode(await self._loop.outcome(outcome, attempt_timeout_s(deadline)))
         return self.decode(await self._read(query, deadline, consistency, None, leader_last=was_sent))
 
     async def read_stale(self, query: Any, deadline: Deadline, node: str | int | None) -> StaleRead[Any]:

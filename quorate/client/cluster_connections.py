@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from actors.client.deadline import Deadline
 from actors.client.requester import LeaderTracker
 from actors.errors import Unavailable
-from actors.runtime.loop import Outcome
+from actors.runtime.loop import PendingResult
 from raft.driver.requests import Propose
 from raft.errors import NotLeader, RaftError
 from raft.membership import MAX_MEMBERS
@@ -66,7 +66,7 @@ class ClusterConnections(LeaderTracker):
             self._names = tuple(dict.fromkeys([node.name for node in self._nodes]))
         return self._names
 
-    def submit(self, member: str, request: Request) -> Outcome:
+    def submit(self, member: str, request: Request) -> PendingResult:
         """Send a request to a node; the future receives the result or the error."""
         future = self.loop.future()
 
@@ -116,9 +116,9 @@ class ClusterConnections(LeaderTracker):
             node = self._leader_node = None if self._leader is None else self._node(self._leader)
         return node
 
-    def ask_each(self, kind: int, argument: str | None, cluster: bool) -> list[tuple[NodeConnection, Outcome]]:
+    def ask_each(self, kind: int, argument: str | None, cluster: bool) -> list[tuple[NodeConnection, PendingResult]]:
         """Ask the nodes behind the endpoints, or all nodes that are known, as `NodeConnection.ask_itself` does."""
-        asked: list[tuple[NodeConnection, Outcome]] = []
+        asked: list[tuple[NodeConnection, PendingResult]] = []
         for node in self._nodes if cluster else self._nodes[: self._endpoints]:
             future = self.loop.future()
             node.ask_itself(kind, argument, future.answer)

@@ -22,7 +22,7 @@ from gevent._hub_local import get_hub_if_exists
 from actors.client.deadline import Deadline
 from actors.client.in_time import in_time
 from actors.runtime import background, sigint
-from actors.runtime.affinity import Home, this_process
+from actors.runtime.affinity import Affinity, this_process
 from actors.runtime.loop import run
 from actors.runtime.native_threads import new_lock
 from transport_zmq.errors import ClientClosed
@@ -116,7 +116,7 @@ class _OwnRunner(Runner["ClientCore"]):
     def __init__(self, core: ClientCore) -> None:
         super().__init__(core)
         self.hub: Any = get_hub()  # identifies the thread and the process: a forked child has another hub
-        self._home = Home("client")
+        self._home = Affinity("client")
         self._holds_interrupts = sigint.hold()
 
     def do(self, function: Callable[[], object]) -> None:

@@ -27,7 +27,7 @@ from actors.errors import (
 )
 from actors.metrics.metrics import Metrics
 from actors.runtime import sigint
-from actors.runtime.affinity import Home
+from actors.runtime.affinity import Affinity
 from actors.storage.backup_file import BackupFile, check_is_free, write_backup
 from actors.storage.worker import Worker
 from actors.supervision.supervisor import Request, hand_over, leads_alone
@@ -72,7 +72,7 @@ class LocalCore:
         self.session = SessionClient(self.requester, limits, self._decode_result)
         self.closed = False
         self._any_thread = any_thread
-        self._home = Home("cluster")
+        self._home = Affinity("cluster")
         self._holds_interrupts = sigint.hold()
         self._metrics: Metrics | None = None
         try:

@@ -12,7 +12,7 @@ FAILED = 1
 WRONG_SETTINGS = 2
 UNUSABLE_DIRECTORY = 3
 CANNOT_LISTEN = 4
-MOST_SHOWN = 1000  # longer values are truncated in error messages
+MAX_SHOWN = 1000  # longer values are truncated in error messages
 
 
 class SettingsError(PortableError):
@@ -93,7 +93,7 @@ class SettingsFileError(SettingsError):
 def _shown(value: object) -> str:
     """Format a value for an error message: on one line, truncated if very long."""
     text = repr(value)
-    return text if len(text) <= MOST_SHOWN else f"{text[:MOST_SHOWN]}…"
+    return text if len(text) <= MAX_SHOWN else f"{text[:MAX_SHOWN]}…"
 
 
 def variable(option: str) -> str:

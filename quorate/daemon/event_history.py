@@ -11,8 +11,8 @@ from typing import Any
 from raft.events.observer import INFO
 from raft.membership import Configuration
 
-MOST_EVENTS = 200  # a healthy cluster has few, so these may cover days
-MOST_CHARACTERS = 300  # per string in an event
+MAX_EVENTS = 200  # a healthy cluster has few, so these may cover days
+MAX_CHARACTERS = 300  # per string in an event
 STARTED = "Started"
 ENDING = "Ending"
 
@@ -35,7 +35,7 @@ class EventHistory:
         self.run = secrets.token_hex(6)
         self.newest = 0
         self._on_event = on_event
-        self._events: deque[dict[str, Any]] = deque(maxlen=MOST_EVENTS)
+        self._events: deque[dict[str, Any]] = deque(maxlen=MAX_EVENTS)
 
     def observe(self, event: object) -> None:
         names = getattr(type(event), "FIELDS", ())
@@ -63,4 +63,4 @@ def _plain(value: object) -> Any:
         return {part: list(getattr(value, part)) for part in ("voters", "outgoing", "learners", "witnesses")}
     if isinstance(value, tuple):
         return [_plain(part) for part in value]
-    return value if isinstance(value, (int, type(None))) else str(value)[:MOST_CHARACTERS]
+    return value if isinstance(value, (int, type(None))) else str(value)[:MAX_CHARACTERS]

@@ -19,11 +19,11 @@ from transport_zmq.statistics import Statistics
 from . import page
 from .host_names import HostNames, name_in
 from .http_connections import HANDLER, Handler, Server
-from .server_sent_events import MOST_STREAMS, Streams
+from .server_sent_events import MAX_STREAMS, Streams
 from .state import State
 
 METHODS = ("GET", "HEAD")
-MOST_LETTERS = 255  # of a host name in an error
+MAX_LETTERS = 255  # of a host name in an error
 
 Answer = tuple[str, str, str]  # status, content type, body
 EVENTS = "/events"
@@ -116,8 +116,8 @@ class HttpServer:
         headers = [("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff"), *self._sharing(environment)]
         host = environment.get("HTTP_HOST", "")
         if not self._names.knows(host):
-            status, kind, body = self._answered_to_strangers(method, path, name_in(host), environment["REMOTE_ADDR"])
-        elif path == EVENTS and self._is_of_stranger(environment):
+            status, kind, body = self._answered_unknown_peers(method, path, name_in(host), environment["REMOTE_ADDR"])
+        elif path == EVENTS and self._is_from_unknown_peer(environment):
             self._statistics.refuse(PAGE, "", environment["REMOTE_ADDR"])
             status, kind, body = "403 Forbidden", _TEXT, _NO_STREAM
         elif path == EVENTS and method == "GET" and not self._streams.full:
@@ -139,7 +139,7 @@ class HttpServer:
         if path in self._pages:
             return self._pages[path]()
         if path == EVENTS and self._streams.full:
-            busy = f"{MOST_STREAMS} pages are watching this node, which is the limit; close one, or read /status\n"
+            busy = f"{MAX_STREAMS} pages are watching this node, which is the limit; close one, or read /status\n"
             return "503 Service Unavailable", _TEXT, busy
         if path == EVENTS:
             return "200 OK", page.EVENT_STREAM, ""
@@ -148,16 +148,16 @@ class HttpServer:
             return "404 Not Found", _TEXT, f"not found; available paths: /, {EVENTS}, {', '.join(self._pages)}\n"
         return "200 OK", *part
 
-    def _answered_to_strangers(self, method: str, path: str, name: str, source: str) -> Answer:
+    def _answered_unknown_peers(self, method: str, path: str, name: str, source: str) -> Answer:
         """Answer a request under an unknown host name: only whether the node is alive and ready."""
         if path in _PROBES and method in METHODS:
             status, kind, _ = self._answered(method, path)
             return status, kind, "yes\n" if status.startswith("200") else "no\n"
-        shown = ascii(name[:MOST_LETTERS])
+        shown = ascii(name[:MAX_LETTERS])
         self._statistics.refuse(HOST, f"{shown}; see --http-hosts", source)
         return "421 Misdirected Request", _TEXT, _UNKNOWN_HOST.format(shown)
 
-    def _is_of_stranger(self, environment: dict[str, Any]) -> bool:
+    def _is_from_unknown_peer(self, environment: dict[str, Any]) -> bool:
         """Return whether the request is from a foreign origin, which cannot read a stream but would use up a slot."""
         origin = environment.get("HTTP_ORIGIN", "")
         if origin:

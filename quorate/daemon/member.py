@@ -47,7 +47,7 @@ from transport_zmq.wire.limits import ClientLimits, Limits
 
 from .client_addresses import ClientAddresses, reachable
 from .disk_watch import DiskWatch
-from .errors import MOST_SHOWN, ConflictingSettings, MissingLibrary, MissingSetting
+from .errors import MAX_SHOWN, ConflictingSettings, MissingLibrary, MissingSetting
 from .event_history import ENDING, STARTED, EventHistory
 from .host_names import HostNames
 from .http import HttpServer
@@ -247,7 +247,7 @@ class Member:
         if level is None:
             return self._log_level
         if level not in LOG_LEVELS:
-            raise NotAnswerable(f"there is no log level {level[:MOST_SHOWN]!r}; use one of {', '.join(LOG_LEVELS)}")
+            raise NotAnswerable(f"there is no log level {level[:MAX_SHOWN]!r}; use one of {', '.join(LOG_LEVELS)}")
         if level != self._log_level:
             logger.info("log level changed from {} to {}", self._log_level, level)
             self._log_level = level
@@ -460,8 +460,8 @@ def _board_keys(settings: Settings) -> BoardKeys | None:
 def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boards | None:
     if settings.listen_udp is None or keys is None:
         return None
-    patience_ms = ANSWER_TIMEOUTS * settings.election_timeout_ms
-    return Boards(network, settings.name, settings.listen_udp, keys, patience_ms)
+    grace_ms = ANSWER_TIMEOUTS * settings.election_timeout_ms
+    return Boards(network, settings.name, settings.listen_udp, keys, grace_ms)
 
 
 def _reloaded(file: AllowList | BoardKeys, otherwise: str) -> bool:

@@ -27,10 +27,10 @@ from .advice import AWAY, LOST, NO_LEADER, REPLACED
 from .settings import Settings
 
 LOOKS = 4  # per election timeout, at most
-PATIENCE_TIMEOUTS = 5  # election timeouts without a leader until missing members are logged
+GRACE_TIMEOUTS = 5  # election timeouts without a leader until missing members are logged
 SILENCE_TIMEOUTS = 3  # without a leader, each member asks the others for votes at least every two
-TELL_AGAIN_S = 60.0  # until they are logged again; this interval doubles each time
-MOST_TELL_AGAIN_S = 3600.0
+RESEND_S = 60.0  # until they are logged again; this interval doubles each time
+MAX_RESEND_S = 3600.0
 SAVED_WITHIN_S = 5.0
 
 
@@ -38,18 +38,18 @@ class MemberAddresses:
     """Keeps the address book of one member up to date.
 
     Args:
-        founders: the bootstrap configuration, if this is an initial member.
+        initial_members: the bootstrap configuration, if this is an initial member.
         listens: the listen address, advertised if no other is given; empty if unknown.
     """
 
-    def __init__(self, settings: Settings, founders: Configuration | None, listens: str) -> None:
+    def __init__(self, settings: Settings, initial_members: Configuration | None, listens: str) -> None:
         self._directory: Path = settings.data_dir
         self._timeout_s = settings.election_timeout_ms / 1000
-        founding = {} if founders is None else founders.addresses
+        founding = {} if initial_members is None else initial_members.addresses
         self._remembered = address_file.read(settings.data_dir)
         self.book = AddressBook(settings.name, settings.peers, self._remembered, founding, settings.advertise)
         self.book.listens = listens
-        self._founded_with = dict(AddressBook(settings.name, founding=founding).entries)
+        self._bootstrapped_with = dict(AddressBook(settings.name, founding=founding).entries)
         self._actor: NodeActor | None = None
         self._transport: PeerTransport | None = None
         self._is_outside: Callable[[], bool] = lambda: False
@@ -60,8 +60,8 @@ class MemberAddresses:
         self._missing = ""  # the missing members, and when that set last changed
         self._missing_since_s = 0.0
         self._told = ""  # the missing members, as last logged
-        self._told_s = 0.0
-        self._tell_again_s = 0.0
+        self._reported_s = 0.0
+        self._resend_s = 0.0
 
     def begin(self, actor: NodeActor, transport: PeerTransport, is_outside: Callable[[], bool] = lambda: False) -> None:
         """Decide on the addresses of the others, and save them, before the node sends anything.
@@ -72,7 +72,7 @@ class MemberAddresses:
         self._actor, self._transport, self._is_outside = actor, transport, is_outside
         self.book.incarnation = actor.incarnation
         self.book.begin(actor.configuration, actor.status().last_index)
-        if self.book.entries != (self._remembered or self._founded_with):
+        if self.book.entries != (self._remembered or self._bootstrapped_with):
             self._save()
         transport.probe_s = self._timeout_s
         transport.signature = lambda: (actor.cluster, actor.incarnation)
@@ -150,7 +150,7 @@ class MemberAddresses:
         if configuration.joint or configuration != actor.committed[1]:
             return
         moved = self.book.moved(transport.reached)
-        self._tell_disputes(moved.disputes)
+        self._report_disputes(moved.disputes)
         if not moved.changes:
             return
 
@@ -165,12 +165,12 @@ class MemberAddresses:
         self._asks = True
         actor.actor_ref.tell(ChangeMembership(moved.changes, done))
 
-    def _tell_disputes(self, disputes: list[tuple[str, str, str]]) -> None:
+    def _report_disputes(self, disputes: list[tuple[str, str, str]]) -> None:
         """Log once which members claim the same address. Two members that swap addresses do so briefly."""
         now_s = time.monotonic()
         self._disputes = {dispute: self._disputes.get(dispute, now_s) for dispute in disputes}
         for (member, address, other), since_s in self._disputes.items():
-            if since_s and now_s - since_s >= PATIENCE_TIMEOUTS * self._timeout_s:
+            if since_s and now_s - since_s >= GRACE_TIMEOUTS * self._timeout_s:
                 self._disputes[member, address, other] = 0.0
                 logger.error(
                     "{} claims the address {}, and so does {}: restart each with its own address in --peers or "
@@ -182,17 +182,17 @@ class MemberAddresses:
 
     def _miss_leader(self, now_s: float) -> None:
         """Log the missing members: after a grace period, then on every change, or with exponential backoff."""
-        patience_s = PATIENCE_TIMEOUTS * self._timeout_s
+        attempt_timeout_s = GRACE_TIMEOUTS * self._timeout_s
         if self._alone_since_s is None:
-            self._alone_since_s = self._told_s = now_s
-            self._tell_again_s = patience_s
+            self._alone_since_s = self._reported_s = now_s
+            self._resend_s = attempt_timeout_s
             self._told = ""
         missing = self.missing() or NO_LEADER
         if missing != self._missing:
             self._missing, self._missing_since_s = missing, now_s
-        has_changed = self._told not in ("", missing) and now_s >= self._missing_since_s + patience_s
-        if not has_changed and now_s < self._told_s + self._tell_again_s:
+        has_changed = self._told not in ("", missing) and now_s >= self._missing_since_s + attempt_timeout_s
+        if not has_changed and now_s < self._reported_s + self._resend_s:
             return
         logger.warning("no leader for {:.0f} s: {}", now_s - self._alone_since_s, missing)
-        self._tell_again_s = min(2 * max(self._tell_again_s, TELL_AGAIN_S / 2), MOST_TELL_AGAIN_S)
-        self._told, self._told_s = missing, now_s
+        self._resend_s = min(2 * max(self._resend_s, RESEND_S / 2), MAX_RESEND_S)
+        self._told, self._reported_s = missing, now_s

@@ -101,7 +101,7 @@ def path(text: str) -> Path:
     return Path(found)
 
 
-def no_or_path(text: str) -> Path | None:
+def optional_path(text: str) -> Path | None:
     """Return a path, or None for an empty string."""
     return path(text) if text else None
 
@@ -114,14 +114,14 @@ def address(text: str) -> Address:
         raise Unreadable("host:port, for example 127.0.0.1:7101 or [::1]:7101", text) from None
 
 
-def no_or_board_keys(text: str) -> Path | None:
+def optional_board_keys(text: str) -> Path | None:
     """Return the path of the keys of boards, or None for an empty string. A key given instead is never shown."""
     if BOARD_KEY.fullmatch(text):
         raise Unreadable("the path of the file, not a key: this key is now exposed, so create a new one", "***")
-    return no_or_path(text)
+    return optional_path(text)
 
 
-def no_or_address(text: str) -> Address | None:
+def optional_address(text: str) -> Address | None:
     """Return an address, or None for "off"."""
     if text.lower() == OFF:
         return None
@@ -131,12 +131,12 @@ def no_or_address(text: str) -> Address | None:
         raise Unreadable(f"{error.bound}, or {OFF}", text) from None
 
 
-def no_or_reachable(text: str) -> str | None:
+def optional_reachable(text: str) -> str | None:
     """Return an address that this member can send to, as text, or None for "off"."""
-    return None if no_or_address(text) is None else reachable(text)
+    return None if optional_address(text) is None else reachable(text)
 
 
-def no_or_collector(text: str) -> str | None:
+def optional_collector(text: str) -> str | None:
     """Return the URL of a collector of traces, or None for "off". Credentials are rejected: settings are not secret."""
     if text.lower() == OFF:
         return None
@@ -259,8 +259,8 @@ def one_of(*words: str) -> Callable[[str], str]:
     return read
 
 
-MOST = (1 << 30) - 1
-MOST_MS = 3_600_000
+MAXIMUM = (1 << 30) - 1
+MAX_MS = 3_600_000
 
 OPTIONS = (
     Option("name", member_id, None, "ID", "ID of this member. It never changes."),
@@ -269,7 +269,7 @@ OPTIONS = (
     Option("client-listen", address, "127.0.0.1:7201", "HOST:PORT", "Address to listen on for clients."),
     Option(
         "http",
-        no_or_address,
+        optional_address,
         "127.0.0.1:7301",
         "HOST:PORT",
         "Address to listen on for the live page, /livez, /readyz, /metrics and /status; off disables them.",
@@ -341,14 +341,14 @@ OPTIONS = (
     ),
     Option(
         "key-file",
-        no_or_path,
+        optional_path,
         "",
         "FILE",
         "File with the secret key of this member; needs --allow-list. Without it nothing is encrypted.",
     ),
     Option(
         "allow-list",
-        no_or_path,
+        optional_path,
         "",
         "FILE",
         "File with the allowed public keys and their roles; SIGHUP reloads it.",
@@ -363,14 +363,14 @@ OPTIONS = (
     ),
     Option(
         "listen-udp",
-        no_or_address,
+        optional_address,
         OFF,
         "HOST:PORT",
         "UDP address to listen on for boards; off for none. Needs --board-keys.",
     ),
     Option(
         "board-keys",
-        no_or_board_keys,
+        optional_board_keys,
         "",
         "FILE",
         "File with the keys that this member shares with boards, as written by quorate boards create; "
@@ -379,14 +379,14 @@ OPTIONS = (
     Option("sync", sync_policy, "always", "POLICY", "When to sync log entries to disk: always, interval(MS) or never."),
     Option(
         "election-timeout-ms",
-        integer(10, MOST_MS),
+        integer(10, MAX_MS),
         "1000",
         "MS",
         "Time without a leader after which members elect one, in milliseconds.",
     ),
     Option(
         "heartbeat-interval-ms",
-        integer(1, MOST_MS),
+        integer(1, MAX_MS),
         "100",
         "MS",
         "Time between two heartbeats of a leader, in milliseconds; at most a third of the election timeout.",
@@ -400,7 +400,7 @@ OPTIONS = (
     ),
     Option(
         "lease-promise-ms",
-        integer(0, MOST_MS),
+        integer(0, MAX_MS),
         "0",
         "MS",
         "Time for which members promise to elect no other leader, in milliseconds. Lease reads need it; "
@@ -408,7 +408,7 @@ OPTIONS = (
     ),
     Option(
         "snapshot-entries",
-        integer(1, MOST),
+        integer(1, MAXIMUM),
         "100000",
         "N",
         "Take a snapshot after this many log entries. Unless you set this or snapshot-bytes explicitly, "
@@ -417,14 +417,14 @@ OPTIONS = (
     ),
     Option(
         "snapshot-bytes",
-        integer(1, MOST),
+        integer(1, MAXIMUM),
         str(64 * 1024 * 1024),
         "BYTES",
         "Take a snapshot after this many bytes of log entries.",
     ),
     Option(
         "snapshot-tail-entries",
-        integer(0, MOST),
+        integer(0, MAXIMUM),
         "1000",
         "N",
         "Number of entries before a snapshot that stay in the log.",
@@ -439,14 +439,14 @@ OPTIONS = (
     ),
     Option(
         "session-timeout-ms",
-        integer(1000, MOST),
+        integer(1000, MAXIMUM),
         "3600000",
         "MS",
         "Time after which an idle session expires, in milliseconds.",
     ),
     Option(
         "session-idle-ms",
-        integer(0, MOST),
+        integer(0, MAXIMUM),
         "60000",
         "MS",
         "Idle time after which a new session may replace an old one, in milliseconds.",
@@ -456,14 +456,14 @@ OPTIONS = (
     ),
     Option(
         "session-reply-bytes",
-        integer(1, MOST),
+        integer(1, MAXIMUM),
         str(4 * 1024 * 1024),
         "BYTES",
         "Maximum size of the replies kept for one session, in bytes; at the limit its next commands wait.",
     ),
     Option(
         "reply-bytes",
-        integer(64 * 1024, MOST),  # with only a few bytes per session, each command would search all sessions
+        integer(64 * 1024, MAXIMUM),  # with only a few bytes per session, each command would search all sessions
         str(64 * 1024 * 1024),
         "BYTES",
         "Maximum size of the replies kept for all sessions, in bytes; at the limit, the largest sessions' are evicted.",
@@ -471,12 +471,10 @@ OPTIONS = (
     Option(
         "machine", class_name, "actors:KeyValue", "MODULE:CLASS", "Class of the state machine, the same on all members."
     ),
-    Option(
-        "stop-timeout-ms", integer(0, MOST_MS), "10000", "MS", "Maximum time for a clean shutdown, in milliseconds."
-    ),
+    Option("stop-timeout-ms", integer(0, MAX_MS), "10000", "MS", "Maximum time for a clean shutdown, in milliseconds."),
     Option(
         "statsd",
-        no_or_reachable,
+        optional_reachable,
         OFF,
         "HOST:PORT",
         "UDP address of a statsd daemon that receives the metrics every ten seconds; off for none.",
@@ -507,7 +505,7 @@ OPTIONS = (
     ),
     Option(
         "otlp",
-        no_or_collector,
+        optional_collector,
         OFF,
         "URL",
         "URL of an OTLP/HTTP trace collector, such as http://127.0.0.1:4318; off for no traces.",

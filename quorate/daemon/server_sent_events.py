@@ -20,13 +20,13 @@ from transport_zmq.sockets.alarm import Alarm
 
 from .event_history import EventHistory
 
-MOST_STREAMS = 16  # leaves the other connections to plain requests
+MAX_STREAMS = 16  # leaves the other connections to plain requests
 PUSH_S = 0.2  # changes within this time are pushed together
 BEAT_S = 5.0  # something is sent at least this often, so that a page notices when its node hangs
 SEND_S = 10.0  # a page that has not read within this time is disconnected
 BUFFER_BYTES = 64 * 1024  # kernel send buffer per stream
 RETRY_MS = 1000
-MOST_DIGITS = 16  # of an event number
+MAX_DIGITS = 16  # of an event number
 
 # These change all the time. They are sent with other changes, but do not count as a change.
 _FLEETING = ("uptime_s", "staleness_ms", "disk_bytes", "transport")
@@ -60,7 +60,7 @@ class Streams:
     @property
     def full(self) -> bool:
         """Whether the maximum number of pages are connected."""
-        return len(self._streams) >= MOST_STREAMS
+        return len(self._streams) >= MAX_STREAMS
 
     def notify(self) -> None:
         """Report that something may have changed. Costs nothing while no page watches."""
@@ -115,7 +115,7 @@ class Streams:
 
     def _number_in(self, last_seen: str) -> int:
         run, _, number = last_seen.partition(".")
-        is_known = run == self.history.run and number.isascii() and number.isdigit() and len(number) < MOST_DIGITS
+        is_known = run == self.history.run and number.isascii() and number.isdigit() and len(number) < MAX_DIGITS
         return min(int(number), self.history.newest) if is_known else 0
 
 

@@ -27,7 +27,7 @@ from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SE
 from .member import Member
 from .settings import Settings
 
-MOST_FILES = 65_536  # more are never needed
+MAX_FILES = 65_536  # more are never needed
 LOOK_S = 0.05  # readiness polling interval
 DISK_S = 5.0  # timeout for the final flush
 
@@ -182,7 +182,7 @@ class Service:
 def _allow_many_files() -> None:
     """Raise the limit of open files as far as the system allows; each connection needs one."""
     allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = MOST_FILES if most == resource.RLIM_INFINITY else min(most, MOST_FILES)
+    wanted = MAX_FILES if most == resource.RLIM_INFINITY else min(most, MAX_FILES)
     if allowed != resource.RLIM_INFINITY and allowed < wanted:
         with suppress(ValueError, OSError):  # macOS allows fewer than it says
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))

@@ -14,9 +14,9 @@ from .options import BY_NAME, Unreadable
 
 IN_FILE = "file "  # prefix of the source of a value in a file
 MAX_FILE_BYTES = 64 * 1024
-MOST_NESTED = 4  # no option needs a table in an array
-MOST_DOTS = 8  # in a name; the parser's time and memory are quadratic in their number
-MOST_LETTERS = 300  # in a name or a number; Python refuses to print numbers that are much longer
+MAX_NESTED = 4  # no option needs a table in an array
+MAX_DOTS = 8  # in a name; the parser's time and memory are quadratic in their number
+MAX_LETTERS = 300  # in a name or a number; Python refuses to print numbers that are much longer
 LISTS = ("peers", "witnesses", "client-peers", "http-peers", "http-hosts")  # may be tables or arrays in a file
 
 # Strings and comments. An unclosed string extends to the end, as it does for the parser.
@@ -64,13 +64,13 @@ def _check_is_flat(file: Path, text: str) -> None:
     depth = 0
     for bracket in re.findall(r"[\[{\]}]", bare):
         depth = depth + 1 if bracket in "[{" else max(depth - 1, 0)
-        if depth > MOST_NESTED:
-            raise SettingsFileError(file, f"arrays and tables must be nested at most {MOST_NESTED} deep")
+        if depth > MAX_NESTED:
+            raise SettingsFileError(file, f"arrays and tables must be nested at most {MAX_NESTED} deep")
     for word in re.findall(r"[^=,\[\]{}\n]+", bare):
-        if word.count(".") > MOST_DOTS:
-            raise SettingsFileError(file, f"a name must have at most {MOST_DOTS} dots; no option has any")
-        if len(word.strip()) > MOST_LETTERS:
-            raise SettingsFileError(file, f"a name or number must have at most {MOST_LETTERS} characters")
+        if word.count(".") > MAX_DOTS:
+            raise SettingsFileError(file, f"a name must have at most {MAX_DOTS} dots; no option has any")
+        if len(word.strip()) > MAX_LETTERS:
+            raise SettingsFileError(file, f"a name or number must have at most {MAX_LETTERS} characters")
 
 
 def _as_text(key: str, value: Any, file: Path) -> str:

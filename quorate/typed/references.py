@@ -28,11 +28,11 @@ _MUTABLE = _DICTS | {list, set, deque}
 _CONTAINERS = _MUTABLE | {tuple, frozenset}
 
 
-def _most_references(values: list[Any]) -> int:
+def _max_references(values: list[Any]) -> int:
     return max(map(sys.getrefcount, values))
 
 
-_ONE_OWNER = _most_references([[]]) + 1  # the reference count of an item that only its collection refers to
+_ONE_OWNER = _max_references([[]]) + 1  # the reference count of an item that only its collection refers to
 
 
 class Survey:
@@ -67,7 +67,7 @@ class Survey:
                     continue
                 alike: list[Any] = values if len(classes) == 1 else [value for value in values if type(value) is cls]
                 is_mutable = cls in _MUTABLE or (record is not None and record.is_mutable)
-                if is_mutable and not (are_items and _most_references(alike) <= _ONE_OWNER):
+                if is_mutable and not (are_items and _max_references(alike) <= _ONE_OWNER):
                     alike = _unseen(alike, seen, self.shared)
                 if record is not None:
                     self._instances.append((field, record, alike))

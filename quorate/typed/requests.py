@@ -35,10 +35,10 @@ MAX_QUERY_VALUES = 1 << 17  # lower, because only decoding limits the rate of qu
 _WITHOUT_ZONES = replace(REQUEST_2, has_zones=False)
 
 OWN_ARGUMENTS = frozenset(("timeout", "consistency"))  # reserved for the client's own use
-MOST_SHAPES = 1000  # cached per machine
-LONGEST_NAME = 100  # of an unknown argument quoted in an answer
+MAX_SHAPES = 1000  # cached per machine
+MAX_NAME_LENGTH = 100  # of an unknown argument quoted in an answer
 MAX_NAMES = 1000  # argument names; the rest of a longer list counts as one unknown name
-LONGEST_NUMBER = 9  # digits in a version
+MAX_NUMBER_LENGTH = 9  # digits in a version
 
 
 class Parameter(NamedTuple):
@@ -381,7 +381,7 @@ class Requests:
         """
         call, _, listed = head.partition(b"(")
         number, _, name = call.partition(b" ")
-        if not number.isdigit() or len(number) > LONGEST_NUMBER:
+        if not number.isdigit() or len(number) > MAX_NUMBER_LENGTH:
             raise Rejected(UNKNOWN, "")
         needs = int(number)
         if needs > version:  # check this first: older classes know nothing else about the call
@@ -393,12 +393,12 @@ class Requests:
         known = {each.name: each for each in declared.parameters}
         for each in names:
             if each not in known or (known[each].first_since if encoding.is_first else known[each].since) > version:
-                raise Rejected(UNKNOWN, each[:LONGEST_NAME])
+                raise Rejected(UNKNOWN, each[:MAX_NAME_LENGTH])
         missing = sorted(each.name for each in declared.parameters if each.is_required and each.name not in names)
         if missing or len(set(names)) < len(names):
             raise Rejected(UNKNOWN, missing[0] if missing else "")
         shape = Shape(declared, names, needs, is_first=not number.startswith(b"0"))
-        if len(self._shapes) < MOST_SHAPES:
+        if len(self._shapes) < MAX_SHAPES:
             self._shapes[head] = shape
         return shape
 

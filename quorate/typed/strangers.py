@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from actors.log import logger
 
-MOST_NAMES = 100  # limits logging, since clients can invent names
-LONGEST_NAME = 100
+MAX_NAMES = 100  # limits logging, since clients can invent names
+MAX_NAME_LENGTH = 100
 
 
 class Strangers:
@@ -23,10 +23,10 @@ class Strangers:
         """Log the name of the command in an untrusted request, but not its arguments."""
         call, bracket, _ = request.partition(b"(")
         number, _, written = call.partition(b" ")
-        name = written[: LONGEST_NAME + 1].decode(errors="replace")
-        if not (bracket and number.isdigit() and name.isidentifier()) or len(name) > LONGEST_NAME:
+        name = written[: MAX_NAME_LENGTH + 1].decode(errors="replace")
+        if not (bracket and number.isdigit() and name.isidentifier()) or len(name) > MAX_NAME_LENGTH:
             return  # not a valid command for any class
-        if name in self._names or len(self._names) == MOST_NAMES:
+        if name in self._names or len(self._names) == MAX_NAMES:
             return
         self._names.add(name)
         logger.error(

@@ -42,7 +42,7 @@ class StorageBroke:
         self.reason = reason
 
 
-class RoomLeft:
+class SpaceLeft:
     """From the storage: how much it can certainly take (contract D2).
 
     Args:
@@ -184,7 +184,7 @@ class RaftActor:
             ChunkRead: self._on_chunk_read,
             DownloadChecked: self._on_download_checked,
             SnapshotSaved: self._on_snapshot_saved,
-            RoomLeft: self._on_room_left,
+            SpaceLeft: self._on_space_left,
             StorageBroke: self._on_storage_broke,
         }
         if restoration is not None:
@@ -349,7 +349,7 @@ class RaftActor:
         if self._blocking_queries is not None:
             self._blocking_queries.settle(True)
 
-    def _on_room_left(self, message: RoomLeft, now: int) -> None:
+    def _on_space_left(self, message: SpaceLeft, now: int) -> None:
         self.node.disk_space.note(message.limit_bytes, message.is_full)
 
     def _on_storage_broke(self, message: StorageBroke, now: int) -> None:

@@ -47,8 +47,8 @@ class Storage:
         some number. Of the next write it may have the term and vote, and with them, if it had any, the first entries.
 
         After a failure report nothing as durable: only the next start shows what is. A full disk is not a failure.
-        Storage that reserves space puts `RoomLeft` into the mailbox before anything else, and whenever it has more; the
-        node never gives it more commands than that. Anything else that does not fit must wait.
+        Storage that reserves space puts `SpaceLeft` into the mailbox before anything else, and whenever it has more;
+        the node never gives it more commands than that. Anything else that does not fit must wait.
         """
         return False
 

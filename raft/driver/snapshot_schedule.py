@@ -235,10 +235,10 @@ class SnapshotScheduler:
     def _can_be_spared(self, leading: "Leader", now: int) -> bool:
         """Whether the others that this leader hears are a quorum without it."""
         heard = {}
-        for half in self._node.configuration.halves:
+        for half in self._node.configuration.voter_sets:
             for voter in half:
                 heard[voter] = int(voter != self._node.id and leading.hears(voter, now))
-        return reached(heard, self._node.configuration.halves) > 0
+        return reached(heard, self._node.configuration.voter_sets) > 0
 
 
 def _told(error: Exception) -> str:

@@ -20,8 +20,8 @@ MAX_BYTES = 4 * 1024 * 1024
 _LEFT_CHANGES = MAX_CHANGES * 15 // 16
 _LEFT_BYTES = MAX_BYTES * 15 // 16
 OVERHEAD_BYTES = 64  # counted for each change beside its key and value, so that empty ones are bounded too
-MAX_TOLD = 1024  # the most changes in one answer
-MAX_TOLD_BYTES = 1024 * 1024  # an answer ends with the change that brings it to this size
+MAX_REPORTED = 1024  # the most changes in one answer
+MAX_REPORTED_BYTES = 1024 * 1024  # an answer ends with the change that brings it to this size
 
 FIRST_REVISION = 1  # of a store that begins to count, and of everything that it has then
 
@@ -113,6 +113,6 @@ class History:
             if is_meant(key):
                 found.append((self.first + at, key, value))
                 size_bytes += OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
-                if len(found) == MAX_TOLD or size_bytes >= MAX_TOLD_BYTES:
+                if len(found) == MAX_REPORTED or size_bytes >= MAX_REPORTED_BYTES:
                     return self.first + at + 1, found
         return self.next, found

@@ -36,7 +36,7 @@ class MachineVersion:
         oldest, newest: the versions that it can follow.
         in_force: the version that it follows.
         is_agreed: whether the log has named one since all members support that.
-        is_founded: whether the first command of the cluster has named one.
+        is_bootstrapped: whether the first command of the cluster has named one.
         raised_index: the entry that brought the version in force, or a later one that was skipped; 0 for none. Members
             take a snapshot there and remove the entries before it.
     """
@@ -50,7 +50,7 @@ class MachineVersion:
             self.newest = getattr(machine, "version", 1)
             self.oldest = getattr(machine, "oldest", 1)
         self.in_force = self.oldest
-        self.is_agreed = self.is_founded = False
+        self.is_agreed = self.is_bootstrapped = False
         self.raised_index = 0
         self._agreed_name = ""
         self.tell()
@@ -70,10 +70,10 @@ class MachineVersion:
             MachineDiffers: this member has the same machine, but not this version; it must stop.
         """
         version, _, name = _decode(data)
-        if self.is_agreed or self.is_founded or not name or name != self.name:
+        if self.is_agreed or self.is_bootstrapped or not name or name != self.name:
             return False
         self._check(name, version)
-        self.is_founded = True
+        self.is_bootstrapped = True
         self._agreed_name = name
         self.in_force = version
         return True
@@ -118,7 +118,7 @@ class MachineVersion:
 
     def snapshot(self) -> "list[bytes]":
         """Return what precedes the rest of a snapshot: nothing before the log has named a version."""
-        if not (self.is_agreed or self.is_founded):
+        if not (self.is_agreed or self.is_bootstrapped):
             return []
         data = self.raised_index.to_bytes(8, "big") + _encode(self.in_force, int(self.is_agreed), self._agreed_name)
         return [_BEGIN + len(data).to_bytes(8, "big") + data]
@@ -137,13 +137,13 @@ class MachineVersion:
             version, is_agreed, name = _decode(data[8:])
             self._check(name, version)
             self.raised_index = int.from_bytes(data[:8], "big")
-            self.is_agreed, self.is_founded = is_agreed == 1, True
+            self.is_agreed, self.is_bootstrapped = is_agreed == 1, True
             self._agreed_name = name
             self.in_force = version
         elif self.oldest > 1:
             raise errors.MachineDiffers("", 1, self.name, self.oldest, self.newest)
         else:
-            self.is_agreed = self.is_founded = False
+            self.is_agreed = self.is_bootstrapped = False
             self.raised_index = 0
             self._agreed_name = ""
             self.in_force = 1

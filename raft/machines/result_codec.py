@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 MAX_DEPTH = 16  # so that a result that contains itself raises an error here, not in the interpreter
 TEXT_BYTES = 256  # see `Budget`
 DIGITS = 32
-MOST_ALIKE = 16  # keys of a dict with colliding hashes: each is compared with all others of the same hash
+MAX_ALIKE = 16  # keys of a dict with colliding hashes: each is compared with all others of the same hash
 
 _CONSTANTS = {b"n": None, b"t": True, b"f": False}
 _CONTAINERS = frozenset((b"u", b"l", b"m"))
@@ -204,7 +204,7 @@ def _decode_container(
         try:
             if budget is not None:
                 hashes.add(hash(key))
-                if number - len(hashes) >= MOST_ALIKE:
+                if number - len(hashes) >= MAX_ALIKE:
                     raise TooManyValues("the keys of a dict are hard to tell apart")
             items[key] = item
         except TypeError:

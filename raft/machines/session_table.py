@@ -42,8 +42,8 @@ NOT_KEPT = "the replies kept for clients took too much room, and this session ha
 
 NARROWED = "an earlier command of the session has no answer yet, and its window is full"
 
-_LARGEST_WINDOW = 1 << 16
-_LARGEST_SESSION_BYTES = 1 << 32
+_MAX_WINDOW = 1 << 16
+_MAX_SESSION_BYTES = 1 << 32
 _WITH_LIMITS = b"\xff\xff\xff\xff\xff\xff\xff\x02"
 """The beginning of a snapshot with limits; others begin with the number of sessions, which is never so high."""
 
@@ -51,7 +51,7 @@ _WITH_LIMITS = b"\xff\xff\xff\xff\xff\xff\xff\x02"
 _FIELDS = (
     ("timeout_ms", 3_600_000, 1, LIMIT),
     ("sessions", 10_000, 1, 1 << 20),
-    ("window", 1024, 1, _LARGEST_WINDOW),
+    ("window", 1024, 1, _MAX_WINDOW),
     ("session_reply_bytes", 4 * 1024 * 1024, 1, LIMIT),
     ("reply_bytes", 64 * 1024 * 1024, 1, LIMIT),
     ("idle_ms", 60_000, 0, LIMIT),
@@ -179,7 +179,7 @@ class Session:
     def has_dropped(self, sequence: int) -> bool:
         """Whether a command was applied without its reply being kept."""
         place = sequence - self.lowest
-        return 0 <= place < _LARGEST_WINDOW and bool((self.dropped >> place) & 1)
+        return 0 <= place < _MAX_WINDOW and bool((self.dropped >> place) & 1)
 
 
 class SessionTable:
@@ -221,7 +221,7 @@ class SessionTable:
         """Put limits from the log in force."""
         self._limits = limits
         self.is_agreed = True
-        self._make_room()
+        self._free_space()
         self._note_due()
 
     def expire(self, now_ms: int) -> None:
@@ -290,7 +290,7 @@ class SessionTable:
         session.reply_bytes += size_bytes
         self._reply_bytes += size_bytes
         if self._reply_bytes > self._limits.reply_bytes and self.is_agreed:
-            self._make_room()
+            self._free_space()
 
     def snapshot(self) -> "Iterator[bytes]":
         """Return the current sessions as an iterable of bytes, which later commands do not change."""
@@ -318,7 +318,7 @@ class SessionTable:
         reply = Reply(APPLIED, b"")  # the last one: most are alike, and kept once
         for _ in range(int.from_bytes(count, "big")):
             size_bytes = int.from_bytes(read.take(8), "big")
-            if size_bytes > _LARGEST_SESSION_BYTES:
+            if size_bytes > _MAX_SESSION_BYTES:
                 raise MalformedSnapshot("a session is too large")
             record = read.take(size_bytes)
             try:
@@ -366,7 +366,7 @@ class SessionTable:
             else:
                 heapq.heappush(by_use, (session.used_ms, id))
 
-    def _make_room(self) -> None:
+    def _free_space(self) -> None:
         """Drop replies until a quarter of their space is free.
 
         Sessions with more than half of an equal share together always have enough to free that much. The quarter makes
@@ -401,7 +401,7 @@ class SessionTable:
         session.reply_bytes -= freed_bytes
         self._reply_bytes -= freed_bytes
         if session.dropped:
-            session.dropped >>= min(lowest - session.lowest, _LARGEST_WINDOW)
+            session.dropped >>= min(lowest - session.lowest, _MAX_WINDOW)
         session.lowest = lowest
 
 
@@ -412,13 +412,13 @@ def _check(id: int, used_ms: int, lowest: int, replies: "list[tuple[int, str, by
         ValueError: it is not a valid session.
     """
     numbers = [id, used_ms, lowest, dropped] + [sequence for sequence, _, _ in replies]
-    if not all(type(number) is int and number >= 0 for number in numbers) or dropped >> _LARGEST_WINDOW:
+    if not all(type(number) is int and number >= 0 for number in numbers) or dropped >> _MAX_WINDOW:
         raise ValueError("a number is malformed")
     last = lowest - 1
     for sequence, outcome, value in replies:
         if (outcome, type(value)) not in ((APPLIED, bytes), (UNSUPPORTED, str)):
             raise ValueError("a reply is malformed")
-        if not last < sequence < lowest + _LARGEST_WINDOW:
+        if not last < sequence < lowest + _MAX_WINDOW:
             raise ValueError("a reply is out of order or outside the largest window")
         last = sequence
 

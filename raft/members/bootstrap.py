@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 _ASKING_TIMEOUTS = const(3)  # election timeouts to wait for members that do not answer
 
 
-class Founder:
+class Bootstrapper:
     """The founding procedure of a member that knows of no cluster. It ends when the log names the cluster.
 
     Args:
@@ -41,7 +41,7 @@ class Founder:
         self.deadline: "int | None" = None if self.is_free else now
 
     @staticmethod
-    def of(node: "Node", now: int) -> "Founder | None":
+    def of(node: "Node", now: int) -> "Bootstrapper | None":
         """Return the procedure for a node that starts; None if it knows a cluster, or waits to be added to one.
 
         Without incarnations a member cannot be distinguished from its predecessor, so None there too.
@@ -50,7 +50,7 @@ class Founder:
         knows_cluster = node.identity.cluster or configuration.cluster
         if knows_cluster or not configuration.members or not node.identity.incarnation:
             return None
-        return Founder(node, now)
+        return Bootstrapper(node, now)
 
     def tick(self, now: int) -> None:
         """Ask the members that have not answered, or that refuse; stop waiting for those that stay silent."""

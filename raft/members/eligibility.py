@@ -8,7 +8,7 @@
 """
 
 from .. import const
-from .bootstrap import Founder
+from .bootstrap import Bootstrapper
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ class Eligibility:
 
     Attributes:
         promised_until_ms: until when this node elects nobody and does not campaign, except in a leadership transfer.
-        founder: the founding procedure while the node knows of no cluster (contract M12), else None.
+        bootstrapper: the founding procedure while the node knows of no cluster (contract M12), else None.
     """
 
     def __init__(self, node: "Node", now: int, has_past: bool) -> None:
@@ -38,27 +38,27 @@ class Eligibility:
         self._rival_term = 0  # the highest term for which another member was granted a pre-vote
         self._rival_until_ms = now  # until when that member may still be writing its own vote
         self.promised_until_ms = now + node.config.lease_promise_ms if has_past else 0
-        self.founder = Founder.of(node, now)
+        self.bootstrapper = Bootstrapper.of(node, now)
 
     def follow_configuration(self) -> None:
         """Stop asking whether a cluster exists once the configuration has a cluster id."""
         if self._node.configuration.cluster:
-            self.founder = None
+            self.bootstrapper = None
 
     def tick(self, now: int) -> None:
         """Let time pass."""
-        if self.founder is not None:
-            self.founder.tick(now)
+        if self.bootstrapper is not None:
+            self.bootstrapper.tick(now)
 
     @property
     def deadline(self) -> "int | None":
         """When `tick` is due next, in milliseconds, or None."""
-        return None if self.founder is None else self.founder.deadline
+        return None if self.bootstrapper is None else self.bootstrapper.deadline
 
     @property
     def may_have_lost_disk(self) -> bool:
         """Whether this node may have been a member before, with another disk; then it must elect nobody (M12)."""
-        return self.founder is not None and not self.founder.is_free
+        return self.bootstrapper is not None and not self.bootstrapper.is_free
 
     def abstains(self, request: "PreVoteRequest | VoteRequest") -> bool:
         """Whether this node's disk may be new, and a vote could elect a candidate that cannot tell (M12).
@@ -141,8 +141,8 @@ class Eligibility:
         writes = self._node.log.writes
         if writes.waiting_since_ms is None:
             return False
-        patience_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)
-        return now - writes.waiting_since_ms > patience_ms
+        grace_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)
+        return now - writes.waiting_since_ms > grace_ms
 
     def must_wait_until(self, now: int) -> "int | None":
         """Return until when the node must not campaign, or None if it may campaign now."""

@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 MACHINE_LEVEL = 4  # the feature level from which the log names the version of the state machine
 
-LARGEST_VERSION = (1 << 32) - 1
-LONGEST_NAME = 255
-LONGEST_PAUSE = 8  # election timeouts between two questions, at most
+MAX_VERSION = (1 << 32) - 1
+MAX_NAME_LENGTH = 255
+MAX_PAUSE = 8  # election timeouts between two questions, at most
 
 
 class MachineNote(Message):
@@ -41,11 +41,11 @@ class MachineNote(Message):
         self.asks = asks
 
     def _body_problem(self) -> "str | None":
-        if type(self.name) is not bytes or len(self.name) > 4 * LONGEST_NAME:
+        if type(self.name) is not bytes or len(self.name) > 4 * MAX_NAME_LENGTH:
             return "the name must be a short text"
         if type(self.oldest) is not int or type(self.newest) is not int or type(self.asks) is not bool:
             return "versions must be numbers, and asks a boolean"
-        return None if 1 <= self.oldest <= self.newest <= LARGEST_VERSION else "the versions must be possible"
+        return None if 1 <= self.oldest <= self.newest <= MAX_VERSION else "the versions must be possible"
 
 
 class MachineVersions:
@@ -65,8 +65,8 @@ class MachineVersions:
         self._term = 0  # the term in which this node asked
         self._ask_ms = 0  # when to ask next
         self._pause_ms = 0
-        self._founding_term = 0  # the term in which this node last looked whether it begins a new cluster
-        self._founds = False
+        self._bootstrap_term = 0  # the term in which this node last looked whether it begins a new cluster
+        self._bootstraps = False
         self._compacted = 0  # the log has no entry before this one that an earlier version applied
 
     def _leave_old_versions(self) -> None:
@@ -93,7 +93,7 @@ class MachineVersions:
         if leader is None:
             return None
         if node.features.level < MACHINE_LEVEL:
-            return now if self._is_founding() else None
+            return now if self._is_bootstrapping() else None
         if node.log.applied_index < leader.first_index or node.snapshots.restoring is not None:
             return None  # the log may say more
         if self._term != node.term:
@@ -110,27 +110,27 @@ class MachineVersions:
             return
         node = self._node
         if node.features.level < MACHINE_LEVEL:
-            self._founds = False
+            self._bootstraps = False
             self._propose(self._version.newest, now)
             return
         self._decide(now)  # without those that have not answered
         self._notes = {}
-        self._pause_ms = min(2 * self._pause_ms, LONGEST_PAUSE * node.config.election_timeout_ms)
+        self._pause_ms = min(2 * self._pause_ms, MAX_PAUSE * node.config.election_timeout_ms)
         self._ask_ms = now + self._pause_ms
         for member in self._others():
             if node.role.hears(member, now):  # type: ignore[attr-defined]  # it leads
                 node.outbox.send_in_term(member, self._note(True))
 
-    def _is_founding(self) -> bool:
+    def _is_bootstrapping(self) -> bool:
         """Whether this leader begins a new cluster: its log has no command yet. The version must precede the first."""
         node, version = self._node, self._version
-        if self._founding_term != node.term:
-            self._founding_term = node.term
+        if self._bootstrap_term != node.term:
+            self._bootstrap_term = node.term
             log = node.log
-            self._founds = version.newest > 1 and log.base_index == 0 and not version.is_founded
-            for index in range(1, log.last_index + 1 if self._founds else 0):
-                self._founds = self._founds and log.entry(index).kind != COMMAND
-        return self._founds
+            self._bootstraps = version.newest > 1 and log.base_index == 0 and not version.is_bootstrapped
+            for index in range(1, log.last_index + 1 if self._bootstraps else 0):
+                self._bootstraps = self._bootstraps and log.entry(index).kind != COMMAND
+        return self._bootstraps
 
     def on_machine_note(self, note: MachineNote, now: int) -> None:
         """Answer a leader's question, or take a member's answer."""

@@ -13,7 +13,7 @@ from ..entries import CONFIGURATION, Entry
 from ..errors import InvalidConfig, ProgramTooOld
 from ..features import FEATURE_LEVEL
 from ..log import Log
-from ..membership import LARGEST_INCARNATION, Configuration
+from ..membership import MAX_INCARNATION, Configuration
 from ..ready import Restored, Write
 from ..snapshot import Snapshot
 
@@ -100,5 +100,5 @@ def found_new_cluster_with_a_backup(
 
 
 def _check_cluster(cluster: int, old: Configuration) -> None:
-    if type(cluster) is not int or not 1 <= cluster <= LARGEST_INCARNATION or cluster == old.cluster:
+    if type(cluster) is not int or not 1 <= cluster <= MAX_INCARNATION or cluster == old.cluster:
         raise InvalidConfig("cluster", cluster, "a number from 1 to 2**64 - 1 that is not the old cluster's")

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 NOT_MEMBER_LEVEL = 2
 """The feature level from which members understand `NotMember`."""
 
-PATIENCE_TIMEOUTS = 5  # election timeouts without a leader after which a non-voter asks
+GRACE_TIMEOUTS = 5  # election timeouts without a leader after which a non-voter asks
 _MAX_ASKING_TIMEOUTS = const(100)  # upper bound of the growing time between questions
 _PAST_TERM = const(1)
 
@@ -36,12 +36,12 @@ class Removal:
         node: the node.
 
     Attributes:
-        was_told: whether another member ever answered that this node is not a member.
+        was_notified: whether another member ever answered that this node is not a member.
     """
 
     def __init__(self, node: "Node") -> None:
         self._node = node
-        self.was_told = False
+        self.was_notified = False
         self._told = (0, 0)  # term and index of the newest entry named in such an answer
 
     def answer(self, message: "Message") -> bool:
@@ -73,7 +73,7 @@ class Removal:
         node.outbox.send(message.sender, NotMember(node.id, max(node.term, 1), term, index, bound))
         return True
 
-    def patience_ms(self, leader: "str | None") -> "int | None":
+    def grace_ms(self, leader: "str | None") -> "int | None":
         """Return how long to wait for a leader before asking; None if there is nobody to ask, or no need.
 
         Args:
@@ -81,7 +81,7 @@ class Removal:
         """
         if not self._node.identity.cluster or (leader is None and self.is_known):
             return None
-        return PATIENCE_TIMEOUTS * self._node.config.election_timeout_ms
+        return GRACE_TIMEOUTS * self._node.config.election_timeout_ms
 
     def ask(self, alone_ms: int) -> int:
         """Ask all other members, and return how long to wait before asking again.
@@ -105,7 +105,7 @@ class Removal:
             node.drop("outdated", message.sender)
             return
         was_removed = self.is_known
-        self.was_told = True
+        self.was_notified = True
         self._told = max(self._told, entry)
         if node.role.name != "follower" or node.role.leader is not None or node.role.deadline is not None:
             node.become_follower(node.term, None, now, "it was removed")
@@ -115,7 +115,7 @@ class Removal:
     @property
     def is_known(self) -> bool:
         """Whether the node was removed, as far as it knows, and its log has no newer configuration."""
-        return self.was_told and self._told >= self._newest_configuration()
+        return self.was_notified and self._told >= self._newest_configuration()
 
     @property
     def is_removed(self) -> bool:

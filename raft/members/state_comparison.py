@@ -11,7 +11,7 @@ may replay that command with fixed code.
 
 from ..errors import ProposalRefused
 from ..messages import Message, is_number
-from ..snapshot import LARGEST_FINGERPRINT
+from ..snapshot import MAX_FINGERPRINT
 from .machine_versions import MACHINE_LEVEL
 
 TYPE_CHECKING = False
@@ -42,7 +42,7 @@ class DigestReport(Message):
         self.digest = digest
 
     def _body_problem(self) -> "str | None":
-        if not is_number(self.index, 1) or type(self.digest) is not int or not 0 <= self.digest <= LARGEST_FINGERPRINT:
+        if not is_number(self.index, 1) or type(self.digest) is not int or not 0 <= self.digest <= MAX_FINGERPRINT:
             return "the index must be a number, and the digest must fit in 64 bits"
         return None
 

@@ -127,7 +127,7 @@ class WitnessMode:
         """Whether in each half the full voters that store entries form a majority without witnesses."""
         leader = self._leader
         configuration = leader.node.configuration
-        for half in configuration.halves:
+        for half in configuration.voter_sets:
             working = [voter for voter in configuration.full_voters(half) if self._works(voter, now)]
             if len(working) < majority(len(half)):
                 return False
@@ -141,15 +141,15 @@ class WitnessMode:
         leader = self._leader
         if voter == leader.node.id:
             return True
-        patience_ms = _STUCK_TIMEOUTS * leader.node.config.election_timeout_ms
-        return leader.hears(voter, now) and not leader.progress[voter].is_stuck(now, patience_ms)
+        grace_ms = _STUCK_TIMEOUTS * leader.node.config.election_timeout_ms
+        return leader.hears(voter, now) and not leader.progress[voter].is_stuck(now, grace_ms)
 
     def _held_by_full_voters(self) -> int:
         """Return the highest index that a majority of each half holds without counting witnesses."""
         leader = self._leader
         configuration = leader.node.configuration
         lowest = leader.node.log.last_index
-        for half in configuration.halves:
+        for half in configuration.voter_sets:
             held = sorted([leader.match_of(voter) for voter in configuration.full_voters(half)])
             needed = majority(len(half))
             lowest = min(lowest, held[len(held) - needed] if needed <= len(held) else 0)

@@ -22,14 +22,14 @@ VERSION = 1
 MAGIC = b"QUORATEB"
 SECTOR_BYTES = 4096
 _SIZE_BYTES = 2 * SECTOR_BYTES
-_LARGEST_BYTES = 512
+_MAX_BYTES = 512
 _FRAME = "<IH"
 _BODY = "<QQQQ"
 _BODY_AT = 14
 _FIELDS_BYTES = 36  # checksum and numbers
 
 
-class Ballot:
+class HardState:
     """A stored term and vote.
 
     Attributes:
@@ -48,7 +48,7 @@ class Ballot:
         self.cluster = cluster
 
     def __repr__(self) -> str:
-        return f"Ballot({self.number}, {self.term}, {self.vote!r}, {self.cluster})"
+        return f"HardState({self.number}, {self.term}, {self.vote!r}, {self.cluster})"
 
     def encode(self, incarnation: int) -> bytes:
         """Return one copy, valid only in the directory of this incarnation."""
@@ -67,12 +67,12 @@ class Ballot:
         ]
 
 
-def creation(incarnation: int, first: Ballot):
+def creation(incarnation: int, first: HardState):
     """Return the operations that create the file with a first ballot."""
     return [(CREATE, FILE, _SIZE_BYTES)] + first.writing(incarnation) + [(SYNC_DIRECTORY,)]
 
 
-def read_ballot(disk, incarnation: int) -> "tuple[Ballot, bool]":
+def read_hard_state(disk, incarnation: int) -> "tuple[HardState, bool]":
     """Return the ballot, and whether its copies differ, so that it must be rewritten.
 
     Raises:
@@ -81,7 +81,7 @@ def read_ballot(disk, incarnation: int) -> "tuple[Ballot, bool]":
     """
     if FILE not in disk.names():
         raise DamagedStorage(FILE, 0, "the file is missing")
-    copies = [_copy(disk.read(FILE, offset, _LARGEST_BYTES), incarnation) for offset in (0, SECTOR_BYTES)]
+    copies = [_copy(disk.read(FILE, offset, _MAX_BYTES), incarnation) for offset in (0, SECTOR_BYTES)]
     first, second = copies
     if first is None:
         if second is None:
@@ -93,7 +93,7 @@ def read_ballot(disk, incarnation: int) -> "tuple[Ballot, bool]":
     return newest, first.number != second.number
 
 
-def _copy(data: bytes, incarnation: int) -> "Ballot | None":
+def _copy(data: bytes, incarnation: int) -> "HardState | None":
     if len(data) < _BODY_AT or data[:8] != MAGIC:
         return None
     version, size = struct.unpack(_FRAME, data[8:_BODY_AT])
@@ -106,6 +106,6 @@ def _copy(data: bytes, incarnation: int) -> "Ballot | None":
     if owner != incarnation:
         return None
     try:
-        return Ballot(number, term, unpack_text(sealed, _FIELDS_BYTES)[0], cluster)
+        return HardState(number, term, unpack_text(sealed, _FIELDS_BYTES)[0], cluster)
     except ValueError:
         return None

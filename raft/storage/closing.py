@@ -20,23 +20,23 @@ MAGIC = b"QUORATEC"
 _BODY = "<QQQQ"
 
 
-def note(incarnation: int, ballot_number: int, position: "tuple[int, int]") -> "Operations":
+def note(incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> "Operations":
     """Return the operations that write the note; everything else must have been synced without an error.
 
     Args:
         incarnation: of the data directory.
-        ballot_number: the number of the last ballot.
+        hard_state_number: the number of the last ballot.
         position: (segment, offset) of the end of the log.
     """
-    return [(CREATE, FILE, 0), (WRITE, FILE, 0, _encode(incarnation, ballot_number, position))]
+    return [(CREATE, FILE, 0), (WRITE, FILE, 0, _encode(incarnation, hard_state_number, position))]
 
 
-def was_closed(disk, incarnation: int, ballot_number: int, position: "tuple[int, int]") -> bool:
+def was_closed(disk, incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> bool:
     """Whether there is a note that matches what was found."""
-    expected = _encode(incarnation, ballot_number, position)
+    expected = _encode(incarnation, hard_state_number, position)
     return FILE in disk.names() and disk.read(FILE, 0, len(expected) + 1) == expected
 
 
-def _encode(incarnation: int, ballot_number: int, position: "tuple[int, int]") -> bytes:
-    body = struct.pack(_BODY, incarnation, ballot_number, position[0], position[1])
+def _encode(incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> bytes:
+    body = struct.pack(_BODY, incarnation, hard_state_number, position[0], position[1])
     return MAGIC + struct.pack("<I", VERSION) + seal(body, VERSION)

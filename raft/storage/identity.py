@@ -14,7 +14,7 @@ FILE = "identity"
 VERSION = 1
 MAGIC = b"QUORATEI"
 NEW_FILE = "identity.new"
-_LARGEST_BYTES = 1 << 16
+_MAX_BYTES = 1 << 16
 
 
 class Identity:
@@ -70,7 +70,7 @@ def read_identity(disk) -> Identity:
     """
     if FILE not in disk.names():
         raise NoDataDirectory("there is no file " + FILE)
-    data = disk.read(FILE, 0, _LARGEST_BYTES)
+    data = disk.read(FILE, 0, _MAX_BYTES)
     if data[:8] != MAGIC or len(data) < 12:
         raise DamagedStorage(FILE, 0, "it is not an identity file")
     version = struct.unpack("<I", data[8:12])[0]

@@ -29,7 +29,7 @@ SEGMENT_BYTES = 1 << 26
 SPARE = "spare"
 """The file that becomes the next segment."""
 
-_MOST_KEPT_BACK_BYTES = 1 << 16
+_MAX_KEPT_BACK_BYTES = 1 << 16
 
 
 def segment_bytes_for(entry_bytes: int) -> int:
@@ -38,7 +38,7 @@ def segment_bytes_for(entry_bytes: int) -> int:
     A node learns of more space when half of what it knows of is used, so each half must suffice. See `Log.room_bytes`.
     """
     room_bytes = 2 * (entry_bytes + OVERHEAD_BYTES)
-    return HEADER_BYTES + _MOST_KEPT_BACK_BYTES + -(-room_bytes * (RECORD_BYTES + BATCH_BYTES) // OVERHEAD_BYTES)
+    return HEADER_BYTES + _MAX_KEPT_BACK_BYTES + -(-room_bytes * (RECORD_BYTES + BATCH_BYTES) // OVERHEAD_BYTES)
 
 
 class Segment:
@@ -152,7 +152,7 @@ class Log:
         ask for no space: marks, and the entries without which there is no leader.
         """
         free = self._segment_bytes - HEADER_BYTES if self.has_spare else self.size - self.offset
-        free -= min(_MOST_KEPT_BACK_BYTES, self._segment_bytes // 4)
+        free -= min(_MAX_KEPT_BACK_BYTES, self._segment_bytes // 4)
         return max(free, 0) * OVERHEAD_BYTES // (RECORD_BYTES + BATCH_BYTES)
 
     # Collecting records

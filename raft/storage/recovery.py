@@ -12,7 +12,7 @@ from raft.ready import Restored
 
 from . import snapshots
 from .ballot import FILE as BALLOT
-from .ballot import read_ballot
+from .ballot import read_hard_state
 from .closing import was_closed
 from .disk import DELETE, SYNC_DIRECTORY
 from .errors import DamagedStorage
@@ -83,7 +83,7 @@ class Recovered:
 
     Attributes:
         identity: the owner of the directory.
-        ballot: the `Ballot`.
+        ballot: the `HardState`.
         restored: the `Restored` that the node starts from.
         snapshots: the names of the readable snapshots, newest last.
         received: a partly received newer snapshot, see `snapshots.Received`; None if there is nothing useful.
@@ -133,7 +133,7 @@ def recover(disk) -> Recovered:
         DamagedStorage: no node may start from it.
     """
     identity = read_identity(disk)
-    ballot, differs = read_ballot(disk, identity.incarnation)
+    ballot, differs = read_hard_state(disk, identity.incarnation)
     found = Recovered(identity, ballot)
     if differs:
         found.repairs += ballot.writing(identity.incarnation)

@@ -19,8 +19,8 @@ from .snapshots import AGAIN_PART as NEW_FILE
 BLOCK_BYTES = 512
 """The smallest block of a file system: either all of its content is there, or none."""
 
-_LARGEST_SHARE = 8  # a segment that is less than 1/8 full is copied as a whole
-_LEAST_ROOM_BYTES = 1 << 16  # for records that ask for no space, see `Log.room_bytes`
+_MAX_SHARE = 8  # a segment that is less than 1/8 full is copied as a whole
+_MIN_FREE_BYTES = 1 << 16  # for records that ask for no space, see `Log.room_bytes`
 _PIECE_BYTES = 1 << 20
 _NO_SPACE = (28, 122)  # ENOSPC and EDQUOT
 
@@ -61,7 +61,7 @@ def _renew_log(disk, found) -> bool:
     begin = found.synced if end > HEADER_BYTES else 0
     is_in_one_block = begin > 0 and (begin - 1) // BLOCK_BYTES == (end - 1) // BLOCK_BYTES
     if not is_in_one_block or found.torn_tail is not None:
-        if end <= max(2 * (end - begin), size // _LARGEST_SHARE):
+        if end <= max(2 * (end - begin), size // _MAX_SHARE):
             if _has_space(disk, _moving(disk, found, begin)):
                 found.end = end, disk.size(name), chain
                 return False
@@ -136,7 +136,7 @@ def _goes_on_in_next(disk, found) -> bool:
     ]
     if not (
         _has_space(disk, _making(disk, max(size, len(data))) + operations)
-        or _has_space(disk, [(CREATE, NEW_FILE, len(data) + _LEAST_ROOM_BYTES)] + operations)
+        or _has_space(disk, [(CREATE, NEW_FILE, len(data) + _MIN_FREE_BYTES)] + operations)
     ):
         return False
     found.segments.append(following)

@@ -7,7 +7,7 @@ from .segment import (
     BATCH_MAGIC,
     CHECKSUM_BYTES,
     HEADER_BYTES,
-    LARGEST_SEGMENT_BYTES,
+    MAX_SEGMENT_BYTES,
     checksum_of,
     damaged,
     file_name,
@@ -106,7 +106,7 @@ class SegmentScan:
             DamagedStorage: data that was durable is no longer intact.
         """
         window = self._window
-        if window.size > LARGEST_SEGMENT_BYTES:
+        if window.size > MAX_SEGMENT_BYTES:
             raise damaged(self._number, 0, "it is larger than a segment can be")
         while self._limit is None or self.end < self._limit:
             header = read_batch(window.read(self.end, BATCH_BYTES), place(self._incarnation, self._number, self.end))

@@ -29,8 +29,8 @@ HEADER_BYTES = 64
 BATCH_BYTES = 32
 RECORD_BYTES = 33
 CHECKSUM_BYTES = 4
-LARGEST_ENTRY_BYTES = LIMIT
-LARGEST_SEGMENT_BYTES = 1 << 33
+MAX_ENTRY_BYTES = LIMIT
+MAX_SEGMENT_BYTES = 1 << 33
 """More than the space for the largest entry, see `log.segment_bytes_for`."""
 
 BASE = 16
@@ -223,7 +223,7 @@ def record_bytes(data: bytes) -> int:
     if len(data) < RECORD_BYTES:
         return 0
     length: int = struct.unpack(_RECORD_WITH_CHECKSUM, data[:RECORD_BYTES])[1]
-    return RECORD_BYTES + length if length <= LARGEST_ENTRY_BYTES else 0
+    return RECORD_BYTES + length if length <= MAX_ENTRY_BYTES else 0
 
 
 def checksum_of(data: bytes) -> int:

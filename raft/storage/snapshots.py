@@ -43,7 +43,7 @@ _END_SIZE = 0xFFFFFFFF
 _END = "<IQQ"
 _END_BYTES = 24
 _FIRST_BYTES = 16
-_LARGEST_HEADER_BYTES = 1 << 20  # ten times the largest configuration
+_MAX_HEADER_BYTES = 1 << 20  # ten times the largest configuration
 
 
 def file_name(index: int, term: int) -> str:
@@ -236,7 +236,7 @@ def read_header(disk, name: str) -> "tuple[Snapshot, int]":
     version, size = struct.unpack("<II", first[8:])
     if version > VERSION:
         raise NewerFormat(name, version, VERSION)
-    body = disk.read(name, _FIRST_BYTES, size) if 28 <= size <= _LARGEST_HEADER_BYTES else b""
+    body = disk.read(name, _FIRST_BYTES, size) if 28 <= size <= _MAX_HEADER_BYTES else b""
     if not body or len(body) < size or not is_sealed(body, version):
         raise DamagedStorage(name, _FIRST_BYTES, "the checksum does not match")
     index, term, stamp_ms = struct.unpack("<QQQ", body[4:28])

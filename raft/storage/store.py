@@ -7,7 +7,7 @@ power fails: a `Write` becomes durable as `raft.driver.ports.Storage.write` requ
 from raft.entries import CONFIGURATION
 
 from . import ballot, closing, snapshots
-from .ballot import Ballot
+from .ballot import HardState
 from .disk import CREATE, DELETE, SYNC, SYNC_DIRECTORY, perform
 from .files import BALLAST
 from .identity import FILE as IDENTITY
@@ -39,7 +39,7 @@ def create(disk, identity: Identity, segment_bytes: int = SEGMENT_BYTES) -> None
     shutdown comes last, when the names of the files are durable.
     """
     log = Log(identity.incarnation, segment_bytes)
-    perform(disk, ballot.creation(identity.incarnation, Ballot(1, 0, None, 0)))
+    perform(disk, ballot.creation(identity.incarnation, HardState(1, 0, None, 0)))
     perform(disk, log.begin_segment())
     perform(disk, identity.creation())
     perform(disk, closing.note(identity.incarnation, 1, log.position))
@@ -62,7 +62,7 @@ def create_from(disk, identity: Identity, snapshot: "Snapshot", chunks, segment_
     for data in chunks:
         perform(disk, writer.add(data))
     perform(disk, writer.finish())
-    promised = Ballot(1, snapshot.term, None, snapshot.configuration.cluster)
+    promised = HardState(1, snapshot.term, None, snapshot.configuration.cluster)
     perform(disk, ballot.creation(identity.incarnation, promised))
     log = Log(identity.incarnation, segment_bytes)
     log.base = (snapshot.index, snapshot.term)
@@ -109,7 +109,7 @@ class Store:
         self.restored = found.restored
         self._disk = disk
         self._incarnation: int = found.identity.incarnation
-        self._ballot: Ballot = found.ballot
+        self._hard_state: HardState = found.ballot
         self._snapshots = found.snapshots  # names, newest last
         self._saving: SnapshotWriter | None = None
         self.received: Received | None = found.received
@@ -179,7 +179,7 @@ class Store:
             operations += self._log.mark()
         if self.received is not None and self.received.part in self._disk.names():
             operations.append((SYNC, self.received.part))
-        return operations + closing.note(self._incarnation, self._ballot.number, self._log.position)
+        return operations + closing.note(self._incarnation, self._hard_state.number, self._log.position)
 
     @property
     def wants_mark(self) -> bool:
@@ -235,11 +235,11 @@ class Store:
         return self._ballast_bytes < self._snapshot_bytes + _LEAST_BALLAST_BYTES
 
     def _vote(self, write: "Write") -> "Operations":
-        last = self._ballot
+        last = self._hard_state
         term = last.term if write.term is None else write.term
         vote = last.vote if write.term is None else write.vote
-        self._ballot = Ballot(last.number + 1, term, vote, write.cluster or last.cluster)
-        operations: "Operations" = self._ballot.writing(self._incarnation)
+        self._hard_state = HardState(last.number + 1, term, vote, write.cluster or last.cluster)
+        operations: "Operations" = self._hard_state.writing(self._incarnation)
         return operations
 
     def _install(self, snapshot: "Snapshot") -> "Operations":

@@ -9,8 +9,8 @@ import time
 import gevent
 import pytest
 
-from actors.debugging.flight_recorder import MOST_EVENTS, FlightRecorder
-from actors.debugging.loop_watch import AGAIN_S, LIMIT_S, LOOK_S, MOST_PLACES, SELDOM_S, LoopWatch
+from actors.debugging.flight_recorder import MAX_EVENTS, FlightRecorder
+from actors.debugging.loop_watch import AGAIN_S, LIMIT_S, LOOK_S, MAX_PLACES, SELDOM_S, LoopWatch
 from actors.debugging.redaction import figures, redacted, without_passwords
 from raft.entries import COMMAND, Entry
 from raft.events.observer import Committed, ConfigurationChanged, MessageReceived, MessageSent
@@ -47,10 +47,10 @@ def test_events_are_kept_without_what_users_have_stored():
 
 def test_only_the_newest_events_are_kept():
     recorder = FlightRecorder()
-    for index in range(MOST_EVENTS + 5):
+    for index in range(MAX_EVENTS + 5):
         recorder.observe(Committed("n1", index))
 
-    assert [event["index"] for event in recorder.events()] == list(range(5, MOST_EVENTS + 5))
+    assert [event["index"] for event in recorder.events()] == list(range(5, MAX_EVENTS + 5))
 
 
 def test_figures_are_numbers_words_and_sizes():
@@ -79,7 +79,7 @@ def test_other_secrets():
 
 @pytest.mark.real_time
 def test_a_block_of_the_event_loop_is_reported_with_its_stack(logged, monkeypatch):
-    monkeypatch.setattr("actors.debugging.loop_watch.MOST_PLACES", 1000)  # a busy machine may block it elsewhere, too
+    monkeypatch.setattr("actors.debugging.loop_watch.MAX_PLACES", 1000)  # a busy machine may block it elsewhere, too
     monkeypatch.setattr("actors.debugging.loop_watch.WARNS_S", LIMIT_S)
     watch = LoopWatch()
 
@@ -140,7 +140,7 @@ def test_blocks_everywhere_do_not_fill_the_log(logged):
         watch._report(0.3, f"function{number} a.py:3")
     watch.close()
 
-    assert len(logged) == MOST_PLACES
+    assert len(logged) == MAX_PLACES
     assert len(watch.blocks()) == 40
 
 

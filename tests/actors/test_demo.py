@@ -89,7 +89,7 @@ class Raising(KeyValue):
 
 
 def test_what_goes_wrong_is_shown_and_not_raised(monkeypatch, logged):
-    monkeypatch.setattr(demo, "PATIENCE_S", 2.0)
+    monkeypatch.setattr(demo, "TIMEOUT_S", 2.0)
 
     passed, shown = show(machine=Raising)
 

@@ -10,7 +10,7 @@ from actors import LocalCluster, OutcomeUnknown
 from actors.storage import background_sync, transfers
 from actors.storage.directory import DirectoryStorage
 from actors.storage.policy import ALWAYS, NEVER
-from raft.driver.actor import DownloadChecked, Persisted, RoomLeft, StorageBroke
+from raft.driver.actor import DownloadChecked, Persisted, SpaceLeft, StorageBroke
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk
@@ -30,7 +30,7 @@ class Mailbox:
         self.room = []
 
     def tell(self, message):
-        (self.room if isinstance(message, RoomLeft) else self.received).append(message)
+        (self.room if isinstance(message, SpaceLeft) else self.received).append(message)
 
     @property
     def checked(self):

@@ -10,7 +10,7 @@ import pytest
 
 from actors.storage import space
 from actors.storage.directory import DirectoryStorage
-from raft.driver.actor import DownloadChecked, Persisted, RoomLeft, SnapshotSaved
+from raft.driver.actor import DownloadChecked, Persisted, SnapshotSaved, SpaceLeft
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk
@@ -57,7 +57,7 @@ class Small:
 
     def __init__(self, folder, monkeypatch):
         self.is_full = False
-        self.most_bytes = 1 << 30  # for larger files there is no space
+        self.max_bytes = 1 << 30  # for larger files there is no space
         self.received = []
         allocate, write = os.posix_fallocate, os.pwrite
 
@@ -78,7 +78,7 @@ class Small:
         self.number = self.last = 0
 
     def _demand(self, size=0):
-        if self.is_full or size > self.most_bytes:
+        if self.is_full or size > self.max_bytes:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def start(self):
@@ -91,7 +91,7 @@ class Small:
 
     @property
     def room(self):
-        told = [message for message in self.received if isinstance(message, RoomLeft)]
+        told = [message for message in self.received if isinstance(message, SpaceLeft)]
         return told[-1].limit_bytes, told[-1].is_full
 
     def write(self, count=1, size=400):
@@ -120,7 +120,7 @@ def small(tmp_path, monkeypatch):
 
 
 def test_a_node_is_told_what_it_may_take_before_anything_else_and_again_before_it_comes_to_the_end(small):
-    assert isinstance(small.received[0], RoomLeft)
+    assert isinstance(small.received[0], SpaceLeft)
     limit_bytes, is_full = small.room
     assert 5_000 < limit_bytes < 10_000
     assert not is_full
@@ -129,7 +129,7 @@ def test_a_node_is_told_what_it_may_take_before_anything_else_and_again_before_i
         limit_bytes, is_full = small.room
         assert 432 * small.number <= limit_bytes
     assert not is_full
-    told = [message for message in small.received if isinstance(message, RoomLeft)]
+    told = [message for message in small.received if isinstance(message, SpaceLeft)]
     assert len(told) < 30, "not with each write"
 
 
@@ -232,7 +232,7 @@ def test_a_part_of_the_reserve_is_room_too(small):
     small.write()
     before = small.room
     small.storage.save_snapshot(Snapshot(1, 1, 0, Configuration(("n1",))), [b"s" * 200_000])
-    small.most_bytes = 100_000
+    small.max_bytes = 100_000
     while not small.room[1]:
         small.write()
     assert (small.storage.directory / SPARE).exists()

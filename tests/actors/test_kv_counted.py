@@ -610,10 +610,10 @@ def test_the_history_is_bounded_in_number_and_bytes():
 def test_one_answer_tells_so_much_and_where_to_go_on():
     store = KeyValue()
     store.apply(BEGIN)
-    for _ in range(kv_history.MAX_TOLD + 1):
+    for _ in range(kv_history.MAX_REPORTED + 1):
         store.apply(put(b"k", b""))
     next_revision, changes = store.watcher(kv_history.changes(b"k", False, 1))().value
-    assert (next_revision, len(changes)) == (2 + kv_history.MAX_TOLD, kv_history.MAX_TOLD)
+    assert (next_revision, len(changes)) == (2 + kv_history.MAX_REPORTED, kv_history.MAX_REPORTED)
     assert len(store.watcher(kv_history.changes(b"k", False, next_revision))().value[1]) == 1
 
     for _ in range(3):

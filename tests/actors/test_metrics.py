@@ -11,7 +11,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from actors import InvalidConfig, LocalCluster, Metrics
 from actors.metrics.catalogue import COUNTER, GAUGE, HISTOGRAM, METRICS, PREFIX
 from actors.metrics.disk import DiskMetrics
-from actors.metrics.node import MOST_BATCHES, NodeMetrics
+from actors.metrics.node import MAX_BATCHES, NodeMetrics
 from actors.metrics.process import LoopMetrics
 from actors.metrics.prometheus import exposition
 from actors.metrics.registry import Histogram, Registry, Sample
@@ -192,13 +192,13 @@ def counted(metrics, name, *labels):
 def test_a_leader_that_commits_nothing_takes_no_more_memory():
     metrics, node = NodeMetrics(), FakeNode()
     node.leading = object()
-    for _ in range(2 * MOST_BATCHES):
+    for _ in range(2 * MAX_BATCHES):
         node.log.last_index += 1
         metrics.after_turn(node, 0.0)
-    assert len(metrics._uncommitted) == MOST_BATCHES
+    assert len(metrics._uncommitted) == MAX_BATCHES
     node.log.commit_index = node.log.last_index
     metrics.after_turn(node, 0.0)
-    assert counted(metrics, "raft_commit_duration_seconds").counts[-1] == MOST_BATCHES
+    assert counted(metrics, "raft_commit_duration_seconds").counts[-1] == MAX_BATCHES
 
 
 def test_a_deposed_leader_does_not_take_the_time_of_its_successor():

@@ -10,7 +10,7 @@ import pytest
 
 from actors.logging import writer
 from actors.logging.line import Line, as_human, as_json, as_text
-from actors.logging.repeats import AFTER_S, MOST_KNOWN, NEWS_S, SHOWN, Repeats
+from actors.logging.repeats import AFTER_S, MAX_KNOWN, NEWS_S, SHOWN, Repeats
 from actors.logging.writer import Writer
 
 NOON = datetime(2026, 12, 24, 12, 0, 0, 5000, tzinfo=UTC)
@@ -86,8 +86,8 @@ def test_trouble_that_goes_on_is_written_once_and_summed_up_less_and_less_often(
 def test_any_number_of_different_lines_takes_little_memory():
     repeats = Repeats()
 
-    assert all(repeats.admit(line(f"{number}"), 1.0) for number in range(2 * MOST_KNOWN))
-    assert sum(map(len, repeats._known)) == MOST_KNOWN
+    assert all(repeats.admit(line(f"{number}"), 1.0) for number in range(2 * MAX_KNOWN))
+    assert sum(map(len, repeats._known)) == MAX_KNOWN
 
 
 @pytest.fixture
@@ -107,7 +107,7 @@ def full_pipe():
 
 def test_who_logs_does_not_wait_for_who_reads_and_missing_lines_are_counted(full_pipe, monkeypatch):
     read, write = full_pipe
-    monkeypatch.setattr(writer, "MOST_LINES", 10)
+    monkeypatch.setattr(writer, "MAX_LINES", 10)
     log = Writer(write, as_json, "n1")
 
     for number in range(100):

@@ -167,7 +167,7 @@ def test_an_own_command_that_another_leader_replaces_ends_once(traced, caplog):
 
 
 def test_the_number_of_traced_entries_is_limited(traced, monkeypatch):
-    monkeypatch.setattr(limits, "MOST_OPEN", 3)
+    monkeypatch.setattr(limits, "MAX_OPEN", 3)
     for index in range(1, 9):
         traced.tracing.follow(index, 1, LEADER)
     assert list(traced.tracing.entries) == [6, 7, 8]

@@ -4,7 +4,7 @@ import gevent
 import pytest
 
 from actors import LocalCluster, Metrics
-from actors.metrics.commands import MOST_NAMES, OTHER
+from actors.metrics.commands import MAX_NAMES, OTHER
 from quorate import CommandFailed, InvalidConfig, Machine, command
 from tests.actors.clusters import T, wait_until
 from tests.actors.test_metrics import parsed, value
@@ -167,9 +167,9 @@ def test_long_and_unprintable_names_become_short_printable_labels():
 def test_names_are_labels_up_to_a_limit():
     metrics = Metrics()
     with LocalCluster(1, machine=Echo, metrics=metrics) as cluster:
-        for number in range(MOST_NAMES + 5):
+        for number in range(MAX_NAMES + 5):
             assert cluster.propose(b"%d" % number, T) == b"%d" % number
         assert cluster.propose(b"\xff", T) == b"\xff"
         names = {dict(labels).get("command") for name, labels in parsed(metrics.text()) if "_command_" in name}
-    assert len(names) == MOST_NAMES + 1
+    assert len(names) == MAX_NAMES + 1
     assert value(metrics.text(), "machine_command_duration_seconds_count", node="n1", command=OTHER) == 6

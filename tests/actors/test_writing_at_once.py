@@ -10,7 +10,7 @@ import gevent
 import pytest
 
 from actors.storage.directory import DirectoryStorage
-from actors.storage.disk_latency import MOST_QUICK_WRITES, QUICK_S, QUICK_WRITES, STALL_S, DiskLatency
+from actors.storage.disk_latency import MAX_QUICK_WRITES, QUICK_S, QUICK_WRITES, STALL_S, DiskLatency
 from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
 from actors.storage.space import SMALL_BYTES
 from raft.driver.actor import Persisted, StorageBroke
@@ -111,7 +111,7 @@ def test_a_disk_that_is_a_little_slow_is_never_quick():
 
 
 def quick_writes_wanted(latency):
-    for number in range(MOST_QUICK_WRITES + 1):
+    for number in range(MAX_QUICK_WRITES + 1):
         if latency.is_quick:
             return number
         latency.record(0.0)
@@ -124,13 +124,13 @@ def test_a_disk_that_stalls_every_now_and_then_is_soon_not_waited_for_and_forgiv
     for _ in range(14):
         latency.record(STALL_S)
         wanted.append(quick_writes_wanted(latency))
-    assert wanted == [min(QUICK_WRITES * 2 ** (number + 1), MOST_QUICK_WRITES) for number in range(14)]
+    assert wanted == [min(QUICK_WRITES * 2 ** (number + 1), MAX_QUICK_WRITES) for number in range(14)]
 
-    for _ in range(16 * MOST_QUICK_WRITES):
+    for _ in range(16 * MAX_QUICK_WRITES):
         latency.record(0.0)
         assert latency.is_quick
     latency.record(QUICK_S * 2)
-    assert quick_writes_wanted(latency) < MOST_QUICK_WRITES
+    assert quick_writes_wanted(latency) < MAX_QUICK_WRITES
 
 
 def test_a_stall_every_hundred_writes_meets_the_loop_twice():

@@ -17,8 +17,8 @@ from transport_zmq import Client
 FIRST = 100
 # Nobody reads what is stale, since it may be as old as a fault lasts, and that hangs on the machine.
 WORKERS = [
-    (patience_s, {step: weight for step, weight in weights.items() if step != "look"})
-    for patience_s, weights in workload.WORKERS
+    (attempt_timeout_s, {step: weight for step, weight in weights.items() if step != "look"})
+    for attempt_timeout_s, weights in workload.WORKERS
 ]
 
 

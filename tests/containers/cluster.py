@@ -10,7 +10,7 @@ from tests.transport_zmq.daemon.daemons import CHECKOUT, Pages, leader_of, until
 
 FOUNDERS = ("n1", "n2", "n3")
 HTTP_PORT = 7301
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 WRITES = 20  # that show that clients go on
 # The state machine of the tests is mounted, as users do with theirs.
 MACHINE = ("-v", f"{CHECKOUT / 'tests'}:/machine/tests:ro", "-e", "PYTHONPATH=/machine")
@@ -140,25 +140,25 @@ class Cluster:
 
     def becomes_whole(self):
         """Wait until every member is ready."""
-        until(lambda: all(member.is_ready for member in self.members.values()), "are all ready", PATIENCE_S)
+        until(lambda: all(member.is_ready for member in self.members.values()), "are all ready", TIMEOUT_S)
 
     def goes_on(self, without=None):
         """Wait until another member leads, and clients write again; return who leads."""
         others = [member for member in self.members.values() if member is not without]
-        leader = until(lambda: leader_of(others), "does another one lead", PATIENCE_S)
+        leader = until(lambda: leader_of(others), "does another one lead", TIMEOUT_S)
         before = leader.status["commit_index"]
-        until(lambda: leader.status.get("commit_index", 0) > before + WRITES, "do clients write", PATIENCE_S)
+        until(lambda: leader.status.get("commit_index", 0) > before + WRITES, "do clients write", TIMEOUT_S)
         return leader
 
     def change(self, *arguments):
         """Add or remove a member as operators do, in the container of another; what is repeated changes nothing."""
         command = ("exec", self.members["n1"].container, "quorate", "member", *arguments, "--timeout", "30")
-        until(lambda: attempt(*command).returncode == 0, f"does `quorate member {' '.join(arguments)}`", PATIENCE_S)
+        until(lambda: attempt(*command).returncode == 0, f"does `quorate member {' '.join(arguments)}`", TIMEOUT_S)
 
     def add(self, id):
         member = self.members[id] = Member(id, self, {"JOIN": "true", "PEERS": f"{SETTINGS['PEERS']},{id}={id}:7101"})
         member.create()
-        until(lambda: "waits to be added" in member.ask("/readyz")[1], f"does {id} wait to be added", PATIENCE_S)
+        until(lambda: "waits to be added" in member.ask("/readyz")[1], f"does {id} wait to be added", TIMEOUT_S)
         self.change("add", id, "--client-endpoint", f"{id}:7201")
         self.becomes_whole()
 

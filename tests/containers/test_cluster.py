@@ -13,7 +13,7 @@ def test_container_cluster_loses_no_write_under_faults(tmp_path):
         cluster.start()
         cluster.load(seed=1)
         leader = cluster.goes_on()
-        founders = [cluster.members[id] for id in FOUNDERS]
+        initial_members = [cluster.members[id] for id in FOUNDERS]
 
         leader.kill()
         cluster.goes_on(without=leader)
@@ -25,7 +25,7 @@ def test_container_cluster_loses_no_write_under_faults(tmp_path):
             cluster.goes_on(without=leader)
         cluster.becomes_whole()
 
-        for member in founders:
+        for member in initial_members:
             assert member.stop() == 0
             cluster.goes_on(without=member)
             member.start()
@@ -37,17 +37,17 @@ def test_container_cluster_loses_no_write_under_faults(tmp_path):
         for id in LATER:
             cluster.remove(id)
 
-        addresses = {member.address for member in founders}
-        for member in founders:
+        addresses = {member.address for member in initial_members}
+        for member in initial_members:
             member.remove()
-        for member in founders:
+        for member in initial_members:
             member.create()
-        assert not addresses & {member.address for member in founders}
+        assert not addresses & {member.address for member in initial_members}
         cluster.becomes_whole()
 
-        for member in founders:
+        for member in initial_members:
             member.kill()
-        for member in founders:
+        for member in initial_members:
             member.start()
         cluster.becomes_whole()
         cluster.goes_on()

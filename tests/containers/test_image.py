@@ -10,14 +10,14 @@ from tests.containers.image import BASE, image
 from tests.containers.podman import attempt, podman
 from tests.transport_zmq.daemon.daemons import until
 
-MOST_BYTES = 120_000_000
+MAX_BYTES = 120_000_000
 ALONE = ("-e", "QUORATE_NAME=n1", "-e", "QUORATE_PEERS=n1=127.0.0.1:7101", "-e", "QUORATE_INSECURE_BIND=true")
 PROXY = ("-e", "http_proxy=http://127.0.0.1:9")  # as hosts give theirs to all containers; nobody is there
 
 
 def test_image_is_small():
     sizes = [int(podman("image", "inspect", "--format", "{{.Size}}", each)) for each in (image(), BASE)]
-    assert sizes[0] - sizes[1] < MOST_BYTES
+    assert sizes[0] - sizes[1] < MAX_BYTES
 
 
 def test_image_has_the_package_version_and_supports_tracing():

@@ -25,7 +25,7 @@ from raft.status import Status
 from tests.transport_zmq.machines import CountingStore
 
 
-class Weather:
+class NetworkConditions:
     """A carrier that loses datagrams.
 
     Attributes:
@@ -61,9 +61,9 @@ class Machine(SnapshotSessionMachine):
 class Member:
     """What can be asked for; the tests know each method by its name."""
 
-    def __init__(self, board, weather, store):
+    def __init__(self, board, network_conditions, store):
         self.board = board
-        self._weather = weather
+        self._conditions = network_conditions
         self._store = store
 
     async def propose(self, command):
@@ -87,9 +87,9 @@ class Member:
     async def change(self, *changes):
         await self.board.request(ChangeMembership, [Change(*change) for change in changes])
 
-    async def weather(self, loss, deaf_to):
-        self._weather.loss = loss
-        self._weather.deaf_to = deaf_to
+    async def network_conditions(self, loss, deaf_to):
+        self._conditions.loss = loss
+        self._conditions.deaf_to = deaf_to
 
     async def status(self):
         status = Status(self.board.node)
@@ -128,15 +128,15 @@ async def serve(loss, deaf_to, session_timeout_ms):
     with open("board.json") as file:
         settings = json.load(file)
     now_ms = Clock().now_ms
-    weather = Weather(Socket(address_of(settings["link"])), loss, deaf_to)
+    network_conditions = NetworkConditions(Socket(address_of(settings["link"])), loss, deaf_to)
     transport = DatagramTransport(
-        settings["id"], settings["peers"], address_of, weather, DATAGRAM_BYTES, os.urandom, now_ms
+        settings["id"], settings["peers"], address_of, network_conditions, DATAGRAM_BYTES, os.urandom, now_ms
     )
     store = CountingStore()
     machine = Machine(store, SessionLimits(timeout_ms=session_timeout_ms))
     board = make_board(settings, transport, now_ms, machine)
     transport.open(board)
-    listening = asyncio.create_task(listen(Member(board, weather, store)))
+    listening = asyncio.create_task(listen(Member(board, network_conditions, store)))
     await board.run()
     listening.cancel()
     await asyncio.sleep(0)  # the last answer

@@ -49,7 +49,7 @@ SETTINGS = {
     },
 }
 HEAP = "heapsize=16m"  # the store of the tests is not bounded, and keeps what all have written
-MOST = 12  # members of one cluster, those that are gone too
+MAXIMUM = 12  # members of one cluster, those that are gone too
 LOOK_S = 0.03  # how often a client tries again that has found no leader
 STORE = CountingStore()  # for its encoding of results
 
@@ -68,8 +68,8 @@ class BoardCluster(RealTime, Cluster):
         super().__init__()
         self.election_timeout_s = SETTINGS["config"]["election_timeout_ms"] / 1000
         interpreter = (find() or [None])[0] or none_found()
-        ids = [f"n{number}" for number in range(1, MOST + 1)]
-        links = [f"udp://127.0.0.1:{port}" for port in free_ports(MOST, socket.SOCK_DGRAM)]
+        ids = [f"n{number}" for number in range(1, MAXIMUM + 1)]
+        links = [f"udp://127.0.0.1:{port}" for port in free_ports(MAXIMUM, socket.SOCK_DGRAM)]
         mesh = Mesh(folder)
         for some in (slice(VOTERS), slice(VOTERS, None)):  # the first found the cluster
             mesh.add({id: NewMember(link, link) for id, link in zip(ids[some], links[some], strict=True)})
@@ -179,7 +179,7 @@ class BoardCluster(RealTime, Cluster):
     def _tell_weather(self):
         for id, board in self._boards.items():
             if board.runs:
-                board.ask("weather", self._loss, self._unheard_by(id)).get(timeout=T)
+                board.ask("network_conditions", self._loss, self._unheard_by(id)).get(timeout=T)
 
     def transfer(self, to):
         return run(self._admin.ask(partial(TransferLeadership, to), Deadline(T)))

@@ -32,7 +32,7 @@ OPTIONS = (
     "--snapshot-tail-entries",
     TAIL_ENTRIES,
 )
-MOST = 12  # members of one cluster, those that are gone too
+MAXIMUM = 12  # members of one cluster, those that are gone too
 CLIENT = "tester"
 
 
@@ -177,7 +177,7 @@ class DaemonCluster(RealTime, Cluster):
                     return to
 
     def add(self, *, learner=False):
-        assert len(self._daemons) < MOST
+        assert len(self._daemons) < MAXIMUM
         daemon = self._create(free_ports(3), "", "--join").start()
         incarnation = self.wait_until(lambda: daemon.status.get("incarnation"), f"{daemon.id} can be added")
         self.change(Change(daemon.id, LEARNER if learner else VOTER, daemon.address, int(incarnation, 16)))
@@ -196,7 +196,7 @@ class DaemonCluster(RealTime, Cluster):
 
 def _keyring(folder):
     """Keys for as many members as there will be, and for a client that may do everything."""
-    ids = [f"n{number}" for number in range(1, MOST + 1)]
+    ids = [f"n{number}" for number in range(1, MAXIMUM + 1)]
     keyring = Keyring(folder, ids)
     keyring.add(CLIENT, CLIENT, "client admin")
     keyring.write()

@@ -40,12 +40,12 @@ from transport_sim.workloads.requests import Query as ReadRequest
 from transport_sim.world.application import Application
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.machine import Query, addressed
-from transport_sim.world.network import Weather
+from transport_sim.world.network import NetworkConditions
 from transport_sim.world.rng import RandomSource
 from transport_zmq.server.node_info import report
 
 SPARES = 4
-PATIENCE_S = 5.0  # what waits in the mailbox of a member that is killed is never answered
+TIMEOUT_S = 5.0  # what waits in the mailbox of a member that is killed is never answered
 PAUSE_S = 0.05
 BUSY = (NotLeader, ChangeInProgress, Overloaded, TermNotCommitted, TransferInProgress, OutcomeUnknown)
 MACHINE = CountingStore()  # for its encoding of results
@@ -79,7 +79,7 @@ class SimulatedCluster(Cluster):
             witnesses=(),
             config=self._config,
             limits=self._limits,
-            weather=Weather(),
+            network_conditions=NetworkConditions(),
             disk_speed=DiskSpeed(),
             application=Application(CountingStore),
         )
@@ -127,7 +127,7 @@ class SimulatedCluster(Cluster):
             for each in [each for each in greenlets if self._waiting.get(each)]:
                 each.switch()
 
-    def _await(self, start, patience_s=PATIENCE_S):
+    def _await(self, start, attempt_timeout_s=TIMEOUT_S):
         """Starts something, waits until it is done or time is up, and returns the error and the result it came to."""
         outcome = []
 
@@ -136,7 +136,7 @@ class SimulatedCluster(Cluster):
                 outcome.append((error, result))
 
         start(done)
-        self._scheduler.after(int(patience_s * 1_000_000), done, OutcomeUnknown("no answer"), None)
+        self._scheduler.after(int(attempt_timeout_s * 1_000_000), done, OutcomeUnknown("no answer"), None)
         current = getcurrent()
         if current is self._test:
             self._run(lambda: bool(outcome))
@@ -173,10 +173,10 @@ class SimulatedCluster(Cluster):
         deadline_s = self.now_s() + timeout_s
         host = self._cluster.host(node)
         while True:
-            patience_s = max(0.0, deadline_s - self.now_s())
+            attempt_timeout_s = max(0.0, deadline_s - self.now_s())
             runs = host.actor is not None
             if runs:
-                error, result = self._await(lambda done: host.read(consistency, done, Query(query)), patience_s)
+                error, result = self._await(lambda done: host.read(consistency, done, Query(query)), attempt_timeout_s)
                 if error is None:
                     return result
                 if not isinstance(error, (ReadFailed, OutcomeUnknown)):

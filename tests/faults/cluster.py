@@ -54,7 +54,7 @@ class Member(Daemon):
     """
 
     def __init__(self, id, folder, lan, library, conditions):
-        peers = ",".join(f"{founder}={lan.addresses[founder]}:{PORTS[0]}" for founder in FOUNDERS)
+        peers = ",".join(f"{bootstrapper}={lan.addresses[bootstrapper]}:{PORTS[0]}" for bootstrapper in FOUNDERS)
         place = {"host": lan.addresses[id], "within": lan.within(id)}
         super().__init__(id, folder, PORTS, peers if id in FOUNDERS else "", OPTIONS, **place)
         if id not in FOUNDERS:

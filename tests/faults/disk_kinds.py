@@ -16,7 +16,7 @@ FLOODS = 200
 UNSYNCED_S = 0.5  # so long before power is lost no sync is completed any more
 PENDING_MS = 60_000
 # In election timeouts.
-SHORTEST_SYNC, LONGEST_SYNC = 0.1, 5.0
+SHORTEST_SYNC, MAX_SYNC = 0.1, 5.0
 
 
 def slow_disk(cluster, lasts_s, chance):
@@ -31,7 +31,7 @@ def slow_disks(cluster, lasts_s, chance):
 
 
 def _slow(cluster, lasts_s, chance, members):
-    sync_s = SHORTEST_SYNC * (LONGEST_SYNC / SHORTEST_SYNC) ** chance.random() * ELECTION_TIMEOUT_S
+    sync_s = SHORTEST_SYNC * (MAX_SYNC / SHORTEST_SYNC) ** chance.random() * ELECTION_TIMEOUT_S
     with ExitStack() as slow:
         for member in members:
             slow.enter_context(cluster.conditions.during(Slow(member.id, sync_s)))

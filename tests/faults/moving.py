@@ -16,7 +16,7 @@ from transport_zmq import Client
 IDS = ("n1", "n2", "n3")
 PORTS = (7101, 7201, 7301)
 NEW = "10.77.0.50"
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 OPTIONS = ("--insecure-bind", "--log-format", "json")
 
 
@@ -70,7 +70,7 @@ class Moving:
         """Seconds until a write was acknowledged."""
         began_s = time.monotonic()
         self._writes += 1
-        self.client.put(f"key {self._writes}", str(self._writes), PATIENCE_S)
+        self.client.put(f"key {self._writes}", str(self._writes), TIMEOUT_S)
         return round(time.monotonic() - began_s, 2)
 
     def restart_at(self, id, address, silently):
@@ -85,7 +85,7 @@ class Moving:
             self.members[id].kill()
         began_s = time.monotonic()
         self.members[id].start()
-        until(lambda: self.ready() == set(IDS), f"is {id} found at {address}", PATIENCE_S)
+        until(lambda: self.ready() == set(IDS), f"is {id} found at {address}", TIMEOUT_S)
         return round(time.monotonic() - began_s, 2)
 
     def write_without(self, id):
@@ -97,7 +97,7 @@ class Moving:
         return seconds
 
     def missing(self):
-        return [n for n in range(1, self._writes + 1) if self.client.get(f"key {n}", PATIENCE_S) != str(n).encode()]
+        return [n for n in range(1, self._writes + 1) if self.client.get(f"key {n}", TIMEOUT_S) != str(n).encode()]
 
     def close(self):
         self.client.close()
@@ -121,7 +121,7 @@ def main(folder):
         found["leader_s"] = moving.restart_at(leader, was, silently=True)
         found["write_with_both_s"] = moving.write_without(next(id for id in IDS if id not in (leader, follower)))
         if moving.leader() != leader:
-            moving.client.transfer(leader, PATIENCE_S)
+            moving.client.transfer(leader, TIMEOUT_S)
         found["write_to_it_s"] = moving.write()
         found["missing"] = moving.missing()
         found["led_by_it"] = moving.leader() == leader

@@ -10,7 +10,7 @@ from tests.faults.store import DigestStore
 from transport_zmq import Client
 
 PAUSE_S = 0.1
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 class Pulse:
@@ -31,6 +31,6 @@ class Pulse:
     def _run(self):
         while True:
             with suppress(Unavailable, OutcomeUnknown):
-                self._client.put("pulse", str(len(self.written_s)), PATIENCE_S)
+                self._client.put("pulse", str(len(self.written_s)), TIMEOUT_S)
                 self.written_s.append(self._conditions.now_s)
             gevent.sleep(PAUSE_S)

@@ -23,7 +23,7 @@ from transport_zmq import Client
 
 # Of each client in a process. Who has little patience sees many unknown outcomes; who writes waits where nothing can be
 # written, and only who reads nothing but sees what a leader tells that does not know of its successor.
-PATIENCE_S = (0.3, 2.0, 20.0, 20.0)
+TIMEOUT_S = (0.3, 2.0, 20.0, 20.0)
 READERS_PATIENCE_S = (0.5, 2.0)
 PAUSE_S = 0.06  # on average half of it, between two steps: many minutes of this must be judged
 # Keys are used for a while only, so that each is judged by itself, and many are at rest when a fault comes.
@@ -31,7 +31,10 @@ SHARED_S, COUNTED_S, OWN_S = 5, 30, 60
 SHARED = 3
 WRITER = {"touch": 10, "count": 4, "keep": 2, "renew": 3, "look": 3}
 READER = {"read": 8, "read_counter": 2, "look": 1}
-WORKERS = (*((patience_s, WRITER) for patience_s in PATIENCE_S), *((each, READER) for each in READERS_PATIENCE_S))
+WORKERS = (
+    *((attempt_timeout_s, WRITER) for attempt_timeout_s in TIMEOUT_S),
+    *((each, READER) for each in READERS_PATIENCE_S),
+)
 
 
 class Worker:
@@ -43,18 +46,18 @@ class Worker:
         nodes: how many it knows.
         kv, counter: the records.
         chance: what it draws from.
-        patience_s: how long it waits for anything.
+        attempt_timeout_s: how long it waits for anything.
         weights: what it does, and how often.
     """
 
-    def __init__(self, number, client, nodes, kv, counter, chance, patience_s, weights):
+    def __init__(self, number, client, nodes, kv, counter, chance, attempt_timeout_s, weights):
         self._number = number
         self._client = client
         self._nodes = nodes
         self._kv = kv
         self._counter = counter
         self._chance = chance
-        self._patience_s = patience_s
+        self._patience_s = attempt_timeout_s
         self._weights = weights
         self._steps = 0
         self._seen = {}  # by key, what it held when it was last looked at
@@ -110,7 +113,7 @@ class Worker:
 
     def _look(self):
         """A stale read: at a node that may be cut off."""
-        whose = self._number - self._number % 100 + self._chance.randrange(len(PATIENCE_S))
+        whose = self._number - self._number % 100 + self._chance.randrange(len(TIMEOUT_S))
         key = f"own-{whose}-{_epoch(OWN_S)}"
         pending = self._kv.begin(self._number, GET, key, consistency=STALE)
         try:
@@ -167,9 +170,9 @@ def main(endpoints, first, seed, folder, workers=WORKERS):
     kv, counter = Recorder(time.monotonic, KV), Recorder(time.monotonic, COUNTER)
     with Client(endpoints, machine=DigestStore) as client:
         running = []
-        for number, (patience_s, weights) in enumerate(workers, int(first)):
+        for number, (attempt_timeout_s, weights) in enumerate(workers, int(first)):
             chance = random.Random(f"{seed} {number}")
-            worker = Worker(number, client, nodes, kv, counter, chance, patience_s, weights)
+            worker = Worker(number, client, nodes, kv, counter, chance, attempt_timeout_s, weights)
             running.append(gevent.spawn(worker.run))
             running[-1].link_exception(lambda failed: over.set_exception(failed.exception))
         try:

@@ -3,7 +3,7 @@
 from contextlib import contextmanager
 from unittest.mock import patch
 
-LARGEST_READ_BYTES = 1 << 20
+MAX_READ_BYTES = 1 << 20
 READ_TIMES = 100
 """How often the files may be read, all together."""
 
@@ -23,7 +23,7 @@ class MemoryDisk:
     def __init__(self, files, holes=None):
         self.files = files
         self.holes = holes or {}
-        self.left = LARGEST_READ_BYTES + READ_TIMES * sum(map(self.size, files))
+        self.left = MAX_READ_BYTES + READ_TIMES * sum(map(self.size, files))
 
     def names(self):
         return list(self.files)
@@ -32,7 +32,7 @@ class MemoryDisk:
         return len(self.files[name]) + self.holes.get(name, 0)
 
     def read(self, name, offset, limit):
-        if limit > LARGEST_READ_BYTES:
+        if limit > MAX_READ_BYTES:
             raise TooMuch(f"{limit:,} bytes of {name} are read at once")
         self.left -= min(limit, max(self.size(name) - offset, 0))
         if self.left < 0:

@@ -76,7 +76,7 @@ def test_initial_pods_bootstrap_the_cluster_with_their_own_keys(kubernetes):
     assert start["join"] == "false"
     assert start["peers"] == ",".join(f"q-{number}=q-{number}.{DOMAIN}:7101" for number in range(3))
     keys = kubernetes.data("Secret", "q-keys")
-    assert len({*keys.values()}) == members.MOST_MEMBERS
+    assert len({*keys.values()}) == members.MAX_MEMBERS
     for_clients = kubernetes.data("ConfigMap", "q-client")
     assert for_clients["QUORATE_ENDPOINTS"].startswith(f"q-0.{DOMAIN}:7201,")
     assert len(for_clients["QUORATE_SERVER_KEY"].split()) == 3

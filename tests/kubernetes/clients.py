@@ -18,7 +18,7 @@ from tests.faults.workload import Worker
 from transport_sim.histories import KV, PUT, Recorder, write_history
 
 CLIENTS = 4
-PATIENCE_S = 100.0  # for pods that restart while much else runs on this machine
+TIMEOUT_S = 100.0  # for pods that restart while much else runs on this machine
 WEIGHTS = {"touch": 3, "keep": 2}
 
 
@@ -31,12 +31,12 @@ def main(file):
     ) as client:
         workers = []
         for number in range(CLIENTS):
-            worker = Worker(number, client, 0, recorder, None, random.Random(number), PATIENCE_S, WEIGHTS)
+            worker = Worker(number, client, 0, recorder, None, random.Random(number), TIMEOUT_S, WEIGHTS)
             workers.append(gevent.spawn(worker.run))
         threads = gevent.get_hub().threadpool
         for number, _ in enumerate(iter(lambda: threads.apply(sys.stdin.readline), "")):
             pending = recorder.begin(CLIENTS, PUT, f"asked-{number}", "written")
-            client.put(f"asked-{number}", "written", PATIENCE_S)
+            client.put(f"asked-{number}", "written", TIMEOUT_S)
             pending.end()
             print("written", flush=True)
         gevent.killall(workers)

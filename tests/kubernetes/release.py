@@ -87,7 +87,7 @@ class Watch:
         self._process = kubernetes.start("kubectl", *words, stdout=subprocess.PIPE)
         self._first = self._process.stdout.readline()
 
-    def most_missing(self):
+    def max_missing(self):
         """End it; how many pods were away or not ready at the same time."""
         self._process.terminate()
         lines = [self._first, *self._process.communicate()[0].splitlines()]

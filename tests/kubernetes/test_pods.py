@@ -82,7 +82,7 @@ def test_no_write_is_lost_while_pods_are_added_and_removed(kubernetes, tmp_path)
         watch = Watch(kubernetes)
         release.upgrade({"settings.log-format": "json"})
         clients.write()
-        assert watch.most_missing() == 1
+        assert watch.max_missing() == 1
 
         release.restart([0, 1, 2])
         clients.write()

@@ -236,22 +236,22 @@ class Machines:
         self.aws.close()
         podman("network", "rm", "--force", self._name)
 
-    def create(self, *members, founders):
+    def create(self, *members, initial_members):
         """Start machines for members that are new, each with an empty volume."""
         for member in members:
             self.aws.parameter(f"members/{member}", "none")
-        self._start(members, founders)
+        self._start(members, initial_members)
 
-    def replace(self, member, founders):
+    def replace(self, member, initial_members):
         """End a machine as if its power was cut, and start another with its volume."""
         podman("rm", "--force", "--time", "0", self.running.pop(member).name)
-        self._start([member], founders)
+        self._start([member], initial_members)
         return self.running[member]
 
-    def _start(self, members, founders):
+    def _start(self, members, initial_members):
         self._started += 1
         folder = self._folder / f"terraform-{self._started}"
-        for member, user_data in rendered(folder, members, founders=founders, **self._settings).items():
+        for member, user_data in rendered(folder, members, initial_members=initial_members, **self._settings).items():
             name = f"{self._name}-{member}-{self._started}"
             seed = self._folder / name
             seed.mkdir()

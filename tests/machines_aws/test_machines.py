@@ -9,7 +9,7 @@ from tests.machines_aws.machines import FETCHED, IMAGE, Machines, needs, podman
 
 FOUNDERS = ["n1", "n2", "n3"]
 UNITS = ("quorate.service", "quorate-prepare.service", "quorate-keys.timer", "quorate-backup.timer")
-MOST_EXPOSED = 20  # tenths, as systemd judges
+MAX_EXPOSED = 20  # tenths, as systemd judges
 
 
 @pytest.fixture(scope="module")
@@ -19,7 +19,7 @@ def machines(tmp_path_factory):
         needs(f"no {bundle.name} found")
     machines = Machines(tmp_path_factory.mktemp("machines"), bundle)
     try:
-        machines.create(*FOUNDERS, founders=FOUNDERS)
+        machines.create(*FOUNDERS, initial_members=FOUNDERS)
         for machine in machines.running.values():
             machine.serves()
         yield machines
@@ -44,7 +44,7 @@ def test_the_user_data_and_the_units_are_valid(machines):
 
     assert "Valid cloud-config" in machine.run("cloud-init", "schema", "--system")
     machine.run("systemd-analyze", "verify", *UNITS)
-    machine.run("systemd-analyze", "security", "--no-pager", f"--threshold={MOST_EXPOSED}", "quorate.service")
+    machine.run("systemd-analyze", "security", "--no-pager", f"--threshold={MAX_EXPOSED}", "quorate.service")
     assert "cloudwatch-agent.json" in machine.run("cat", "/run/cloudwatch-agent")
 
 

@@ -7,7 +7,7 @@ loses, delays and repeats them. What happens depends on the seed alone, on every
 import sys
 from heapq import heappop, heappush
 
-from micro.espnow import DATAGRAM_BYTES, ON_THE_WAY, RECEIVE_BUFFER_BYTES, EspNowTransport, address_of
+from micro.espnow import DATAGRAM_BYTES, IN_TRANSIT, RECEIVE_BUFFER_BYTES, EspNowTransport, address_of
 from micro.flash import fitting
 from micro.transport import LOOK_MS
 from raft.config import Config
@@ -61,9 +61,9 @@ class Air:
         self._count += 1
         heappush(self._events, (time_us, self._count, action))
 
-    def pass_until(self, is_reached, patience_ms=PATIENCE_MS):
+    def pass_until(self, is_reached, grace_ms=PATIENCE_MS):
         """Let time pass until something is reached; return whether it was."""
-        end_us = self.now_us + 1000 * patience_ms
+        end_us = self.now_us + 1000 * grace_ms
         while not is_reached():
             if self._events[0][0] > end_us:
                 self.now_us = end_us
@@ -91,19 +91,19 @@ class Radio:
         self.address = address
         self._air = air
         self._heard = []
-        self._on_the_way = 0
+        self._in_transit = 0
         air.radios[address] = self
 
     def send(self, address, datagram):
         assert len(datagram) <= DATAGRAM_BYTES
-        if self._on_the_way == ON_THE_WAY:
+        if self._in_transit == IN_TRANSIT:
             return False
-        self._on_the_way += 1
+        self._in_transit += 1
         self._air.carry(self, address, datagram)
         return True
 
     def report(self):
-        self._on_the_way -= 1
+        self._in_transit -= 1
 
     def hear(self, address, datagram):
         held = sum([HELD_BYTES + len(waiting) for _, waiting in self._heard])

@@ -1,6 +1,6 @@
 """Runs on CPython and on MicroPython: the codec refuses each of these bodies, and none with another error."""
 
-from micro.codec import END, MOST_ROWS, Malformed, unpack
+from micro.codec import END, MAX_ROWS, Malformed, unpack
 
 BODIES = (
     b"",
@@ -23,7 +23,7 @@ BODIES = (
     b"\x96\x05\x01\x00\x00\x00\x01\x94\x01\x01\x01\xc4\x00" + END,  # an entry with 4 fields
     b"\x9a\x0a\x01\x01\x01\x00\x05\x00\x00\xc4\x00\xc2" + END,  # a number as configuration
     b"\x9a\x0a\x01\x01\x01\x00\xc4\x011\x00\x00\xc4\x00\xc2" + END,  # no configuration
-    b"\x92\x0c\x01" * (MOST_ROWS + 1) + END,
+    b"\x92\x0c\x01" * (MAX_ROWS + 1) + END,
 )
 
 

@@ -96,7 +96,7 @@ class Boards:
         self.cut = set()
         self.outcomes = {}
         self._folder = folder
-        self._under_way = []  # (due, receiver, message)
+        self._in_flight = []  # (due, receiver, message)
         self.running = {}
         for member in self.members:
             self.start(member)
@@ -110,15 +110,15 @@ class Boards:
     def carry(self, sender, messages):
         for receiver, message in messages:
             if (sender, receiver) not in self.cut and self.random.random() >= self.loss:
-                self._under_way.append((self.now + HOP_MS, receiver, message))
+                self._in_flight.append((self.now + HOP_MS, receiver, message))
 
     def run(self, duration_ms, load=None):
         """Let time pass; `load` is called after each hop."""
         end = self.now + duration_ms
         while self.now < end:
             self.now += HOP_MS
-            arriving = [sent for sent in self._under_way if sent[0] <= self.now]
-            self._under_way = [sent for sent in self._under_way if sent[0] > self.now]
+            arriving = [sent for sent in self._in_flight if sent[0] <= self.now]
+            self._in_flight = [sent for sent in self._in_flight if sent[0] > self.now]
             for _, receiver, message in arriving:
                 if receiver in self.running:
                     self.running[receiver].inbox.append(message)

@@ -102,7 +102,7 @@ class Mesh:
         self.air = Air(seed)
         self.boards = {}
         self.tasks = {}
-        self.founders = Configuration(tuple(ids), witnesses=tuple(witnesses))
+        self.initial_members = Configuration(tuple(ids), witnesses=tuple(witnesses))
         self.config = config
         self.capacity_bytes = capacity_bytes
         self.now_ms = clock.now_ms
@@ -110,7 +110,7 @@ class Mesh:
 
     def start(self, id):
         """Starts a board from what is in its flash."""
-        is_witness = id in self.founders.witnesses
+        is_witness = id in self.initial_members.witnesses
         config = fitting(self.capacity_bytes, is_witness, self.ids)
         config.update(self.config)
 
@@ -119,7 +119,9 @@ class Mesh:
 
         transport = AirTransport(self.air, id, self.ids, self.now_ms)
         machine = None if is_witness else Map()
-        board = Board(id, self.founders, Config(**config), flash, transport, machine, self.now_ms, self.air.random)
+        board = Board(
+            id, self.initial_members, Config(**config), flash, transport, machine, self.now_ms, self.air.random
+        )
         board.machine = machine
         self.boards[id] = board
         transport.open(board)

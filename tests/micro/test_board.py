@@ -29,10 +29,10 @@ class Empty:
 def test_each_start_draws_other_numbers_for_its_commands():
     # A leader that knows a number answers with what the command of that number came to.
     random = Random(1).randbytes
-    founders = Configuration(("a", "b"))
+    initial_members = Configuration(("a", "b"))
     drawn = set()
     for _ in range(1000):
-        board = Board("a", founders, Config(), lambda tell: Empty(), None, None, lambda: 0, random)
+        board = Board("a", initial_members, Config(), lambda tell: Empty(), None, None, lambda: 0, random)
         drawn.add(board._number // NUMBERS)
 
     assert len(drawn) == 1000

@@ -7,7 +7,7 @@ from micro.flash import fitting
 from micro.ring import RingIsFull
 from raft.config import Config
 from raft.errors import InvalidConfig
-from raft.membership import LARGEST_INCARNATION, MAX_MEMBERS, Configuration
+from raft.membership import MAX_INCARNATION, MAX_MEMBERS, Configuration
 from raft.messages import Append
 from tests.micro.boards import Boards
 
@@ -156,7 +156,7 @@ def test_many_members_need_a_larger_log_which_has_room_for_their_configurations(
         fitting(16384, members=members)
 
     config = Config(**fitting(41472, members=members))
-    largest = Configuration(tuple(members), incarnations=dict.fromkeys(members, LARGEST_INCARNATION))
+    largest = Configuration(tuple(members), incarnations=dict.fromkeys(members, MAX_INCARNATION))
     tail_bytes = config.snapshot_tail_entries * (32 + len(largest.encode()))
     assert config.snapshot_tail_entries > 0
     assert tail_bytes + config.snapshot_bytes + config.max_uncommitted_bytes < 41472 - 1024

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from micro.codec import END, MOST_ROWS, Malformed, pack, unpack
+from micro.codec import END, MAX_ROWS, Malformed, pack, unpack
 from micro.requests import Request, Response
 from raft.entries import COMMAND, Entry
 from raft.membership import Configuration
@@ -119,7 +119,7 @@ def test_an_append_becomes_several_that_continue_each_other(size, commands):
     for rows, count in pack(append, size, WHOLE):
         (part,) = read(rows + END)
         assert part.problem() is None
-        assert count == 1 + len(part.entries) <= MOST_ROWS
+        assert count == 1 + len(part.entries) <= MAX_ROWS
         assert len(rows) <= size or len(part.entries) == 1
         assert (part.prev_index, part.term, part.commit) == (7 + len(arrived), 9, 4)
         assert part.prev_term == (arrived[-1].term if arrived else 2)

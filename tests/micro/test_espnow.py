@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from micro.espnow import ON_THE_WAY, PEERS, SILENT_MS, EspNowTransport, address_of, channel_of
+from micro.espnow import IN_TRANSIT, PEERS, SILENT_MS, EspNowTransport, address_of, channel_of
 from micro.espnow import Radio as BoardRadio
 from tests.micro.air import Air, Mesh, address, key
 from tests.micropython.interpreters import micropython  # noqa: F401
@@ -128,7 +128,7 @@ def test_a_board_takes_its_radio_for_itself(esp32):
 def test_the_radio_takes_no_more_than_it_can_hold(esp32):
     radio = BoardRadio(6, lambda: esp32.now)
 
-    assert [radio.send(MAC, b"x") for _ in range(ON_THE_WAY + 1)] == [True] * ON_THE_WAY + [False]
+    assert [radio.send(MAC, b"x") for _ in range(IN_TRANSIT + 1)] == [True] * IN_TRANSIT + [False]
     assert esp32.radio.peers == [MAC]
 
     esp32.radio.reported = 2
@@ -141,13 +141,13 @@ def test_the_radio_goes_on_when_reports_are_missing(esp32):
         pass
 
     esp32.now = SILENT_MS
-    assert [radio.send(MAC, b"x") for _ in range(ON_THE_WAY + 1)] == [True] * ON_THE_WAY + [False]
+    assert [radio.send(MAC, b"x") for _ in range(IN_TRANSIT + 1)] == [True] * IN_TRANSIT + [False]
 
-    esp32.radio.reported += ON_THE_WAY  # of the later ones
-    assert [radio.send(MAC, b"x") for _ in range(ON_THE_WAY + 1)] == [True] * ON_THE_WAY + [False]
+    esp32.radio.reported += IN_TRANSIT  # of the later ones
+    assert [radio.send(MAC, b"x") for _ in range(IN_TRANSIT + 1)] == [True] * IN_TRANSIT + [False]
 
     esp32.radio.reported = esp32.radio.sent  # the missing ones have come after all
-    assert [radio.send(MAC, b"x") for _ in range(ON_THE_WAY + 1)] == [True] * ON_THE_WAY + [False]
+    assert [radio.send(MAC, b"x") for _ in range(IN_TRANSIT + 1)] == [True] * IN_TRANSIT + [False]
 
 
 def test_what_the_radio_refuses_is_lost(esp32):

@@ -244,7 +244,7 @@ def test_what_memory_has_no_room_for_is_lost(monkeypatch):
 
 
 def test_a_session_ends_before_its_counter_does(monkeypatch):
-    monkeypatch.setattr(links, "_MOST_FRAMES", 50)
+    monkeypatch.setattr(links, "_MAX_FRAMES", 50)
     network = Network(1)
     for number in range(200):
         network.run(network.now + 100)

@@ -13,7 +13,7 @@ from tests.micropython.interpreters import find, none_found
 
 # MicroPython's table of names takes 9 KB more from the 1261st on. Private constants are `const(…)`, which leaves none,
 # and micro/build.py strips what boards never use.
-MOST_IMPORTED = 150 * 1024
+MAX_IMPORTED = 150 * 1024
 PROGRAM = ("micro.udp", "micro.main")  # beside the modules that the mesh in virtual time has loaded
 
 MEASURE = """
@@ -76,7 +76,7 @@ def test_all_that_a_member_needs_within_an_hour_fits(board, compiled, tmp_path):
     taken = sizes(board, compiled, [*needed, *PROGRAM])
 
     print(*(f"{size:8,} {module}" for module, size in taken.items()), sep="\n")
-    assert taken["all"] <= MOST_IMPORTED
+    assert taken["all"] <= MAX_IMPORTED
 
 
 def test_a_witness_needs_less(board, compiled):

@@ -12,7 +12,7 @@ from micro.udp import UdpTransport
 from raft.messages import Heartbeat
 
 ENOUGH = 20
-PATIENCE_S = 60
+TIMEOUT_S = 60
 
 
 def now_ms():
@@ -24,7 +24,7 @@ def main(id, port, port_of_peer):
     peers = {peer: {"address": "udp://127.0.0.1:" + port_of_peer, "key": "c5" * 32}}
     transport = UdpTransport(id, "udp://127.0.0.1:" + port, peers, os.urandom, now_ms)
     heard = []
-    end = time.time() + PATIENCE_S
+    end = time.time() + TIMEOUT_S
     while len(heard) < ENOUGH:
         assert time.time() < end, transport.links[peer].refused
         transport.look(heard.append)

@@ -7,7 +7,7 @@ class Committee(Person):
     """Changes who takes part, sometimes to what cannot be."""
 
     PAUSE_MS = (5, 80)
-    MOST_VOTERS = 4  # more would show less
+    MAX_VOTERS = 4  # more would show less
 
     def __init__(self, world):
         super().__init__(world)
@@ -31,7 +31,7 @@ class Committee(Person):
         outside = [node for node in self.world.ids if node not in configuration.members]
         others = [member for member in configuration.members if member not in full]
         wishes = ["describe"]
-        if outside and len(configuration.voters) < self.MOST_VOTERS:
+        if outside and len(configuration.voters) < self.MAX_VOTERS:
             wishes += 2 * ["add"]
         if len(full) > 2:
             wishes += ["remove", "exchange"] if outside else ["remove"]

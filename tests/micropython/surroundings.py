@@ -19,7 +19,7 @@ class Surroundings(Watched):
 
     Args:
         seed: decides everything.
-        founders: the lines that name the members that the cluster begins with.
+        initial_members: the lines that name the members that the cluster begins with.
         people: the classes of those that act on it.
         settings: further settings of every node.
         now: when the clocks begin, in milliseconds.
@@ -47,7 +47,7 @@ class Surroundings(Watched):
     def __init__(
         self,
         seed,
-        founders,
+        initial_members,
         people,
         settings="",
         now=0,
@@ -69,7 +69,7 @@ class Surroundings(Watched):
         self._always_lost = always_lost
         self._calm_ms = calm_ms
         self._rests = "quiescent" in settings
-        for line in (*founders, f"{self.CONFIG} {settings}".rstrip()):
+        for line in (*initial_members, f"{self.CONFIG} {settings}".rstrip()):
             self.do(line)
         self._founders = sorted({member for members in self._members.values() for member in members})
         self._newcomers = set(joiners)  # nobody tells them who takes part
@@ -80,7 +80,7 @@ class Surroundings(Watched):
 
     def run(self):
         """Plays until there are enough inputs; then two disks turn out to be damaged."""
-        self._weather()
+        self._conditions()
         for node in self._founders:
             self.start(node)
         for person in self._people:
@@ -238,7 +238,7 @@ class Surroundings(Watched):
 
     # Faults
 
-    def _weather(self):
+    def _conditions(self):
         """Now and then everything changes: what is lost, repeated and late, who hears whom, who is down."""
         chance = self.chance
         self.loss = chance.choice((0, 0, 0, 0.2, 0.4))
@@ -260,7 +260,7 @@ class Surroundings(Watched):
         if self.calm:
             self._calm_down()
         else:
-            self._at(chance.randint(150, 450) if self.cut else chance.randint(50, 200), self._weather)
+            self._at(chance.randint(150, 450) if self.cut else chance.randint(50, 200), self._conditions)
 
     def _calm_down(self):
         """Little goes wrong for a while, so that leaders can finish what takes long.
@@ -274,7 +274,7 @@ class Surroundings(Watched):
         self.cut = {pair for node in self.ids for pair in ((node, lonely), (lonely, node))}
         self.stalled = self.unlucky = None
         self.idle = self._rests and self.chance.random() < 0.5
-        self._at(self._calm_ms, self._weather)
+        self._at(self._calm_ms, self._conditions)
 
     def _nothing(self):
         return set()

@@ -55,17 +55,17 @@ class Member:
 
 def run(members, now):
     """Let time pass; every message arrives a step later, in order."""
-    under_way = []
+    in_flight = []
     for _ in range(STEPS_BETWEEN):
         now += STEP_MS
-        arriving, under_way = under_way, []
+        arriving, in_flight = in_flight, []
         for receiver, message in arriving:
             members[receiver].node.step(message, now)
         for id in IDS:
             members[id].node.tick(now)
             for receiver, message in members[id].effects(now):
                 print(now, receiver, message)
-                under_way.append((receiver, message))
+                in_flight.append((receiver, message))
     print("in force:", [members[id].node.features.level for id in IDS])
     return now
 

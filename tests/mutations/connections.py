@@ -58,7 +58,7 @@ CONNECTIONS = (
     in_network(
         "pages from elsewhere take the places of those who watch",
         "quorate/daemon/http",
-        "elif path == EVENTS and self._is_of_stranger(environment):",
+        "elif path == EVENTS and self._is_from_unknown_peer(environment):",
         "elif False:",
         "tests/transport_zmq/daemon/test_streams.py",
     ),
@@ -79,7 +79,7 @@ CONNECTIONS = (
     in_network(
         "only each client is bounded in what it leaves unread",
         "transport_zmq/server/unread",
-        "if held > self._most_bytes:",
+        "if held > self._max_bytes:",
         "if False:",
         "tests/transport_zmq/test_client_port.py",
     ),

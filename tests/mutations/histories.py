@@ -39,11 +39,11 @@ HISTORIES = (
             (
                 "actors/client/requester.py",
                 "                    return await self.loop.outcome("
-                "self._submit(member, request), patience_s(deadline))\n"
+                "self._submit(member, request), attempt_timeout_s(deadline))\n"
                 "                except TimedOut:\n",
                 "                    same = member, repr(getattr(request, 'args', request))\n"
                 "                    asked = self._late.pop(same, None) or self._submit(member, request)\n"
-                "                    return await self.loop.outcome(asked, patience_s(deadline))\n"
+                "                    return await self.loop.outcome(asked, attempt_timeout_s(deadline))\n"
                 "                except TimedOut:\n"
                 "                    self._late[same] = asked\n",
             ),
@@ -63,7 +63,7 @@ HISTORIES = (
     ),
     Mutation(
         "a deposed leader calls its followers current after its silence",
-        (("raft/reads.py", "    if now - leader.quorum_heard_ms(now) >= leader.patience_ms:\n", "    if False:\n"),),
+        (("raft/reads.py", "    if now - leader.quorum_heard_ms(now) >= leader.grace_ms:\n", "    if False:\n"),),
         SILENCE,
     ),
     Mutation(

@@ -42,8 +42,8 @@ MEMBERS_AND_READS = (
     in_core(
         "learners are counted",
         "membership",
-        "self.halves = (self.voters, self.outgoing) if self.outgoing else (self.voters,)",
-        "self.halves = (united(self.voters, self.learners),)",
+        "self.voter_sets = (self.voters, self.outgoing) if self.outgoing else (self.voters,)",
+        "self.voter_sets = (united(self.voters, self.learners),)",
     ),
     in_core(
         "any change in one step",
@@ -153,8 +153,8 @@ MEMBERS_AND_READS = (
     in_core(
         "old half of a joint configuration does not count",
         "membership",
-        "self.halves = (self.voters, self.outgoing) if self.outgoing else (self.voters,)",
-        "self.halves = (self.voters,)",
+        "self.voter_sets = (self.voters, self.outgoing) if self.outgoing else (self.voters,)",
+        "self.voter_sets = (self.voters,)",
     ),
     in_core(
         "change is done when the joint configuration is committed",
@@ -185,7 +185,7 @@ MEMBERS_AND_READS = (
     in_core(
         "stuck follower is not reported",
         "progress",
-        "        return now - self.advanced_ms >= patience_ms\n",
+        "        return now - self.advanced_ms >= grace_ms\n",
         "        return False\n",
     ),
     in_core(

@@ -32,7 +32,7 @@ MOVING = (
         "address_book",
         "found = [report.address if report else NOWHERE, self._listed(member)]",
         "is_old = self._configuration.feature_level == BASE_LEVEL and report and report.address == "
-        "self._founding.get(member)\n"
+        "self._bootstrapping.get(member)\n"
         "        found = [report.address if report and not is_old else NOWHERE, self._listed(member)]",
     ),
     _in_book(
@@ -68,7 +68,7 @@ MOVING = (
     _in_book(
         "any other address in the log ends a changed one, though it may be older",
         "address in (entry.address, self._claimed(id))",
-        "address != self._founding.get(id)",
+        "address != self._bootstrapping.get(id)",
     ),
     _in_book(
         "an old configuration without a member ends its changed entry",

@@ -100,9 +100,7 @@ MUTATIONS = (
         "return self.heard_ms is not None and",
         "return False and",
     ),
-    in_core(
-        "leader never checks its quorum", "leader", "self._woke_ms) > self.patience_ms:", "self._woke_ms) > 1 << 60:"
-    ),
+    in_core("leader never checks its quorum", "leader", "self._woke_ms) > self.grace_ms:", "self._woke_ms) > 1 << 60:"),
     in_core("pre-vote raises the term", "node", "            not message.binds_term or message", "            message"),
     in_core(
         "no no-op at the start of a term",

@@ -41,8 +41,8 @@ PROGRESS = (
             ),
             (
                 "raft/members/eligibility.py",
-                "        patience_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)\n",
-                "        patience_ms = self._node.config.election_timeout_ms\n",
+                "        grace_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)\n",
+                "        grace_ms = self._node.config.election_timeout_ms\n",
             ),
         ),
         ALL_SLOW,
@@ -50,7 +50,7 @@ PROGRESS = (
     _in_core(
         "a witness helps out only for a voter that is not heard",
         "members/witness",
-        "        return leader.hears(voter, now) and not leader.progress[voter].is_stuck(now, patience_ms)\n",
+        "        return leader.hears(voter, now) and not leader.progress[voter].is_stuck(now, grace_ms)\n",
         "        return leader.hears(voter, now)\n",
         ONE_IN_TROUBLE,
     ),
@@ -96,8 +96,8 @@ PROGRESS = (
         (
             (
                 "raft/members/eligibility.py",
-                "        patience_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)\n",
-                "        patience_ms = self._node.config.election_timeout_ms\n",
+                "        grace_ms = max(self._node.config.election_timeout_ms, 2 * self.slowest_write_ms)\n",
+                "        grace_ms = self._node.config.election_timeout_ms\n",
             ),
             (
                 "raft/leadership_transfer.py",

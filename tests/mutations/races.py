@@ -20,8 +20,8 @@ ELECTIONS = [
     in_core(
         "a joint election counts only the new voters",
         "quorum",
-        "    outcome = WON\n    for half in halves:",
-        "    outcome = WON\n    for half in halves[:1]:",
+        "    outcome = WON\n    for half in voter_sets:",
+        "    outcome = WON\n    for half in voter_sets[:1]:",
     ),
     # The voter restarts without its vote, and votes for a second candidate.
     in_core(

@@ -38,7 +38,7 @@ RESTORING = (
     ),
     Mutation(
         "restoring again and again counts as progress",
-        (("raft/progress.py", "(index, taken_bytes) > self._most_restored:\n", "self.restoring is not None:\n"),),
+        (("raft/progress.py", "(index, taken_bytes) > self._max_restored:\n", "self.restoring is not None:\n"),),
         _SCENARIOS,
     ),
     Mutation(

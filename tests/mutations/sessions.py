@@ -24,7 +24,7 @@ SESSIONS = (
     ),
     _in_table(
         "marks of dropped replies not moved when the client has answers",
-        "            session.dropped >>= min(lowest - session.lowest, _LARGEST_WINDOW)\n",
+        "            session.dropped >>= min(lowest - session.lowest, _MAX_WINDOW)\n",
         "            pass\n",
     ),
     _in_table(

@@ -78,8 +78,8 @@ STANDING = (
     in_core(
         "removed for ever",
         "members/removal",
-        "        return self.was_told and self._told >= self._newest_configuration()\n",
-        "        return self.was_told\n",
+        "        return self.was_notified and self._told >= self._newest_configuration()\n",
+        "        return self.was_notified\n",
         _REMOVAL,
     ),
 )

@@ -28,7 +28,7 @@ STORAGE_AND_CLOCKS = (
         "        if power_cycle != self._power_cycles:\n            return\n"
         "        if self.fails:\n"
         "            self.fails = False\n"
-        "            self._under_way = deque(write for write in self._under_way if write.number != number)\n"
+        "            self._in_flight = deque(write for write in self._in_flight if write.number != number)\n"
         "            self._tell(Persisted(number))\n"
         "            return\n"
         "        if self._breaks():\n            return\n",
@@ -40,10 +40,10 @@ STORAGE_AND_CLOCKS = (
     ),
     in_disk(
         "crash keeps a write and loses the one before",
-        "        for _ in range(self._rng.between(0, len(self._under_way))):\n"
-        "            self._make_durable(self._under_way.popleft())\n",
-        "        for _ in range(self._rng.between(0, len(self._under_way))):\n"
-        "            self._make_durable(self._under_way.pop())\n",
+        "        for _ in range(self._rng.between(0, len(self._in_flight))):\n"
+        "            self._make_durable(self._in_flight.popleft())\n",
+        "        for _ in range(self._rng.between(0, len(self._in_flight))):\n"
+        "            self._make_durable(self._in_flight.pop())\n",
     ),
     in_storage(
         "storage starts and writes nothing again",

@@ -90,8 +90,8 @@ STORAGE_FILES = (
     in_storage(
         "a new directory is closed before its names are durable",
         "store",
-        "Ballot(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n",
-        "Ballot(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n"
+        "HardState(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n",
+        "HardState(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n"
         "    perform(disk, closing.note(identity.incarnation, 1, log.position))\n",
         CRASHES + "::test_directory_finished_by_a_second_process_survives_power_loss",
     ),

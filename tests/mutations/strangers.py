@@ -63,7 +63,7 @@ STRANGERS = (
     ),
     Mutation(
         "a reply in a snapshot may have any sequence",
-        (("raft/machines/session_table.py", "last < sequence < lowest + _LARGEST_WINDOW", "last < sequence"),),
+        (("raft/machines/session_table.py", "last < sequence < lowest + _MAX_WINDOW", "last < sequence"),),
         SESSIONS,
     ),
 )

@@ -14,8 +14,8 @@ def hunts(request):
     """The hunts for all chosen mutations, under way on every core: each takes a process of its own."""
     chosen = [item.callspec.params["mutation"] for item in request.session.items if item.path == request.path]
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        under_way = {mutation.name: pool.submit(_hunt, mutation) for mutation in chosen}
-        yield under_way
+        in_flight = {mutation.name: pool.submit(_hunt, mutation) for mutation in chosen}
+        yield in_flight
         pool.shutdown(cancel_futures=True)
 
 

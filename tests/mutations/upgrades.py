@@ -47,7 +47,7 @@ UPGRADES = (
     in_core(
         "version of the machine lost in a snapshot",
         "machines/machine_version",
-        "        if not (self.is_agreed or self.is_founded):\n            return []\n",
+        "        if not (self.is_agreed or self.is_bootstrapped):\n            return []\n",
         "        if self.in_force:\n            return []\n",
     ),
     in_core(

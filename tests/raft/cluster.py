@@ -282,7 +282,7 @@ class Cluster:
 
     # Network
 
-    def under_way(self):
+    def in_flight(self):
         """The links that carry messages, in order."""
         return sorted(link for link, messages in self.links.items() if messages)
 
@@ -300,7 +300,7 @@ class Cluster:
     def settle(self):
         """Deliver everything, and what comes of it, at this very moment."""
         for _ in range(10_000):
-            links = self.under_way()
+            links = self.in_flight()
             if not links:
                 return
             for sender, receiver in links:
@@ -337,7 +337,7 @@ class Cluster:
         while self.now < started + ms:
             if until is not None and until():
                 break
-            arriving = [(link, len(self.links[link])) for link in self.under_way()]
+            arriving = [(link, len(self.links[link])) for link in self.in_flight()]
             due = [node.deadline for node in self.nodes.values() if node.deadline is not None]
             if not arriving and due:
                 self.now = max(self.now + HOP_MS, min(min(due), started + ms))

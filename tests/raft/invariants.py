@@ -162,7 +162,7 @@ class Invariants:
         self.noted[node.id] = (node, node.log.commit_index)
 
     def is_durable_on_a_quorum(self, entry, configuration):
-        for half in configuration.halves:
+        for half in configuration.voter_sets:
             holders = [voter for voter in half if self.holds(voter, entry)]
             assert 2 * len(holders) > len(half), f"S8: {entry} is committed, and durable only on {holders}"
             full = [holder for holder in holders if holder not in configuration.witnesses]
@@ -178,7 +178,7 @@ class Invariants:
             if not node.configuration.may_lead(id):
                 continue
             ignorant = []  # voters that would elect this member, and do not hold the entry
-            for half in node.configuration.halves:
+            for half in node.configuration.voter_sets:
                 would = [voter for voter in half if self.would_elect(voter, node) and not self.holds(voter, last)]
                 ignorant.append(2 * len(would) > len(half))
             assert not all(ignorant), f"S8: {id} could be elected by voters none of which holds {last}"

@@ -91,7 +91,7 @@ class Member:
             restored = Restored(term, vote, entries(*log), incarnation=incarnation)
         self.node = Node(id, configuration, config_of(program, **settings), restored, seed, self.now)
         self.node.tracer.listen(DEBUG)
-        if greeted and self.node.eligibility.founder is not None:
+        if greeted and self.node.eligibility.bootstrapper is not None:
             self.greet()
 
     def greet(self):

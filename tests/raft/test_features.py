@@ -450,7 +450,7 @@ def about_to_rise():
     cluster.now += 2 * ELECTION_TIMEOUT_MS
     cluster.tick("a")
     while cluster.nodes["a"].configuration.feature_level == 1:
-        cluster.deliver(*cluster.under_way()[0])
+        cluster.deliver(*cluster.in_flight()[0])
     return cluster
 
 
@@ -458,8 +458,8 @@ def leader_crashes_after(steps):
     """The same, and the leader crashes when so many messages have been delivered."""
     cluster = about_to_rise()
     for _ in range(steps):
-        if cluster.under_way():
-            cluster.deliver(*cluster.under_way()[0])
+        if cluster.in_flight():
+            cluster.deliver(*cluster.in_flight()[0])
     cluster.crash("a")
     cluster.links.clear()
     cluster.run_until_leader()

@@ -24,7 +24,7 @@ def figure_7():
     cluster.now += 2 * ELECTION_TIMEOUT_MS
     cluster.tick("s")
     while cluster.leader is None:
-        for link in cluster.under_way():
+        for link in cluster.in_flight():
             cluster.deliver(*link)
     assert (cluster.leader, cluster.term) == ("s", 8)
     assert {id: tuple(cluster.log(id)) for id in FOLLOWERS} == FOLLOWERS
@@ -72,7 +72,7 @@ def figure_8():
     cluster.now += 2 * ELECTION_TIMEOUT_MS
     cluster.tick("a")
     while cluster.log("c") != [1, 2]:
-        for link in cluster.under_way():
+        for link in cluster.in_flight():
             cluster.deliver(*link)
     # What follows entry 2 on the way to c is lost.
     cluster.links[("a", "c")].clear()

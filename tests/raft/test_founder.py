@@ -12,7 +12,7 @@ OWN, OF_B, OTHER = 1, 2, 99
 CLUSTER = 77
 
 
-def founder(**arguments):
+def bootstrapper(**arguments):
     """A member that has just started with an empty disk, and what it asks; nobody has answered."""
     member = Member("a", incarnation=OWN, greeted=False, **arguments)
     return member, member.wait(0)
@@ -28,7 +28,7 @@ def answer(sender, asked, **fields):
 
 @pytest.mark.contract("M12")
 def test_a_member_that_knows_of_no_cluster_asks_all_others_at_once_and_then_whoever_is_silent():
-    member, asked = founder()
+    member, asked = bootstrapper()
     assert [(to, type(question)) for to, question in asked] == [("b", PreVoteRequest), ("c", PreVoteRequest)]
 
     member.hear(answer("b", asked))
@@ -40,7 +40,7 @@ def test_a_member_that_knows_of_no_cluster_asks_all_others_at_once_and_then_whoe
 
 @pytest.mark.contract("M12")
 def test_it_elects_nobody_before_all_have_answered():
-    member, asked = founder()
+    member, asked = bootstrapper()
     member.hear(answer("b", asked))
 
     sent = member.hear(PreVoteRequest("b", 1, 7, 0, 0), VoteRequest("b", 1, 0, 0))
@@ -57,7 +57,7 @@ def test_it_elects_nobody_before_all_have_answered():
 
 @pytest.mark.contract("M12")
 def test_who_is_silent_is_waited_for_three_election_timeouts_and_no_more():
-    member, asked = founder()
+    member, asked = bootstrapper()
     member.hear(answer("b", asked))
 
     while member.role == "follower":
@@ -68,7 +68,7 @@ def test_who_is_silent_is_waited_for_three_election_timeouts_and_no_more():
 
 @pytest.mark.contract("M12")
 def test_refused_by_a_committed_cluster_it_waits_however_long_and_asks_on():
-    member, asked = founder()
+    member, asked = bootstrapper()
     member.hear(answer("c", asked), refusal())
 
     sent = []
@@ -84,7 +84,7 @@ def test_refused_by_a_committed_cluster_it_waits_however_long_and_asks_on():
 
 @pytest.mark.contract("M12")
 def test_it_is_free_when_nobody_refuses_it_any_more():
-    member, asked = founder()
+    member, asked = bootstrapper()
     member.hear(answer("c", asked), refusal())
     member.wait(10 * ELECTION_TIMEOUT_MS)
 
@@ -98,7 +98,7 @@ def test_it_is_free_when_nobody_refuses_it_any_more():
 @pytest.mark.contract("M12")
 def test_refusal_counts_although_the_refusing_member_knows_of_no_commit():
     # The lost disk may have been the leader's, which committed and answered a write just before.
-    member, asked = founder()
+    member, asked = bootstrapper()
 
     member.hear(answer("c", asked), refusal(cluster=0))
     for _ in range(50):
@@ -177,7 +177,7 @@ def test_a_first_member_that_is_merely_late_takes_part():
     cluster.run(2 * ELECTION_TIMEOUT_MS)
 
     assert cluster.commands("c") == [b"x"]
-    assert cluster.nodes["c"].eligibility.founder is None
+    assert cluster.nodes["c"].eligibility.bootstrapper is None
 
 
 @pytest.mark.contract("M12")
@@ -191,7 +191,7 @@ def test_a_first_start_is_not_delayed():
 
 def test_entries_without_the_id_of_a_cluster_leave_it_a_founder():
     """What is late from the first moments of the old cluster says nothing yet of who is bound."""
-    member, _ = founder()
+    member, _ = bootstrapper()
 
     member.hear(Append("b", 1, 0, 0, 0, entries(1)))
 

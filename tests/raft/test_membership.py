@@ -8,7 +8,7 @@ def test_a_single_configuration_has_one_half():
     configuration = Configuration(("c", "a", "b"), learners=("l",))
 
     assert configuration.members == ("a", "b", "c", "l")
-    assert configuration.halves == (("a", "b", "c"),)
+    assert configuration.voter_sets == (("a", "b", "c"),)
     assert not configuration.joint
     assert [member for member in configuration.members if configuration.votes(member)] == ["a", "b", "c"]
 
@@ -17,7 +17,7 @@ def test_a_joint_configuration_has_two_halves():
     configuration = Configuration(("a", "b"), outgoing=("b", "c"))
 
     assert configuration.members == ("a", "b", "c")
-    assert configuration.halves == (("a", "b"), ("b", "c"))
+    assert configuration.voter_sets == (("a", "b"), ("b", "c"))
     assert configuration.joint
     assert configuration.votes("c")
 

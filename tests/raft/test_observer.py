@@ -6,7 +6,7 @@ import pytest
 
 from raft.changes import REMOVED, VOTER, Change
 from raft.config import Config
-from raft.driver.actor import Persisted, RaftActor, RoomLeft, StorageBroke, Tick
+from raft.driver.actor import Persisted, RaftActor, SpaceLeft, StorageBroke, Tick
 from raft.driver.requests import Propose
 from raft.driver.restoring import Restoring
 from raft.driver.snapshot_schedule import SnapshotScheduler
@@ -251,7 +251,7 @@ def notice_a_loss(level):
 def break_the_disk(level):
     alone = Alone(level)
     alone.now = alone.alarm
-    alone.run(Tick(), RoomLeft(0, True), Propose(b"x", lambda error, result: None))
+    alone.run(Tick(), SpaceLeft(0, True), Propose(b"x", lambda error, result: None))
     with pytest.raises(StorageFailed):
         alone.run(StorageBroke("no space left"))
     return [alone]

@@ -9,7 +9,7 @@ from raft.snapshot import Snapshot
 
 WINDOW = Config(window_messages=3, window_bytes=100)
 RETRY_MS = 200
-MOST_MS = 1000
+MAX_MS = 1000
 
 
 def probing(next_index=11, now=0):
@@ -171,10 +171,10 @@ def test_silence_drops_the_follower_to_probing():
     progress.sent(11, 60, 0, 1000, 0)
     progress.sent(12, 60, 0, 1150, 0)
 
-    progress.retry_lost(1199, RETRY_MS, MOST_MS)
+    progress.retry_lost(1199, RETRY_MS, MAX_MS)
     assert progress.state == REPLICATE
 
-    progress.retry_lost(1200, RETRY_MS, MOST_MS)
+    progress.retry_lost(1200, RETRY_MS, MAX_MS)
     assert (progress.state, progress.next_index) == (PROBE, 11)
     assert progress.may_send(WINDOW)
 
@@ -189,7 +189,7 @@ def test_a_follower_that_answers_late_is_not_taken_for_one_that_lost_something()
     progress.sent(progress.next_index, 10, 0, 2000, 0)
 
     # Assert: twice its usual time passes before anything is sent again, but never more than the upper bound.
-    progress.retry_lost(2599, RETRY_MS, MOST_MS)
+    progress.retry_lost(2599, RETRY_MS, MAX_MS)
     assert progress.state == REPLICATE
     progress.retry_lost(2600, RETRY_MS, 599)
     assert progress.state == PROBE
@@ -198,7 +198,7 @@ def test_a_follower_that_answers_late_is_not_taken_for_one_that_lost_something()
 def test_silence_without_anything_on_the_way_means_nothing():
     progress = replicating(10)
 
-    progress.retry_lost(10**6, RETRY_MS, MOST_MS)
+    progress.retry_lost(10**6, RETRY_MS, MAX_MS)
 
     assert progress.state == REPLICATE
 
@@ -207,17 +207,17 @@ def test_a_lost_probe_is_sent_again():
     progress = probing()
     progress.sent(10, 0, 0, 1000, 0)
 
-    progress.retry_lost(1199, RETRY_MS, MOST_MS)
+    progress.retry_lost(1199, RETRY_MS, MAX_MS)
     assert not progress.may_send(WINDOW)
 
-    progress.retry_lost(1200, RETRY_MS, MOST_MS)
+    progress.retry_lost(1200, RETRY_MS, MAX_MS)
     assert progress.may_send(WINDOW)
 
 
 def test_a_late_answer_to_the_pipeline_does_not_end_probing_below_what_matches():
     progress = replicating(10)
     progress.sent(11, 60, 0, 0, 0)
-    progress.retry_lost(RETRY_MS, RETRY_MS, MOST_MS)
+    progress.retry_lost(RETRY_MS, RETRY_MS, MAX_MS)
     progress.sent(11, 60, 0, RETRY_MS, 0)
 
     progress.accepted(7, RETRY_MS, 0)
@@ -238,7 +238,7 @@ def test_what_matches_never_goes_back():
 def test_an_answer_may_outrun_what_was_noted_as_sent():
     progress = replicating(10)
     progress.sent(11, 60, 0, 0, 0)
-    progress.retry_lost(RETRY_MS, RETRY_MS, MOST_MS)
+    progress.retry_lost(RETRY_MS, RETRY_MS, MAX_MS)
 
     assert progress.accepted(11, RETRY_MS, 0)
 
@@ -327,7 +327,7 @@ def test_no_order_of_events_breaks_the_invariants(events):
         elif event == "reject":
             progress.rejected(one, other, now=0)
         elif event == "retry":
-            progress.retry_lost(now, RETRY_MS, MOST_MS)
+            progress.retry_lost(now, RETRY_MS, MAX_MS)
         elif event == "echo":
             progress.echoed(one, now)
 

@@ -16,7 +16,7 @@ from raft.errors import (
 )
 from tests.raft.member import Member, leading
 
-LONGEST = 50
+MAXIMUM = 50
 
 
 def propose_all(member, *commands):
@@ -44,10 +44,10 @@ def test_nothing_proposed_changes_nothing():
 
 
 @pytest.mark.parametrize(
-    "bad, refusal", [("text", InvalidCommand), (b"x" * (LONGEST + 1), EntryTooLarge)], ids=["no bytes", "too long"]
+    "bad, refusal", [("text", InvalidCommand), (b"x" * (MAXIMUM + 1), EntryTooLarge)], ids=["no bytes", "too long"]
 )
 def test_the_first_refusal_ends_the_run(bad, refusal):
-    member = leading(max_entry_bytes=LONGEST)
+    member = leading(max_entry_bytes=MAXIMUM)
 
     assert propose_all(member, b"a", b"b", bad, b"d") == (3, 2, refusal)
 
@@ -78,12 +78,12 @@ def test_who_does_not_lead_or_hands_over_takes_none():
 
 
 @given(
-    st.lists(st.sampled_from([b"", b"x" * 20, b"x" * LONGEST, b"x" * (LONGEST + 1), None]), max_size=12),
+    st.lists(st.sampled_from([b"", b"x" * 20, b"x" * MAXIMUM, b"x" * (MAXIMUM + 1), None]), max_size=12),
     st.integers(1, 400),
     st.none() | st.integers(0, 400),
 )
 def test_a_run_has_the_same_outcome_as_its_commands_one_by_one(commands, most, room):
-    together, alone = (leading(max_entry_bytes=LONGEST, max_uncommitted_bytes=most) for _ in range(2))
+    together, alone = (leading(max_entry_bytes=MAXIMUM, max_uncommitted_bytes=most) for _ in range(2))
     for member in (together, alone):
         if room is not None:
             member.node.disk_space.note(member.node.log.taken_bytes + room, True)

@@ -30,7 +30,7 @@ REACHED = [
 
 @pytest.mark.parametrize(("voters", "outgoing", "values", "expected"), REACHED)
 def test_what_a_majority_of_each_half_has_reached(voters, outgoing, values, expected):
-    assert reached(values, halves(voters, outgoing)) == expected
+    assert reached(values, voter_sets(voters, outgoing)) == expected
 
 
 # voters, outgoing voters, who granted, who refused -> outcome
@@ -63,10 +63,10 @@ TALLY = [
 def test_the_outcome_of_an_election(voters, outgoing, granted, refused, expected):
     votes = {**dict.fromkeys(granted, True), **dict.fromkeys(refused, False)}
 
-    assert tally(votes, halves(voters, outgoing)) == expected
+    assert tally(votes, voter_sets(voters, outgoing)) == expected
 
 
-def halves(voters, outgoing):
+def voter_sets(voters, outgoing):
     return (tuple(voters), tuple(outgoing)) if outgoing else (tuple(voters),)
 
 
@@ -84,21 +84,21 @@ def majorities(half):
 
 
 @given(VALUES, HALVES)
-def test_reached_agrees_with_trying_every_majority(values, halves):
-    best = min(max(min(values[voter] for voter in group) for group in majorities(half)) for half in halves)
+def test_reached_agrees_with_trying_every_majority(values, voter_sets):
+    best = min(max(min(values[voter] for voter in group) for group in majorities(half)) for half in voter_sets)
 
-    assert reached(values, halves) == best
+    assert reached(values, voter_sets) == best
 
 
 @given(VOTES, HALVES)
-def test_tally_agrees_with_trying_every_way_to_go_on(votes, halves):
+def test_tally_agrees_with_trying_every_way_to_go_on(votes, voter_sets):
     def wins(votes):
-        return all(any(all(votes.get(voter) for voter in group) for group in majorities(half)) for half in halves)
+        return all(any(all(votes.get(voter) for voter in group) for group in majorities(half)) for half in voter_sets)
 
     everybody_else_grants = {**dict.fromkeys("abcdefg", True), **votes}
     expected = WON if wins(votes) else PENDING if wins(everybody_else_grants) else LOST
 
-    assert tally(votes, halves) == expected
+    assert tally(votes, voter_sets) == expected
 
 
 @given(VALUES, VOTES, VOTERS)
@@ -120,7 +120,7 @@ def test_a_joint_decision_needs_each_half(values, votes, one, other):
 
 
 @given(VALUES, HALVES, st.sampled_from("abcdefg"))
-def test_a_voter_that_gets_further_never_sets_the_others_back(values, halves, voter):
+def test_a_voter_that_gets_further_never_sets_the_others_back(values, voter_sets, voter):
     further = {**values, voter: values[voter] + 1}
 
-    assert reached(further, halves) >= reached(values, halves)
+    assert reached(further, voter_sets) >= reached(values, voter_sets)

@@ -65,13 +65,13 @@ def crash_after(steps, **arguments):
     cluster = cluster_of(joining="de", **arguments)
     cluster.change("a", *REPLACE_TWO)
     delivered = 0
-    while delivered < steps and cluster.under_way():
-        for sender, receiver in cluster.under_way():
+    while delivered < steps and cluster.in_flight():
+        for sender, receiver in cluster.in_flight():
             if delivered < steps:
                 cluster.deliver(sender, receiver)
                 delivered += 1
-        if not cluster.under_way():
-            cluster.run(100, until=cluster.under_way)
+        if not cluster.in_flight():
+            cluster.run(100, until=cluster.in_flight)
     everything_seen = shown(cluster.nodes["a"])
     cluster.crash("a")
     return cluster, everything_seen
@@ -130,7 +130,7 @@ def enter(cluster, leader, change):
     before = cluster.nodes[leader].configuration
     cluster.change(leader, change)
     while cluster.nodes[leader].configuration is before:
-        cluster.deliver(*cluster.under_way()[0])
+        cluster.deliver(*cluster.in_flight()[0])
 
 
 # The bug of single-server changes (contract M2)
@@ -152,7 +152,7 @@ def test_a_leader_changes_nothing_before_it_has_committed_in_its_own_term():
     cluster.now += 2 * ELECTION_TIMEOUT_MS
     cluster.tick("b")
     while cluster.role("b") != "leader":
-        sender, receiver = cluster.under_way()[0]
+        sender, receiver = cluster.in_flight()[0]
         cluster.deliver(sender, receiver)
 
     with pytest.raises(TermNotCommitted):

@@ -256,7 +256,7 @@ def test_a_configuration_that_is_not_committed_removes_nobody():
     cluster.run(2 * ELECTION_TIMEOUT_MS)
     cluster.change("a", Change("d", REMOVED))
     while "d" in cluster.nodes["a"].configuration.members:
-        cluster.deliver(*cluster.under_way()[0])
+        cluster.deliver(*cluster.in_flight()[0])
     cluster.partition("a", "bcd")
     before = len(cluster.sent)
 

@@ -186,8 +186,8 @@ def test_no_more_than_the_window_is_ever_on_its_way():
     most = 0
     for number in range(40):
         cluster.propose("a", b"%010d" % number)
-        under_way = [message for message in cluster.links.get(("a", "b"), ()) if getattr(message, "entries", ())]
-        most = max(most, len(under_way))
+        in_flight = [message for message in cluster.links.get(("a", "b"), ()) if getattr(message, "entries", ())]
+        most = max(most, len(in_flight))
         if number % 7 == 6:
             cluster.settle()
 
@@ -345,7 +345,7 @@ def test_an_entry_that_returns_after_it_was_overwritten_is_acknowledged_only_by_
     for number in (first, second):
         cluster.complete("a", number)
         assert cluster.nodes["a"].log.durable_index == 1
-        assert cluster.under_way() == []
+        assert cluster.in_flight() == []
     cluster.complete("a", third)
     assert cluster.links[("a", "b")] == [AppendAccepted("a", 4, 2)]
 

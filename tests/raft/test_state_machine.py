@@ -35,30 +35,30 @@ class AnythingHappens(RuleBasedStateMachine):
     def running(self):
         return sorted(self.cluster.nodes)
 
-    @precondition(lambda self: self.cluster.under_way())
+    @precondition(lambda self: self.cluster.in_flight())
     @rule(data=st.data(), repeat=st.integers(0, 5))
     def deliver(self, data, repeat):
-        link = self.pick(data, self.cluster.under_way())
+        link = self.pick(data, self.cluster.in_flight())
         position = data.draw(st.integers(0, len(self.cluster.links[link]) - 1))
         self.cluster.deliver(*link, position, keep=repeat == 0)
 
-    @precondition(lambda self: self.cluster.under_way())
+    @precondition(lambda self: self.cluster.in_flight())
     @rule(data=st.data())
     def deliver_a_whole_link(self, data):
-        link = self.pick(data, self.cluster.under_way())
+        link = self.pick(data, self.cluster.in_flight())
         for _ in range(len(self.cluster.links[link])):
             self.cluster.deliver(*link)
 
     @rule()
     def deliver_everything_under_way(self):
-        for link in self.cluster.under_way():
+        for link in self.cluster.in_flight():
             for _ in range(len(self.cluster.links[link])):
                 self.cluster.deliver(*link)
 
-    @precondition(lambda self: self.cluster.under_way())
+    @precondition(lambda self: self.cluster.in_flight())
     @rule(data=st.data())
     def lose(self, data):
-        link = self.pick(data, self.cluster.under_way())
+        link = self.pick(data, self.cluster.in_flight())
         self.cluster.lose(*link, data.draw(st.integers(0, len(self.cluster.links[link]) - 1)))
 
     @rule(data=st.data(), ms=st.sampled_from([0, 30, 100, 1000]))

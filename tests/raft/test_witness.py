@@ -350,7 +350,7 @@ def test_in_normal_mode_any_one_of_two_full_voters_and_a_witness_may_be_lost_for
             proposed += 1
             cluster.propose("a", b"%d" % proposed)
             for _ in range(chance.randrange(6)):
-                links = cluster.under_way()
+                links = cluster.in_flight()
                 if links:
                     cluster.deliver(*chance.choice(links))
         acknowledged = cluster.commands("a")

@@ -22,7 +22,7 @@ from raft.storage.disk import perform
 from raft.storage.errors import DamagedStorage
 from raft.storage.identity import Identity
 from raft.storage.recovery import recover
-from raft.storage.segment import HEADER_BYTES, LARGEST_SEGMENT_BYTES, encode_batch, place
+from raft.storage.segment import HEADER_BYTES, MAX_SEGMENT_BYTES, encode_batch, place
 from raft.storage.snapshots import MAGIC, VERSION, SnapshotFile, find_received, received_part
 from raft.storage.store import Store, create
 from tests.fuzz.memory_disk import MemoryDisk
@@ -31,7 +31,7 @@ from transport_sim.world.faulty_disk import FaultyDisk
 
 pytestmark = pytest.mark.contract("A6")
 LOG = "0000000000000001.wal"
-LARGEST = (1 << 64) - 1
+MAXIMUM = (1 << 64) - 1
 
 
 def texts(*parts):
@@ -52,7 +52,7 @@ def test_backup_with_oversized_configuration_is_rejected_early(tmp_path):
         restore(tmp_path / "x", tmp_path / "new", {"n1": ""})
 
 
-@pytest.mark.parametrize("numbers", [(LARGEST, 1, 1), (5, LARGEST, 1), (5, 1, LARGEST)])
+@pytest.mark.parametrize("numbers", [(MAXIMUM, 1, 1), (5, MAXIMUM, 1), (5, 1, MAXIMUM)])
 def test_backup_with_counters_near_overflow_is_rejected(numbers, tmp_path):
     write_backup(tmp_path / "file", Snapshot(*numbers, Configuration(("a",), cluster=1)), [bytes(8)])
     for arguments in (["restore", "--members", "n1"], ["snapshot", "import", "--node", "n1"]):
@@ -63,7 +63,7 @@ def test_backup_with_counters_near_overflow_is_rejected(numbers, tmp_path):
 
 
 @pytest.mark.parametrize("machine", [[], ["--machine", "actors:KeyValue"]])
-@pytest.mark.parametrize(("revision", "lease"), [(LARGEST, 0), (1, LARGEST)])
+@pytest.mark.parametrize(("revision", "lease"), [(MAXIMUM, 0), (1, MAXIMUM)])
 def test_store_with_counters_near_overflow_is_rejected(revision, lease, machine, tmp_path):
     content = b"".join(kv_snapshot.encode(lease, [], revision, [], 1, [(b"key", b"value", 1, 0)]))
     write_backup(tmp_path / "file", Snapshot(5, 1, 1, Configuration(("a",))), [bytes(8), content])
@@ -139,7 +139,7 @@ def test_inconsistent_log_fails_commands_with_a_one_line_error(tmp_path):
 
 def test_oversized_segment_is_rejected_without_scanning():
     with pytest.raises(DamagedStorage, match="larger than a segment can be"):
-        recover(MemoryDisk(stored(), {LOG: LARGEST_SEGMENT_BYTES}))
+        recover(MemoryDisk(stored(), {LOG: MAX_SEGMENT_BYTES}))
 
 
 def test_new_file_is_not_written_through_a_link(tmp_path):

@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.driver.actor import Persisted, RoomLeft
+from raft.driver.actor import Persisted, SpaceLeft
 from raft.entries import COMMAND, NOOP, Entry
 from raft.membership import Configuration
 from raft.ready import Write
@@ -23,7 +23,7 @@ def make(speed=None, seed=1):
     reported, durable = [], []
 
     def tell(message):
-        if not isinstance(message, RoomLeft):
+        if not isinstance(message, SpaceLeft):
             assert isinstance(message, Persisted)
             reported.append(message.number)
 
@@ -103,7 +103,7 @@ class Node:
         self.disk.space.begin()
 
     def _tell(self, message):
-        if isinstance(message, RoomLeft):
+        if isinstance(message, SpaceLeft):
             self.disk_space.append((message.limit_bytes, message.is_full))
         else:
             self.told.append(message)

@@ -23,12 +23,12 @@ def test_a_mix_is_drawn_from_its_climate_and_from_the_kinds_that_may_take_part(n
     climate = CLIMATES[name]
     for seed in range(50):
         profile = draw_profile(RandomSource(seed), name, KINDS)
-        assert profile.weather.drop in climate.drop
+        assert profile.network_conditions.drop in climate.drop
         assert profile.disk_speed.usual_us in climate.disk_us
         assert set(profile.struck) <= set(STRUCK)
         assert bool(profile.struck) == bool(climate.pace_us)
         none = draw_profile(RandomSource(seed), name, ())
-        assert (none.weather.drop, none.busy, none.struck, none.rot, none.past) == (0.0, 0.0, (), 0.0, False)
+        assert (none.network_conditions.drop, none.busy, none.struck, none.rot, none.past) == (0.0, 0.0, (), 0.0, False)
 
 
 def test_a_kind_that_is_asked_for_alone_takes_part():

@@ -3,7 +3,7 @@
 import pytest
 
 from transport_sim import Simulation, neighbour
-from transport_sim.neighbour import FOUNDED, RECOVERED, RESTORED
+from transport_sim.neighbour import BOOTSTRAPPED, RECOVERED, RESTORED
 
 
 def run_beside(monkeypatch, origin, seed, **settings):
@@ -19,7 +19,7 @@ def run_beside(monkeypatch, origin, seed, **settings):
 @pytest.mark.contract("M9")
 @pytest.mark.long
 def test_messages_stray_both_ways_and_both_clusters_work(monkeypatch):
-    run, _ = run_beside(monkeypatch, FOUNDED, 1, faults=("crash",))
+    run, _ = run_beside(monkeypatch, BOOTSTRAPPED, 1, faults=("crash",))
 
     assert len(run.neighbour.cluster.checker.committed) > 2
 
@@ -45,9 +45,9 @@ def test_a_cluster_made_of_the_first_goes_on_where_that_was_and_by_itself(monkey
 
 
 def test_the_origin_is_drawn_so_that_each_has_its_share(monkeypatch):
-    monkeypatch.setattr(neighbour, "SHARES", {FOUNDED: 0.2, RECOVERED: 0.2, RESTORED: 0.2})
+    monkeypatch.setattr(neighbour, "SHARES", {BOOTSTRAPPED: 0.2, RECOVERED: 0.2, RESTORED: 0.2})
     origins = [Simulation(seed, nodes=1).neighbour for seed in range(60)]
 
-    for origin in (FOUNDED, RECOVERED, RESTORED):
+    for origin in (BOOTSTRAPPED, RECOVERED, RESTORED):
         assert 4 <= sum(one is not None and one._origin == origin for one in origins) <= 20
     assert None in origins

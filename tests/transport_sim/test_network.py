@@ -1,7 +1,7 @@
 from types import SimpleNamespace
 
 from raft.messages import Append, Heartbeat
-from transport_sim.world.network import Network, Weather
+from transport_sim.world.network import Network, NetworkConditions
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
@@ -9,13 +9,13 @@ from transport_sim.world.scheduler import Scheduler
 class Wire:
     """A network and what came out of it."""
 
-    def __init__(self, weather):
+    def __init__(self, network_conditions):
         self.scheduler = Scheduler()
         self.arrived = []
         self.down = set()
         rng = RandomSource(1)
         self.faults = rng.decision_log.faults
-        self.network = Network(self.scheduler, rng, weather, self._deliver)
+        self.network = Network(self.scheduler, rng, network_conditions, self._deliver)
 
     def _deliver(self, receiver, message):
         if receiver in self.down:
@@ -32,7 +32,7 @@ class Wire:
 
 
 def test_a_calm_network_loses_nothing_and_keeps_the_order_of_each_link():
-    wire = Wire(Weather())
+    wire = Wire(NetworkConditions())
     wire.send(200)
     wire.scheduler.run_until(10_000_000)
     assert wire.rounds() == list(range(1, 201))
@@ -41,7 +41,7 @@ def test_a_calm_network_loses_nothing_and_keeps_the_order_of_each_link():
 
 def test_a_message_does_not_follow_a_machine_that_moves_while_it_is_on_its_way():
     # Seed 25801561: such a message told a member an address that was older than the one in its list.
-    wire, addresses = Wire(Weather()), {"b": "here", "c": "there"}
+    wire, addresses = Wire(NetworkConditions()), {"b": "here", "c": "there"}
     wire.network.places = SimpleNamespace(finds=lambda *_: True, of=addresses.get)
     wire.send(1, receiver="b")
     wire.send(1, receiver="c")
@@ -52,7 +52,7 @@ def test_a_message_does_not_follow_a_machine_that_moves_while_it_is_on_its_way()
 
 
 def test_drops_are_lost_and_counted():
-    wire = Wire(Weather(drop=0.5))
+    wire = Wire(NetworkConditions(drop=0.5))
     wire.send(200)
     wire.scheduler.run_until(10_000_000)
     assert 50 < len(wire.arrived) < 150
@@ -60,7 +60,7 @@ def test_drops_are_lost_and_counted():
 
 
 def test_duplicates_arrive_twice_and_are_counted():
-    wire = Wire(Weather(duplicate=0.5))
+    wire = Wire(NetworkConditions(duplicate=0.5))
     wire.send(200)
     wire.scheduler.run_until(10_000_000)
     assert len(wire.arrived) == 200 + wire.faults["duplicate"]
@@ -68,7 +68,7 @@ def test_duplicates_arrive_twice_and_are_counted():
 
 
 def test_reordered_messages_are_overtaken():
-    wire = Wire(Weather(reorder=0.5))
+    wire = Wire(NetworkConditions(reorder=0.5))
     wire.send(200)
     wire.scheduler.run_until(10_000_000)
     assert sorted(wire.rounds()) == list(range(1, 201))
@@ -76,7 +76,7 @@ def test_reordered_messages_are_overtaken():
 
 
 def test_a_partition_cuts_both_ways_between_groups_only():
-    wire = Wire(Weather())
+    wire = Wire(NetworkConditions())
     wire.network.partition(["a", "b"], ["c"])
     wire.send(1, "a", "b")
     wire.send(1, "a", "c")
@@ -87,7 +87,7 @@ def test_a_partition_cuts_both_ways_between_groups_only():
 
 
 def test_a_one_way_cut_leaves_the_other_direction_alone():
-    wire = Wire(Weather())
+    wire = Wire(NetworkConditions())
     wire.network.cut = {("a", "b")}
     wire.send(1, "a", "b")
     wire.send(1, "b", "a")
@@ -96,7 +96,7 @@ def test_a_one_way_cut_leaves_the_other_direction_alone():
 
 
 def test_a_cut_also_stops_what_is_on_its_way():
-    wire = Wire(Weather())
+    wire = Wire(NetworkConditions())
     wire.send(1)
     wire.network.cut = {("a", "b")}
     wire.scheduler.run_until(10_000_000)
@@ -104,7 +104,7 @@ def test_a_cut_also_stops_what_is_on_its_way():
 
 
 def test_healing_mends_every_link():
-    wire = Wire(Weather())
+    wire = Wire(NetworkConditions())
     wire.network.partition(["a"], ["b"])
     wire.network.heal()
     wire.send(1)
@@ -114,9 +114,9 @@ def test_healing_mends_every_link():
 
 def test_late_messages_of_worse_weather_are_known_until_they_have_arrived():
     # Seed 25801544: they kept followers from voting, in weather that was good enough to expect an election.
-    wire = Wire(Weather(reorder=0.3, late_us=2_000_000))
+    wire = Wire(NetworkConditions(reorder=0.3, late_us=2_000_000))
     wire.send(200)
-    wire.network.weather = Weather(reorder=0.02, late_us=20_000_000)
+    wire.network.network_conditions = NetworkConditions(reorder=0.02, late_us=20_000_000)
     wire.send(200)
     assert (wire.network.has_strays_beyond(0.02), wire.network.has_strays_beyond(0.3)) == (True, False)
 
@@ -125,7 +125,7 @@ def test_late_messages_of_worse_weather_are_known_until_they_have_arrived():
 
 
 def test_held_messages_arrive_in_order_once_they_are_released():
-    wire = Wire(Weather())
+    wire = Wire(NetworkConditions())
     wire.send(3)  # in flight when the hold begins
     wire.send(1, receiver="c")
     hold = wire.network.hold([("a", "b")], [Heartbeat])
@@ -140,7 +140,7 @@ def test_held_messages_arrive_in_order_once_they_are_released():
 
 
 def test_a_replayed_message_arrives_again_unless_its_link_is_cut():
-    wire = Wire(Weather())
+    wire = Wire(NetworkConditions())
     wire.network.remember()
     wire.send(2)
     wire.scheduler.run_until(1_000_000)

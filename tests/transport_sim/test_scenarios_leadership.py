@@ -219,8 +219,8 @@ def test_a_leader_that_cannot_hand_over_tries_ever_more_rarely():
         begun = []
         for _ in range(6000):
             cluster.run(10)
-            under_way = cluster.node(cluster.leader()).transfer is not None
-            if under_way and (not begun or cluster.now_ms - begun[-1] > E):
+            in_flight = cluster.node(cluster.leader()).transfer is not None
+            if in_flight and (not begun or cluster.now_ms - begun[-1] > E):
                 begun.append(cluster.now_ms)
 
         assert lost.taken

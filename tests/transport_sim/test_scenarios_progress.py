@@ -143,11 +143,11 @@ def test_it_is_noticed_when_somebody_is_elected_without_need():
 def test_followers_wait_while_heartbeats_of_a_leader_that_is_down_arrive():
     with Scenario(seed=3) as cluster:
         leader = cluster.elect()
-        weather = cluster._cluster.network.weather
-        weather.duplicate, weather.reorder = 1.0, 1e-6  # half of the duplicates are late
-        weather.late_us = 20 * 1000 * cluster.election_timeout_ms
+        network_conditions = cluster._cluster.network.network_conditions
+        network_conditions.duplicate, network_conditions.reorder = 1.0, 1e-6  # half of the duplicates are late
+        network_conditions.late_us = 20 * 1000 * cluster.election_timeout_ms
         cluster.run(20 * cluster.election_timeout_ms)
-        weather.duplicate = weather.reorder = 0.0
+        network_conditions.duplicate = network_conditions.reorder = 0.0
         cluster.crash(leader)
 
         cluster.run((STEPS + 1) * cluster.election_timeout_ms)

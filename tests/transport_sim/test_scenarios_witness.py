@@ -32,7 +32,7 @@ def lose_at(events, victim, seed, slow, writes=6):
                 outcomes.append(cluster.propose())
             cluster.run_events(1)
         assert not cluster.degraded()
-        under_way = not all(outcome.settled for outcome in outcomes)
+        in_flight = not all(outcome.settled for outcome in outcomes)
         cluster.lose(victim)
         if events % 2:
             cluster.isolate(victim)  # what it has sent is lost, too
@@ -40,7 +40,7 @@ def lose_at(events, victim, seed, slow, writes=6):
         left = [id for id in FULL if id != victim]
         cluster.run_until(lambda: cluster.leader() in left and cluster.runs(cluster.leader()))
         cluster.expect_success(cluster.propose())
-    return under_way  # and at the end of the scenario all that was acknowledged is there
+    return in_flight  # and at the end of the scenario all that was acknowledged is there
 
 
 # Normal mode

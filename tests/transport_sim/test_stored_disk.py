@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.storage.background_sync import IDLE_US
-from actors.storage.batches import MOST_BATCHES
-from raft.driver.actor import Persisted, RoomLeft, StorageBroke
+from actors.storage.batches import MAX_BATCHES
+from raft.driver.actor import Persisted, SpaceLeft, StorageBroke
 from raft.entries import COMMAND, NOOP, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk
@@ -54,7 +54,7 @@ class Node:
         self.start()
 
     def _tell(self, message):
-        (self.disk_space if isinstance(message, RoomLeft) else self.told).append(message)
+        (self.disk_space if isinstance(message, SpaceLeft) else self.told).append(message)
 
     def start(self):
         restored = self.disk.load()
@@ -111,7 +111,7 @@ def test_what_is_written_meanwhile_becomes_one_batch():
     node = Node()
     for number in range(1, 21):
         node.write(number, entry(number), term=1 if number == 1 else None)
-        assert len(node.disk._worker.jobs) <= MOST_BATCHES
+        assert len(node.disk._worker.jobs) <= MAX_BATCHES
     node.run(3_000)
     assert node.numbers()[-1] == 20
     assert node.disk.opened.write([])[0] == []

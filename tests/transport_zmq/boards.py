@@ -29,7 +29,7 @@ class Server:
     def __init__(self, name, file, *, resolve=resolve):
         self.network = Network(resolve=resolve)
         self.keys = BoardKeys(file)
-        self.boards = Boards(self.network, name, Address("127.0.0.1", 0), self.keys, patience_ms=10_000)
+        self.boards = Boards(self.network, name, Address("127.0.0.1", 0), self.keys, grace_ms=10_000)
         self.transport = PeerTransport(self.network, name, "127.0.0.1:0", LIMITS, boards=self.boards)
         self.transport.signature = lambda: (99, 1)
         self.inbox = Inbox()

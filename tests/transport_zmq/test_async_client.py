@@ -95,11 +95,11 @@ def test_cancelled_tasks_leave_room_in_the_window_and_take_effect_once_at_most(n
         tasks = [asyncio.create_task(front.client.propose(b"+total", 30)) for _ in range(3 * WINDOW)]
         reads = [asyncio.create_task(front.client.get("total", 30)) for _ in range(3)]
         await asyncio.sleep(0.1)  # some are before a node, some wait for room
-        under_way = len(sessions_of(front)._session._pending)
+        in_flight = len(sessions_of(front)._session._pending)
         for task in [*tasks, *reads]:
             task.cancel()
         ended = await asyncio.gather(*tasks, *reads, return_exceptions=True)
-        return under_way, {type(end) for end in ended}
+        return in_flight, {type(end) for end in ended}
 
     assert front.run(cancel()) == (WINDOW, {asyncio.CancelledError})
     assert not sessions_of(front)._session._pending

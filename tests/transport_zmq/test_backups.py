@@ -160,14 +160,14 @@ def test_backups_that_nobody_fetches_make_room(monkeypatch):
         taking.begin(connection, lambda error, result: told.append(error))(None, (made, [b"content"]))
 
     made = Snapshot(1, 1, 0, Configuration(("n1",)))
-    for number in range(backups.MOST):
+    for number in range(backups.MAXIMUM):
         begin(b"%d" % number)
     begin(b"0")
     with pytest.raises(PortOverloaded, match="backups"):
         begin(b"one more")
     monkeypatch.setattr(backups, "IDLE_S", 0)
     begin(b"one more")
-    assert (told, len(taking)) == ([None] * (backups.MOST + 2), backups.MOST)
+    assert (told, len(taking)) == ([None] * (backups.MAXIMUM + 2), backups.MAXIMUM)
 
     taking.read(b"1", lambda error, result: told.append(str(error)))
     assert "n1 has no such backup" in told[-1]

@@ -72,7 +72,7 @@ def test_a_board_that_has_lost_its_server_is_found_by_it(closing, server):
 
 
 def test_a_board_that_does_not_answer_is_not_connected(server, board):
-    server.boards.patience_ms = -1
+    server.boards.grace_ms = -1
     assert server.transport.connected["b"], "nobody has asked it anything"
 
     server.transport.send([("b", signed(Heartbeat("n1", 1, 0, 5)))])

@@ -50,7 +50,7 @@ from transport_zmq.wire.client_codec import (
     CHANGE,
     CONTEXT,
     HELLO,
-    MAX_PATIENCE_MS,
+    MAX_GRACE_MS,
     PROPOSE,
     READ,
     REQUESTS,
@@ -80,13 +80,13 @@ class RawClient(Stranger):
         self._reader = RowReader(64 * MEBIBYTE)
         self._last = 0
 
-    def ask(self, *asked, cluster=0, patience_ms=PATIENCE_MS):
+    def ask(self, *asked, cluster=0, grace_ms=PATIENCE_MS):
         """Sends requests, each a kind and an argument, in one frame."""
         packer = RowPacker()
         pieces = []
         for kind, argument in asked:
             self._last += 1
-            pieces.append(packer.pack(Request(kind, self._last, patience_ms, argument)))
+            pieces.append(packer.pack(Request(kind, self._last, grace_ms, argument)))
         self.send(frame_of(REQUESTS, cluster, pieces))
 
     def answers(self, count):
@@ -517,7 +517,7 @@ def test_what_nobody_waits_for_any_more_is_forgotten(tmp_path, closing, monkeypa
     for node in rest:
         node.stop()
     raw = closing(RawClient(leader.port.address))
-    raw.ask((PROPOSE, plain(kv_commands.put(b"k", b"1"))), patience_ms=100)
+    raw.ask((PROPOSE, plain(kv_commands.put(b"k", b"1"))), grace_ms=100)
     wait_until(lambda: leader.port._callers, 5)
 
     wait_until(lambda: not leader.port._callers, 5)
@@ -672,11 +672,11 @@ def test_nobody_who_has_hung_up_waits_for_changes_for_a_day(plain_nodes, closing
     raw = closing(RawClient(node.port.address))
     query = result_codec.encode(kv_history.changes(b"k", False, 0))
 
-    raw.ask((WATCH, query), patience_ms=MAX_PATIENCE_MS)
+    raw.ask((WATCH, query), grace_ms=MAX_GRACE_MS)
 
     wait_until(lambda: node.port._callers)
     (pending,) = [pending for caller in node.port._callers.values() for pending in caller.pending.values()]
-    assert pending.until_s - time.monotonic() <= client_port.LONGEST_WATCH_MS / 1000
+    assert pending.until_s - time.monotonic() <= client_port.MAX_WATCH_MS / 1000
 
 
 # Traces

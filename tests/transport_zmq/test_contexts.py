@@ -51,7 +51,7 @@ def test_nothing_but_a_refusal_comes_of_any_bytes(body):
 
 def test_a_frame_has_a_limited_number():
     body = split(contexts.frame_of("n1", "n2", 0, [(1, 1, CONTEXT)] * 2000))[1]
-    assert len(contexts.contexts_in(body)) == contexts.MOST_ROWS
+    assert len(contexts.contexts_in(body)) == contexts.MAX_ROWS
     with pytest.raises(Refusal, match="more than 1024"):
         contexts.contexts_in(memoryview(bytes(body) + bytes(41)))
 

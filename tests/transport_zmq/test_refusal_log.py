@@ -3,8 +3,8 @@
 import pytest
 
 from transport_zmq import refusal_log
-from transport_zmq.refusal import HANDSHAKE, REASONS, UNKNOWN_KEY, WAYS_OUT
-from transport_zmq.refusal_log import AGAIN_S, EVERY_S, MOST_SENDERS, RefusalLog
+from transport_zmq.refusal import HANDSHAKE, REASONS, REMEDIES, UNKNOWN_KEY
+from transport_zmq.refusal_log import AGAIN_S, EVERY_S, MAX_SENDERS, RefusalLog
 
 
 @pytest.fixture
@@ -38,12 +38,12 @@ def test_what_had_ended_is_news(at, logged):
 
 def test_a_flood_from_everywhere_costs_a_line_in_ten_seconds(at, logged):
     log = RefusalLog()
-    for number in range(2 * MOST_SENDERS):
-        at(100.0 + number * 1.5 * EVERY_S / (2 * MOST_SENDERS))
+    for number in range(2 * MAX_SENDERS):
+        at(100.0 + number * 1.5 * EVERY_S / (2 * MAX_SENDERS))
         log.refuse(UNKNOWN_KEY, "", f"sender {number}")
     assert len(logged) == 2
-    assert len(log._told) == MOST_SENDERS
+    assert len(log._told) == MAX_SENDERS
 
 
 def test_every_way_out_belongs_to_a_reason():
-    assert set(WAYS_OUT) <= set(REASONS)
+    assert set(REMEDIES) <= set(REASONS)

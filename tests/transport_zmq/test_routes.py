@@ -329,8 +329,8 @@ def test_an_answer_to_another_probe_proves_nothing_and_passes_nothing_on(closing
 
 
 def test_a_peer_that_was_away_for_very_long_is_found_again(closing, monkeypatch):
-    monkeypatch.setattr(channel, "FIRST_PATIENCE_S", 0.0001)
-    monkeypatch.setattr(channel, "MAX_PATIENCE_S", 0.0001)
+    monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 0.0001)
+    monkeypatch.setattr(channel, "MAX_TIMEOUT_S", 0.0001)
     network = closing(Network())
     away = Port("n2")
     address = Address.parse(away.address)
@@ -343,7 +343,7 @@ def test_a_peer_that_was_away_for_very_long_is_found_again(closing, monkeypatch)
 
     way = closing(channel.Channel(address, network.resolve, lambda: [None], connect))
     wait_until(lambda: len(attempts) > 1100)  # the pause between them doubles, but not for ever
-    monkeypatch.setattr(channel, "MAX_PATIENCE_S", 1.0)
+    monkeypatch.setattr(channel, "MAX_TIMEOUT_S", 1.0)
     closing(Port("n2", listen=str(address)))
 
     wait_until(lambda: way.connected)
@@ -363,7 +363,7 @@ def test_who_is_turned_away_does_not_knock_all_the_time(closing, tmp_path):
 
 
 def test_who_waits_for_a_busy_peer_does_not_begin_again(closing, monkeypatch):
-    monkeypatch.setattr(channel, "FIRST_PATIENCE_S", 0.01)
+    monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 0.01)
     n1 = closing(Port("n1"))
     listening = closing(gevent.socket.socket())
     listening.bind(("127.0.0.1", 0))
@@ -377,7 +377,7 @@ def test_who_waits_for_a_busy_peer_does_not_begin_again(closing, monkeypatch):
 
 
 def test_who_is_busy_itself_reads_that_it_is_connected_before_it_begins_again(closing, monkeypatch):
-    monkeypatch.setattr(channel, "FIRST_PATIENCE_S", 0.3)
+    monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 0.3)
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address))
     gevent.sleep(0.001)

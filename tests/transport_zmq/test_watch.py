@@ -290,7 +290,7 @@ def test_nonsense_is_refused_and_what_nobody_waits_for_is_forgotten(tmp_path, cl
     raw.ask((UNWATCH, 4), (UNWATCH, 4), (UNWATCH, 1))
     wait_until(lambda: waiting_at(node) == (0, 0), 5)
 
-    raw.ask((WATCH, query()), patience_ms=100)
+    raw.ask((WATCH, query()), grace_ms=100)
     stopwatch = Stopwatch()
     (told,) = raw.answers(1)
     assert (told.code, told.value) == (DONE, None)

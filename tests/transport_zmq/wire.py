@@ -4,7 +4,7 @@ from hypothesis import strategies as st
 
 from raft.config import Config
 from raft.entries import COMMAND, NOOP, Entry
-from raft.membership import LARGEST_INCARNATION, Configuration
+from raft.membership import MAX_INCARNATION, Configuration
 from raft.messages import LIMIT, MESSAGES
 from raft.snapshot import Snapshot
 from transport_zmq.wire.codec import END, MessagePacker
@@ -15,7 +15,7 @@ LIMITS = Limits.of(Config())
 
 numbers = st.integers(0, LIMIT)
 positive = st.integers(1, LIMIT)
-identities = st.integers(0, LARGEST_INCARNATION)
+identities = st.integers(0, MAX_INCARNATION)
 ids = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=64)
 entries = st.builds(Entry, positive, positive, st.sampled_from([NOOP, COMMAND]), st.binary(max_size=300), numbers)
 configurations = st.lists(ids, min_size=1, max_size=4, unique=True).map(lambda voters: Configuration(tuple(voters)))
@@ -24,7 +24,7 @@ BY_NAME = {
     "granted": st.booleans(),
     "transfer": st.booleans(),
     "last": st.booleans(),
-    "bound": st.integers(1, LARGEST_INCARNATION),
+    "bound": st.integers(1, MAX_INCARNATION),
     "entries": st.lists(entries, max_size=5).map(tuple),
     "snapshot": snapshots,
     "data": st.binary(max_size=2000),

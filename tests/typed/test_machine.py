@@ -591,7 +591,7 @@ def test_class_variables_are_not_fields():
         LIMIT: ClassVar[int] = 5
         TABLE: ClassVar["dict[str, int]"] = {"a": 1}
         LAST: Final = 7
-        MOST = 10
+        MAXIMUM = 10
         NAMES = ("a", frozenset("b"))
         PRICES = MappingProxyType({"a": 1})
         PATTERN = re.compile("a")

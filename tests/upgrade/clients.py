@@ -18,7 +18,7 @@ from transport_sim.histories import CAS, GET, KV, PUT, Recorder, write_history
 from transport_zmq import Client, KeyPair
 
 CLIENTS = 3
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 PAUSE_S = 0.06
 EPOCH_S = 5  # keys are used for so long only, so that each is judged by itself
 
@@ -38,12 +38,12 @@ def work(number, client, recorder):
             pending = recorder.begin(number, CAS, key, value, expected)
         try:
             if op == GET:
-                found = client.get(key, PATIENCE_S)
+                found = client.get(key, TIMEOUT_S)
                 result = seen[key] = None if found is None else found.decode()
             elif op == PUT:
-                result = client.put(key, value, PATIENCE_S)
+                result = client.put(key, value, TIMEOUT_S)
             else:
-                result = client.cas(key, expected, value, PATIENCE_S)
+                result = client.cas(key, expected, value, TIMEOUT_S)
         except OutcomeUnknown:
             continue
         except Unavailable:

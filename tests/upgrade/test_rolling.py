@@ -51,15 +51,15 @@ class Cluster:
     """Members of two programs, and clients of both."""
 
     def __init__(self, folder, closing, released, keys):
-        self.founders = [closing(member) for member in trio(folder, OPTIONS)]
+        self.initial_members = [closing(member) for member in trio(folder, OPTIONS)]
         self.programs = {}
         self._folder = folder
         self._closing = closing
         self._keys = keys
-        self._endpoints = ",".join(member.client_address for member in self.founders)
-        for member in self.founders:
+        self._endpoints = ",".join(member.client_address for member in self.initial_members)
+        for member in self.initial_members:
             self.start(member, released)
-        for member in self.founders:
+        for member in self.initial_members:
             self.ready(member)
         self.clients = []
         self.connect(released, 100)
@@ -102,12 +102,14 @@ class Cluster:
             joining: its program.
         """
         program = self.programs[leader.id]
-        if leader_of(self.founders) is not leader:
+        if leader_of(self.initial_members) is not leader:
             self.command(joining, "transfer", leader.id)
-        until(lambda: leader_of(self.founders) is leader, f"does {leader.id} lead")
-        first = {member.id: member.status["first_index"] for member in self.founders}
+        until(lambda: leader_of(self.initial_members) is leader, f"does {leader.id} lead")
+        first = {member.id: member.status["first_index"] for member in self.initial_members}
         self.go_on(100)
-        until(lambda: all(member.status["first_index"] > first[member.id] for member in self.founders), "snapshots")
+        until(
+            lambda: all(member.status["first_index"] > first[member.id] for member in self.initial_members), "snapshots"
+        )
 
         new = self._closing(Daemon(id, self._folder, free_ports(3), "", ("--join", *OPTIONS)))
         self.start(new, joining)
@@ -117,12 +119,12 @@ class Cluster:
         )
         self.ready(new)
         assert new.status["first_index"] > 1, "it was sent a snapshot"
-        assert leader_of(self.founders) is leader
+        assert leader_of(self.initial_members) is leader
         self.command(joining, "member", "remove", id)
         new.kill()
 
         leader.kill()
-        until(lambda: leader_of(self.founders), "does another lead")
+        until(lambda: leader_of(self.initial_members), "does another lead")
         self.go_on()
         self.start(leader, program)
         self.ready(leader)
@@ -132,8 +134,8 @@ class Cluster:
 def test_cluster_keeps_serving_during_a_rolling_upgrade(released, keys, tmp_path, closing):
     cluster = Cluster(tmp_path, closing, released, keys)
     cluster.go_on()
-    last = leader_of(cluster.founders)
-    first, second = (member for member in cluster.founders if member is not last)
+    last = leader_of(cluster.initial_members)
+    first, second = (member for member in cluster.initial_members if member is not last)
 
     # One member has today's program, has the released one again, and then today's for good.
     for program in (TODAYS, released, TODAYS):
@@ -142,17 +144,19 @@ def test_cluster_keeps_serving_during_a_rolling_upgrade(released, keys, tmp_path
     cluster.serve_under(last, "n4", joining=TODAYS)
     cluster.restart(second, TODAYS)
     cluster.serve_under(first, "n5", joining=released)
-    assert {member.status["feature_level"] for member in cluster.founders} == {LEVEL}
+    assert {member.status["feature_level"] for member in cluster.initial_members} == {LEVEL}
 
     cluster.restart(last, TODAYS)
-    until(lambda: {member.status["feature_level"] for member in cluster.founders} == {FEATURE_LEVEL}, "the level")
-    assert leader_of(cluster.founders).status["upgrade_waits_for"] == []
+    until(
+        lambda: {member.status["feature_level"] for member in cluster.initial_members} == {FEATURE_LEVEL}, "the level"
+    )
+    assert leader_of(cluster.initial_members).status["upgrade_waits_for"] == []
     cluster.connect(released, 300)
     cluster.go_on()
 
     history = [operation for clients in cluster.clients for operation in clients.end()]
     verdict = check(history, KV, CHECK_S)
     assert verdict.linearizable, (verdict.violated, verdict.undecided)
-    for member in cluster.founders:
+    for member in cluster.initial_members:
         assert refused(member).get(VERSION, 0) == 0, "nobody was sent what it cannot read"
         assert "Traceback" not in member.told

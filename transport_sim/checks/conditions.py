@@ -12,12 +12,12 @@ from transport_sim.world.delays import BAD_TIMEOUTS
 from transport_sim.world.host import Host
 from transport_sim.world.network import Network
 
-from .quorums import halves_of, is_quorum
+from .quorums import is_quorum, voter_sets_of
 
-MOST_LOST = 0.01
+MAX_LOST = 0.01
 """Acceptable share of lost messages."""
 
-MOST_LATE = 0.02
+MAX_LATE = 0.02
 """Acceptable share of delayed messages."""
 
 
@@ -64,12 +64,12 @@ class Conditions:
 
     def _messages_arrive(self) -> bool:
         """Whether the network is healthy and carries no stray messages: late heartbeats keep followers from voting."""
-        weather = self._network.weather
-        round_trip_us = 2 * (weather.least_us + 5 * weather.usual_us)
+        network_conditions = self._network.network_conditions
+        round_trip_us = 2 * (network_conditions.least_us + 5 * network_conditions.usual_us)
         return (
-            weather.drop <= MOST_LOST
-            and weather.reorder <= MOST_LATE
-            and not self._network.has_strays_beyond(MOST_LATE)
+            network_conditions.drop <= MAX_LOST
+            and network_conditions.reorder <= MAX_LATE
+            and not self._network.has_strays_beyond(MAX_LATE)
             and 2 * round_trip_us <= self._timeout_us
             and not self._network.late
             and not self._network.is_tapped
@@ -139,5 +139,5 @@ def _suffice(configuration: Configuration, hosts: Sequence[Host]) -> bool:
     """Whether these hosts are a majority of each voter set, with at least one full voter in each."""
     ids = [host.id for host in hosts if _counts(configuration, host)]
     full = [id for id in ids if id not in configuration.witnesses]
-    halves = halves_of(configuration)
-    return is_quorum(ids, halves) and all(any(id in full for id in half) for half in halves)
+    voter_sets = voter_sets_of(configuration)
+    return is_quorum(ids, voter_sets) and all(any(id in full for id in half) for half in voter_sets)

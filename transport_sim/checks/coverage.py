@@ -38,7 +38,7 @@ from raft.membership import Configuration
 from raft.messages import Append, HigherTerm, Message, NoRoom, PreVoteReply, SnapshotChunk
 from raft.reads import UNCONFIRMED
 
-from .quorums import halves_of, is_quorum
+from .quorums import is_quorum, voter_sets_of
 from .situations import Situations
 
 if TYPE_CHECKING:
@@ -139,7 +139,7 @@ class Coverage:
         if host.disk.is_overtaken:
             self._reach("crash-behind-overtaken")
 
-    def told_down(self, host: Host, member: str) -> None:
+    def reported_down(self, host: Host, member: str) -> None:
         """Observe a report that `member` refuses connections."""
         if any(other.id == member and other.actor is not None for other in self._hosts):
             self._reach("live-leader-reported-down")
@@ -196,7 +196,7 @@ class Coverage:
             self._reach("elected-when-joint")
         if configuration.witnesses:
             full = [voter for voter in event.voters if voter not in configuration.witnesses]
-            if not is_quorum(full, halves_of(configuration)):
+            if not is_quorum(full, voter_sets_of(configuration)):
                 self._reach("witness-decided-election")
         for other in self._hosts:
             if other is not host and other.actor is not None and other.node.leading is not None:
@@ -287,7 +287,7 @@ class Coverage:
         if configuration.witnesses and node.leading is not None:
             match_of = node.leading.match_of
             full = [one for one in configuration.members if one not in configuration.witnesses]
-            if not is_quorum([one for one in full if match_of(one) >= index], halves_of(configuration)):
+            if not is_quorum([one for one in full if match_of(one) >= index], voter_sets_of(configuration)):
                 self._reach("witness-decided-commit")
 
     def _truncated(self, host: Host, event: Truncated) -> None:
@@ -303,7 +303,7 @@ class Coverage:
             self._reach("joint-change-truncated")
         first = lost[0]
         holders = [other.id for other in self._hosts if other.disk.term_at(first.index) == first.term]
-        if is_quorum(holders, halves_of(host.node.configuration)):
+        if is_quorum(holders, voter_sets_of(host.node.configuration)):
             self._reach("majority-lost-entry")
 
     def _append(self, host: Host, message: Append) -> None:

@@ -19,7 +19,7 @@ from transport_sim.world.checker_state import CheckerState, CommittedLost, Invar
 from transport_sim.world.membership import Membership, MembershipHistory
 
 from .chains import Chains
-from .quorums import Halves, is_quorum
+from .quorums import VoterSets, is_quorum
 
 if TYPE_CHECKING:
     from raft.entries import Entry
@@ -38,7 +38,7 @@ class Election:
     """
 
     votes: Sequence[str]
-    in_force: Sequence[Halves]
+    in_force: Sequence[VoterSets]
     chain: Sequence[int]
 
     def has(self, index: int, committed: Sequence[int]) -> bool:
@@ -96,7 +96,7 @@ class Durability:
     def _missing(self, election: Election, prefix: int, message: str) -> InvariantError:
         """Return the error for a leader that lacks a committed prefix: `CommittedLost` if power loss explains it."""
         trusty = [voter for voter in election.votes if prefix not in self._states[voter].lost_power]
-        if any(is_quorum(trusty, halves) for halves in election.in_force):
+        if any(is_quorum(trusty, voter_sets) for voter_sets in election.in_force):
             return InvariantError("S4", message)
         return CommittedLost(message)
 
@@ -108,10 +108,10 @@ class Durability:
         """
         index = len(self._committed) - 1
         membership = self._memberships.newest
-        full = {id for half in membership.halves for id in half if id not in membership.witnesses}
+        full = {id for half in membership.voter_sets for id in half if id not in membership.witnesses}
         if any(self._lost_power(id, index) for id in full) and not any(self._holds(id, index) for id in full):
             raise CommittedLost(f"no full voter has the committed entry {index} any longer")
-        if is_quorum(full, membership.halves):
+        if is_quorum(full, membership.voter_sets):
             return
         for witness in membership.witnesses:
             chain = self._states[witness].disk_chain
@@ -217,7 +217,7 @@ class Durability:
         state.disk_vote = None
         state.disk_memberships = known
 
-    def check_committed(self, host: Host, index: int, in_force: Sequence[Halves]) -> None:
+    def check_committed(self, host: Host, index: int, in_force: Sequence[VoterSets]) -> None:
         """Check that a quorum has durably stored the entry that a leader just committed.
 
         `in_force` are the quorum systems that the leader may have used; each voter set needs a full voter among the
@@ -229,7 +229,8 @@ class Durability:
         ]
         full = [id for id in holders if id not in membership.witnesses]
         if not any(
-            is_quorum(holders, halves) and all(any(id in full for id in half) for half in halves) for halves in in_force
+            is_quorum(holders, voter_sets) and all(any(id in full for id in half) for half in voter_sets)
+            for voter_sets in in_force
         ):
             raise InvariantError("S8", f"committed entry {index} is durable only on {holders}, under {membership!r}")
         self._check_nobody_is_elected_without(index)
@@ -253,7 +254,7 @@ class Durability:
             if known is None or self._holds(id, index):
                 continue
             configuration = known.newest
-            halves = configuration.halves
+            voter_sets = configuration.voter_sets
             if id in configuration.witnesses or not self._would_count(configuration, host):
                 continue
             others_grant = known.newest_index >= self._inherited
@@ -266,7 +267,7 @@ class Durability:
                     else others_grant
                 )
             ]
-            if is_quorum([voter for voter in grant if not self._lost_power(voter, index)], halves):
+            if is_quorum([voter for voter in grant if not self._lost_power(voter, index)], voter_sets):
                 raise InvariantError(
                     "S8", f"{id} could be elected without the committed entry {index}, under {configuration!r}"
                 )

@@ -26,7 +26,7 @@ from raft.messages import (
 )
 from transport_sim.world.checker_state import InvariantError
 
-from .quorums import halves_of
+from .quorums import voter_sets_of
 
 if TYPE_CHECKING:
     from raft.snapshot import Snapshot
@@ -285,7 +285,7 @@ def _reached(host: Host, run: _Run, values: Mapping[str, int]) -> int:
         return ranked[(len(ranked) - 1) // 2]
 
     before, now = run.configuration, host.node.configuration
-    return max(min(map(by_majority, halves_of(each))) for each in ([now] if now is before else [before, now]))
+    return max(min(map(by_majority, voter_sets_of(each))) for each in ([now] if now is before else [before, now]))
 
 
 def _raise_to(values: dict[Any, int], key: object, value: int) -> None:

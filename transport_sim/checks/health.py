@@ -68,7 +68,7 @@ class Health:
     def __init__(self, hosts: Sequence[Host], timeout_ms: int, longest_pause_ms: int) -> None:
         self._hosts = hosts
         self._timeout_ms = timeout_ms
-        self._patience_ms = timeout_ms + 2 * longest_pause_ms
+        self._grace_ms = timeout_ms + 2 * longest_pause_ms
         self._reigns: dict[str, Reign] = {}  # by leader
 
     def answers(self, host: Host, message: AppendAccepted | SnapshotReceived) -> None:
@@ -147,7 +147,7 @@ class Health:
             follower = reign.followers[id] = Follower(now_ms)
         if follower.match_index >= reign.last_index or self._installs(id):
             follower.advanced_ms = now_ms
-        if not follower.is_stuck and now_ms - follower.advanced_ms >= self._patience_ms:
+        if not follower.is_stuck and now_ms - follower.advanced_ms >= self._grace_ms:
             raise InvariantError(
                 "R8", f"{host.id} does not report {id}, which made no progress for {now_ms - follower.advanced_ms} ms"
             )

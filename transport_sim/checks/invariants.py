@@ -42,7 +42,7 @@ from .parts import (
     in_force,
     votes_for,
 )
-from .quorums import halves_of, is_quorum
+from .quorums import is_quorum, voter_sets_of
 from .session_model import SessionModel
 
 if TYPE_CHECKING:
@@ -177,7 +177,7 @@ class Checker:
         elif isinstance(message, HeartbeatEcho) and message.term == state.leads:
             state.echoes[message.sender] = max(host.now_ms, host.node.now)
 
-    def told_down(self, host: Host, member: str) -> None:
+    def reported_down(self, host: Host, member: str) -> None:
         """Record that a node was notified that `member`'s process exited, which shortens stickiness (contract E13)."""
         state = self._states[host.id]
         state.down, state.down_spoke = member, False
@@ -253,7 +253,7 @@ class Checker:
         state.membership = state.memberships.newest
         state.membership_index = state.memberships.newest_index
         state.rolled_ms = host.node.now
-        state.votes = any(host.id in half for half in state.membership.halves)
+        state.votes = any(host.id in half for half in state.membership.voter_sets)
 
     def _check_term(self, host: Host, state: CheckerState) -> None:
         node = host.node
@@ -277,8 +277,8 @@ class Checker:
                 "E3", f"{host.id} raises its term to {node.term}, which it has not received from anyone"
             )
         replied, state.replied = {host.id, *state.replied}, set()
-        quorums = [state.membership.halves, halves_of(node.configuration)]
-        if node.term not in told and not any(is_quorum(replied, halves) for halves in quorums):
+        quorums = [state.membership.voter_sets, voter_sets_of(node.configuration)]
+        if node.term not in told and not any(is_quorum(replied, voter_sets) for voter_sets in quorums):
             raise InvariantError("L3", f"{host.id} raises its term for a campaign, but reaches only {sorted(replied)}")
         if not campaigned and not state.other_terms and state.leads is None and self._hears_leader(host, state):
             raise InvariantError("E6", f"{host.id} follows a candidate into term {node.term} while it hears its leader")
@@ -287,8 +287,8 @@ class Checker:
         if state.heard_ms is None or host.node.identity.removal.is_removed:  # a removed node has no leader (M13)
             return False
         is_down = state.down is not None and state.down == self._leaders.get(state.term)
-        patience_ms = 2 * self._heartbeat_interval_ms if is_down else self._election_timeout_ms
-        return host.node.now - state.heard_ms < patience_ms
+        grace_ms = 2 * self._heartbeat_interval_ms if is_down else self._election_timeout_ms
+        return host.node.now - state.heard_ms < grace_ms
 
     def _check_pending(self, host: Host, state: CheckerState) -> None:
         """Check the bytes that count against the limit: entries that are uncommitted, or not yet on the local disk."""
@@ -357,7 +357,7 @@ class Checker:
             raise InvariantError("E1", f"{host.id} leads term {term} without a durable vote for itself")
         votes = votes_for(host, state)
         counted_by = in_force(state)
-        if not any(is_quorum(votes, halves) for halves in counted_by):
+        if not any(is_quorum(votes, voter_sets) for voter_sets in counted_by):
             raise InvariantError("E2", f"{host.id} leads term {term} with only the votes of {votes}")
         if host.node.log.last_term != term:
             raise InvariantError("R3", f"{host.id} leads term {term} without a no-op of that term")
@@ -369,11 +369,11 @@ class Checker:
     def _check_leader_is_heard(self, host: Host, state: CheckerState) -> None:
         """Check that a leader without replies from a majority steps down within two election timeouts."""
         now = host.node.now
-        patience_ms = 2 * (self._election_timeout_ms + 2 * self._longest_pause_ms)
-        if now - max(state.led_since_ms, state.rolled_ms) <= patience_ms:
+        grace_ms = 2 * (self._election_timeout_ms + 2 * self._longest_pause_ms)
+        if now - max(state.led_since_ms, state.rolled_ms) <= grace_ms:
             return
-        heard = [voter for voter in self._states if now - state.echoes.get(voter, 0) <= patience_ms or voter == host.id]
-        if not is_quorum(heard, state.membership.halves):
+        heard = [voter for voter in self._states if now - state.echoes.get(voter, 0) <= grace_ms or voter == host.id]
+        if not is_quorum(heard, state.membership.voter_sets):
             raise InvariantError("E5", f"{host.id} still leads term {state.leads}, but is heard only by {heard}")
 
     def _check_commit(self, host: Host, state: CheckerState, led: int | None) -> None:

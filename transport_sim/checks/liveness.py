@@ -18,7 +18,7 @@ from transport_sim.world.scheduler import Scheduler
 
 from .conditions import Conditions
 from .invariants import Checker
-from .quorums import halves_of, is_quorum
+from .quorums import is_quorum, voter_sets_of
 from .situations import Situations
 
 STEPS = 10
@@ -73,14 +73,14 @@ class Liveness:
             return
         if not able:
             return
-        patience_us = self._patience_us()
+        grace_us = self._grace_us()
         self._look_at_elections(self._periods > 0)
-        if self._periods < 2 and now_us - self._since_us > (self._periods + 1) * patience_us:
+        if self._periods < 2 and now_us - self._since_us > (self._periods + 1) * grace_us:
             self._periods += 1
             self._count()
         if self._gets_on():
             self._advanced_us = now_us
-        elif now_us - self._advanced_us > patience_us:
+        elif now_us - self._advanced_us > grace_us:
             raise InvariantError("P1", f"{self._told()}: {self._standstill()}, for {self._seconds(self._advanced_us)}")
 
     def _begin(self, now_us: int) -> None:
@@ -91,7 +91,7 @@ class Liveness:
         self._leader = self._leading()
         self._reached.clear()
 
-    def _patience_us(self) -> int:
+    def _grace_us(self) -> int:
         config = self._config
         timeout_us = max(host.lasts_us(config.election_timeout_ms) for host in self._able)
         slowest_us = max(host.disk.delays.slowest_us for host in self._able)
@@ -118,7 +118,7 @@ class Liveness:
             self._situations.reach("able-beside-trouble")
         if min([host.disk.delays.slowest_us for host in self._able]) > self._timeout_us:
             self._situations.reach("able-with-slow-disks")
-        if not is_quorum([id for id in ids if id not in configuration.witnesses], halves_of(configuration)):
+        if not is_quorum([id for id in ids if id not in configuration.witnesses], voter_sets_of(configuration)):
             self._situations.reach("able-by-witness")
 
     # P1: progress

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from transport_sim.world.checker_state import CheckerState, InvariantError
 from transport_sim.world.membership import Membership, MembershipHistory
 
-from .quorums import Halves, is_quorum
+from .quorums import VoterSets, is_quorum
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host
@@ -29,7 +29,7 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
     left = bool(before.outgoing) and not after.outgoing and after.voters == before.voters
     if before.members and not (one_by_one or entered or left):
         raise InvariantError("M1", f"entry {index} of {host.id} changes the members from {before!r} to {after!r}")
-    for half in after.halves:
+    for half in after.voter_sets:
         if 2 * sum(voter in after.witnesses for voter in half) > len(half):
             raise InvariantError("M8", f"with entry {index} of {host.id}, witnesses alone are a majority: {after!r}")
         if all(voter in after.witnesses for voter in half):
@@ -37,7 +37,7 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
     binds_late = bool(before.cluster) and any(
         id in after.incarnations and id not in before.incarnations for id in before.members
     )
-    if not node.leads(log.term_at(index) or 0) or (before.halves == after.halves and not binds_late):
+    if not node.leads(log.term_at(index) or 0) or (before.voter_sets == after.voter_sets and not binds_late):
         return
     if log.term_at(log.commit_index) != node.term:
         raise InvariantError(
@@ -49,13 +49,13 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
         )
 
 
-def in_force(state: CheckerState) -> list[Halves]:
+def in_force(state: CheckerState) -> list[VoterSets]:
     """Return the quorum systems in force at any point in this batch; usually there is one."""
     memberships = state.memberships
     if memberships.newest is state.membership:
-        return [state.membership.halves]
+        return [state.membership.voter_sets]
     return [
-        membership.halves
+        membership.voter_sets
         for membership in (state.membership, *memberships.since(state.membership_index), memberships.newest)
     ]
 
@@ -98,7 +98,9 @@ def check_finishes_removal(host: Host, state: CheckerState) -> None:
     """
     memberships, incarnation = state.memberships, host.disk.incarnation
     before = memberships.at(memberships.newest_index - 1)
-    is_leaving = before.cluster and before.may_lead(host.id, incarnation) and before.halves != memberships.newest.halves
+    is_leaving = (
+        before.cluster and before.may_lead(host.id, incarnation) and before.voter_sets != memberships.newest.voter_sets
+    )
     if is_leaving and memberships.newest_index > host.node.log.commit_index and not host.node.eligibility.may_campaign:
         raise InvariantError("M5", f"{host.id} does not campaign, although {before!r} may still be in force")
 
@@ -117,7 +119,7 @@ def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout
 def check_takes_part(host: Host, state: CheckerState) -> None:
     """Check that a removed leader steps down once the entry that removes it is committed (M5)."""
     memberships = state.memberships
-    votes = any(host.id in half for half in memberships.newest.halves)
+    votes = any(host.id in half for half in memberships.newest.voter_sets)
     if not votes and memberships.newest_index <= host.node.log.commit_index:
         raise InvariantError(
             "M5", f"{host.id} still leads after its removal was committed in entry {memberships.newest_index}"

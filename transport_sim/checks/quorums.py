@@ -11,17 +11,17 @@ from transport_sim.world.membership import Membership
 if TYPE_CHECKING:
     from transport_sim.world.host import Host
 
-Halves: TypeAlias = tuple[tuple[str, ...], ...]
+VoterSets: TypeAlias = tuple[tuple[str, ...], ...]
 
 
-def halves_of(configuration: Configuration) -> Halves:
+def voter_sets_of(configuration: Configuration) -> VoterSets:
     """Return the voter sets; a quorum needs a majority of each."""
     return (configuration.voters, configuration.outgoing) if configuration.outgoing else (configuration.voters,)
 
 
-def is_quorum(members: Collection[str], halves: Halves) -> bool:
+def is_quorum(members: Collection[str], voter_sets: VoterSets) -> bool:
     """Whether these members are a majority of each voter set."""
-    for half in halves:
+    for half in voter_sets:
         count = 0
         for voter in half:
             if voter in members:
@@ -38,10 +38,10 @@ def suffices(configurations: Iterable[Membership], up: Collection[Host]) -> bool
     acknowledged.
     """
     for configuration in configurations:
-        halves = configuration.halves
+        voter_sets = configuration.voter_sets
         voters = [host.id for host in up if configuration.counts(host.id, host.disk.incarnation)]
-        if configuration.witnesses and any(voter not in voters for half in halves for voter in half):
+        if configuration.witnesses and any(voter not in voters for half in voter_sets for voter in half):
             return False
-        if not is_quorum(voters, halves):
+        if not is_quorum(voters, voter_sets):
             return False
     return True

@@ -20,7 +20,7 @@ class Removals:
 
     def turn_ended(self, host: Host) -> None:
         node = host.node
-        if not node.identity.removal.was_told or not node.identity.removal.is_known:
+        if not node.identity.removal.was_notified or not node.identity.removal.is_known:
             return
         since = node.log.configurations.newest_index
         committed = [self._checker.memberships.at(since), *self._checker.memberships.since(since)]

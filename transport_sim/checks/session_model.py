@@ -83,7 +83,7 @@ class SessionModel:
             if feature_level >= CLOSING_LEVEL:
                 self._limits = SessionLimits.decode(command.payload)
                 self._is_agreed = True
-                self._make_room()
+                self._free_space()
         elif command.kind == MACHINE:
             version = int.from_bytes(command.payload[:4], "big")
             if version > self._machine.in_force > 0:
@@ -111,9 +111,9 @@ class SessionModel:
         if self._is_first(client, command.sequence):
             client.applied.add(command.sequence)
             client.kept[command.sequence] = self._reply_bytes(command.payload) + REPLY_OVERHEAD_BYTES
-            self._make_room()
+            self._free_space()
 
-    def _make_room(self) -> None:
+    def _free_space(self) -> None:
         """Evict replies of sessions above half their fair share, least recently used first, until 25% is free."""
         limits = self._limits
         if not self._is_agreed or self._kept_bytes <= limits.reply_bytes:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.network import Weather
+from transport_sim.world.network import NetworkConditions
 from transport_sim.world.rng import RandomSource
 
 STRUCK = (
@@ -44,7 +44,7 @@ class Climate:
 
     Attributes:
         weight: how often it is drawn, relative to the others.
-        usual_us, drop, duplicate, reorder, late_us: see `Weather`.
+        usual_us, drop, duplicate, reorder, late_us: see `NetworkConditions`.
         disk_us, stall: see `DiskSpeed`.
         busy: see `World`.
         pace_us: typical time between faults; empty for no faults.
@@ -180,7 +180,7 @@ class FaultProfile:
     """The faults of one run, drawn from the preset named `climate`.
 
     Attributes:
-        weather: network conditions.
+        network_conditions: network conditions.
         struck: the kinds in `STRUCK` that are enabled.
         pace_us: typical time between faults; 0 for no faults.
         busy, worst_moments, tearing, rot: see `Climate`.
@@ -191,7 +191,7 @@ class FaultProfile:
     """
 
     climate: str
-    weather: Weather = field(default_factory=Weather)
+    network_conditions: NetworkConditions = field(default_factory=NetworkConditions)
     disk_speed: DiskSpeed = field(default_factory=DiskSpeed)
     busy: float = 0.0
     struck: tuple[str, ...] = ()
@@ -222,7 +222,7 @@ def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: b
     nothing about a user's state machine.
     """
     climate = CLIMATES[name]
-    profile = FaultProfile(name, _draw_weather(rng.fork("weather"), climate, kinds))
+    profile = FaultProfile(name, _draw_conditions(rng.fork("weather"), climate, kinds))
     disks = rng.fork("disks")
     if "slow-disk" in kinds:
         profile.disk_speed.usual_us = disks.pick(climate.disk_us)
@@ -247,20 +247,20 @@ def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: b
             profile.themes = tuple(sorted(races.shuffle(themes)[: races.between(1, 3)]))
             profile.usurper = False  # a lease attack suspends all other faults for most of a run
             if races.happens(0.7):  # a cluster that makes no progress triggers few races
-                profile.weather.drop = min(profile.weather.drop, 0.01)
+                profile.network_conditions.drop = min(profile.network_conditions.drop, 0.01)
                 profile.pace_us *= 3
     return profile
 
 
-def _draw_weather(rng: RandomSource, climate: Climate, kinds: Sequence[str]) -> Weather:
-    weather = Weather()
+def _draw_conditions(rng: RandomSource, climate: Climate, kinds: Sequence[str]) -> NetworkConditions:
+    network_conditions = NetworkConditions()
     if "latency" in kinds:
-        weather.usual_us = rng.pick(climate.usual_us)
+        network_conditions.usual_us = rng.pick(climate.usual_us)
     if "drop" in kinds:
-        weather.drop = rng.pick(climate.drop)
+        network_conditions.drop = rng.pick(climate.drop)
     if "duplicate" in kinds:
-        weather.duplicate = rng.pick(climate.duplicate)
+        network_conditions.duplicate = rng.pick(climate.duplicate)
     if "reorder" in kinds:
-        weather.reorder = rng.pick(climate.reorder)
-        weather.late_us = rng.pick(climate.late_us)
-    return weather
+        network_conditions.reorder = rng.pick(climate.reorder)
+        network_conditions.late_us = rng.pick(climate.late_us)
+    return network_conditions

@@ -20,13 +20,13 @@ from .refusals import Refusals
 from .replacement import Replacement
 from .rolling import RollingRestart
 
-LONGEST_STALL_US = 1_000_000
-LONGEST_PAUSE_US = 1_000_000
+MAX_STALL_US = 1_000_000
+MAX_PAUSE_US = 1_000_000
 LATE_US = 3_000_000  # long enough for several elections
 
 _WEIGHTS = {"partition": 3, "one-way": 3, "crash": 3, "pause": 2, "bit-rot": 2}  # relative frequency; 1 for others
 _STOPS = ("rolling-restart", "disk-error", "disk-full")  # faults that stop machines without a check for a majority
-_HAS_TWO_HALVES = 3  # minimum number of members for a bridge
+_IS_JOINT = 3  # minimum number of members for a bridge
 _HAS_STRANGERS = 4  # minimum number of members for a ring
 
 
@@ -76,7 +76,7 @@ class Injector:
             "disk-error": self._break_disk,
             "disk-full": self._fill_disk,
         }
-        most = {"bridge": _HAS_TWO_HALVES, "ring": _HAS_STRANGERS}
+        most = {"bridge": _IS_JOINT, "ring": _HAS_STRANGERS}
         self._actions = [
             actions[kind]
             for kind in profile.struck
@@ -174,7 +174,7 @@ class Injector:
         others = [other for other in self._ids if other != host.id]
         blow = self._rng.between(0, 5 if self._profile.rot else 4)
         if blow == 0:
-            host.disk.stall(self._rng.between(50_000, LONGEST_STALL_US))
+            host.disk.stall(self._rng.between(50_000, MAX_STALL_US))
         elif blow == 1:
             self._switch_off(host, self._duration())
         elif blow == 2:
@@ -311,12 +311,12 @@ class Injector:
         in_good_order = self._rng.happens(0.7)
         down_us = self._rng.long_tailed(10_000, self._timeout_us)
         pause_us = self._rng.long_tailed(10_000, 2 * self._timeout_us)
-        if not self._rolling.is_under_way and self._rng.strikes("rolling-restart"):
+        if not self._rolling.is_in_flight and self._rng.strikes("rolling-restart"):
             self._rolling.begin(order, in_good_order, down_us, pause_us)
 
     def _pause(self) -> None:
         victim = self._victim()
-        duration_us = self._rng.long_tailed(50_000, LONGEST_PAUSE_US // 5)
+        duration_us = self._rng.long_tailed(50_000, MAX_PAUSE_US // 5)
         if self._rng.strikes("pause"):
             victim.pause(duration_us)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from transport_sim.checks.conditions import MOST_LATE, MOST_LOST
+from transport_sim.checks.conditions import MAX_LATE, MAX_LOST
 from transport_sim.checks.liveness import STEPS
 from transport_sim.world.byte_disk import ByteDisk
 from transport_sim.world.delays import DiskSpeed
@@ -50,18 +50,18 @@ class Lasting:
         self._timeout_us = timeout_us
         self._hold = hold
         self._stopped = False
-        self._is_under_way = False
+        self._is_in_flight = False
         self._broken: list[Host] = []  # machines to restart at the end
         self._slowed: set[Host] = set()
         self._speeds = {host.id: host.disk.speed for host in hosts}
-        self._weather = network.weather
+        self._conditions = network.network_conditions
         self._troubles = (self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop)
         self._again()
 
     def stop(self) -> None:
         """End the current period and start no more."""
         self._stopped = True
-        if self._is_under_way:
+        if self._is_in_flight:
             self._end()
         for host in self._hosts:
             # A job with many syncs that began on a slow disk would outlast the healed cluster's recovery deadline.
@@ -75,16 +75,16 @@ class Lasting:
         """Heal everything, then start one fault on each of a few machines."""
         if self._stopped or not self._rng.strikes("lasting"):
             return
-        self._is_under_way = True
+        self._is_in_flight = True
         self._hold(True)
         self._network.heal()
         self._network.late.clear()
-        weather = self._weather = self._network.weather
-        self._network.weather = replace(
-            weather,
-            usual_us=min(weather.usual_us, self._timeout_us // 50),
-            drop=min(weather.drop, MOST_LOST),
-            reorder=min(weather.reorder, MOST_LATE),
+        network_conditions = self._conditions = self._network.network_conditions
+        self._network.network_conditions = replace(
+            network_conditions,
+            usual_us=min(network_conditions.usual_us, self._timeout_us // 50),
+            drop=min(network_conditions.drop, MAX_LOST),
+            reorder=min(network_conditions.reorder, MAX_LATE),
         )
         slowest_us = 0
         if self._rng.happens(SLOW):
@@ -121,9 +121,9 @@ class Lasting:
             self._again()
 
     def _end(self) -> None:
-        self._is_under_way = False
+        self._is_in_flight = False
         self._network.heal()
-        self._network.weather = self._weather
+        self._network.network_conditions = self._conditions
         for host in self._hosts:
             host.disk.speed = self._speeds[host.id]
             host.disk.make_space()

@@ -84,26 +84,26 @@ class LeaseAttack:
             self._await_order(leader, usurper, self._scheduler.now_us + self._timeout_us)
             return
         self._network.cut = {(leader.id, usurper.id), (usurper.id, leader.id)}
-        least_us, most_us = self._promises_are_over(leader, usurper)
+        least_us, max_us = self._promises_are_over(leader, usurper)
         if self._rng.happens(0.5):
             least_us //= 2  # too early for everyone except a restarted voter that forgot its promise
-        aim_us = self._rng.between(least_us, most_us)
-        patience_us = 3 * self._timeout_us
-        self._scheduler.after(2 * self._timeout_us, self._await_campaign, leader, usurper, aim_us, patience_us)
+        aim_us = self._rng.between(least_us, max_us)
+        grace_us = 3 * self._timeout_us
+        self._scheduler.after(2 * self._timeout_us, self._await_campaign, leader, usurper, aim_us, grace_us)
 
-    def _await_campaign(self, leader: Host, usurper: Host, aim_us: int, patience_us: int) -> None:
+    def _await_campaign(self, leader: Host, usurper: Host, aim_us: int, grace_us: int) -> None:
         """Time the attack so that the usurper campaigns about when the restarted voters' promises expire.
 
-        `aim_us` is the desired delay from attack to campaign; `patience_us` limits the wait for such a moment.
+        `aim_us` is the desired delay from attack to campaign; `grace_us` limits the wait for such a moment.
         """
         role = usurper.node.role
         left_us = 0 if role.deadline is None else usurper.lasts_us(role.deadline - usurper.now_ms)
         misses_by_us = aim_us - (left_us - self._timeout_us // 4)
-        if patience_us <= 0 or (role.name == "pre-candidate" and 0 <= misses_by_us < self._timeout_us // 20):
+        if grace_us <= 0 or (role.name == "pre-candidate" and 0 <= misses_by_us < self._timeout_us // 20):
             self._network.late[leader.id] = self._timeout_us * 3 // 4
             self._scheduler.after(self._timeout_us // 4, self._strike, leader, usurper)
         else:
-            self._scheduler.after(LOOK_US, self._await_campaign, leader, usurper, aim_us, patience_us - LOOK_US)
+            self._scheduler.after(LOOK_US, self._await_campaign, leader, usurper, aim_us, grace_us - LOOK_US)
 
     def _promises_are_over(self, leader: Host, usurper: Host) -> tuple[int, int]:
         """Return how long the promises of enough voters last, and how long the leader may rely on them.

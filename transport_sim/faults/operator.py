@@ -93,9 +93,9 @@ class Operator(Repeated):
     @property
     def waits(self) -> bool:
         """Whether a change is pending on a host that has not crashed since."""
-        return bool(self._under_way())
+        return bool(self._in_flight())
 
-    def _under_way(self) -> list[set[str]]:
+    def _in_flight(self) -> list[set[str]]:
         """Return the members named in each pending change."""
         return [named for host, run, named in self._asked.values() if host.actor is not None and host.starts == run]
 
@@ -114,7 +114,7 @@ class Operator(Repeated):
     def _draw_changes(self, members: set[str]) -> list[Change]:
         """Draw up to three changes; the leader may refuse them."""
         changes = []
-        named = set().union(*self._under_way())  # members that may still be added must keep their disks
+        named = set().union(*self._in_flight())  # members that may still be added must keep their disks
         for host in self._rng.shuffle(self._hosts)[: self._rng.pick((1, 1, 2, 3))]:
             part = self._rng.pick((VOTER, VOTER, LEARNER, REMOVED))
             if part != REMOVED and host.id not in members and host.id in named:

@@ -20,7 +20,7 @@ class RollingRestart:
         self._down_us = 0
         self._pause_us = 0
         self._stopped = False
-        self.is_under_way = False
+        self.is_in_flight = False
 
     def stop(self) -> None:
         self._stopped = True
@@ -34,7 +34,7 @@ class RollingRestart:
             down_us: how long each machine is down.
             pause_us: pause before the next machine.
         """
-        self.is_under_way = True
+        self.is_in_flight = True
         self._left = list(order)
         self._in_good_order = in_good_order
         self._down_us = down_us
@@ -45,7 +45,7 @@ class RollingRestart:
         while self._left and self._left[0].actor is None:
             del self._left[0]
         if self._stopped or not self._left:
-            self.is_under_way = False
+            self.is_in_flight = False
             return
         host = self._left.pop(0)
         if self._in_good_order and host.node.leading is not None:

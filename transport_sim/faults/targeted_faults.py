@@ -95,7 +95,7 @@ class TargetedFaults:
         self._moments: dict[str, dict[str, object]] = {host.id: {} for host in cluster.hosts}
         self._starved: dict[str, Hold] = {}  # the appends last withheld from each follower
         races = [
-            Race("joint", self._part_halves, likely=profile.worst_moments),
+            Race("joint", self._partition_voter_sets, likely=profile.worst_moments),
             Race("download", self._hold_up_install, likely=profile.worst_moments),
             Race("overtaken", injector.switch_off, likely=profile.worst_moments),
             Race("quiescent", injector.switch_off, likely=profile.worst_moments),
@@ -175,7 +175,7 @@ class TargetedFaults:
                 Race("change", hold_to(AppendAccepted), rest=4),
                 Race("joint", self._elect_while_joint, rest=4),
                 Race("joint", hold_from(TimeoutNow)),
-                Race("joint campaign", self._favour_one_half, likely=1),
+                Race("joint campaign", self._favour_one_voter_set, likely=1),
                 Race("configuration", self._restart, rest=6, likely=0.2),
             ],
         }
@@ -354,10 +354,10 @@ class TargetedFaults:
         if not self._operator.is_busy:
             self._operator.ask(leader, changes)
 
-    def _favour_one_half(self, candidate: Host) -> None:
+    def _favour_one_voter_set(self, candidate: Host) -> None:
         """Delay the votes from outside one voter set of a joint configuration."""
         configuration = candidate.node.configuration
-        half = self._rng.pick(configuration.halves)
+        half = self._rng.pick(configuration.voter_sets)
         self._hold([(other, candidate.id) for other in self._all_but(candidate) if other not in half], (VoteReply,))
 
     def _elect_while_joint(self, leader: Host) -> Steps:
@@ -366,7 +366,7 @@ class TargetedFaults:
         yield 0.5
         self._restart(leader)
 
-    def _part_halves(self, host: Host) -> None:
+    def _partition_voter_sets(self, host: Host) -> None:
         """Partition the old voters of a joint configuration from the new ones, or crash the leader."""
         configuration = host.node.configuration
         leaving = [id for id in configuration.outgoing if id not in configuration.voters]

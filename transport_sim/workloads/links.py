@@ -10,7 +10,7 @@ from actors.client.deadline import Deadline
 from actors.client.requester import Requester
 from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped
-from actors.runtime.loop import Outcome
+from actors.runtime.loop import PendingResult
 from raft.driver.requests import STALE, Propose, Read
 from raft.errors import OutcomeUnknown, ReadFailed
 from raft.machines.session_commands import HEADER_BYTES, numbers_in
@@ -86,7 +86,7 @@ class Links:
         """Change the order of `members`."""
         self.members = tuple(self._reads.shuffle(self.members))
 
-    def submit(self, member: str, request: Callable[[Done], Propose | Read]) -> Outcome:
+    def submit(self, member: str, request: Callable[[Done], Propose | Read]) -> PendingResult:
         """Send a request to a node; the outcome is its answer or an error."""
         outcome = self._cluster.loop.future()
         host, message = self._cluster.host(member), request(outcome.answer)
@@ -178,11 +178,11 @@ class Links:
             host.read(message.consistency, answered, message.query)
 
     def _loses(self, rng: RandomSource, probability: float) -> bool:
-        may_lose = self._harsh or self._cluster.network.weather.drop > 0
+        may_lose = self._harsh or self._cluster.network.network_conditions.drop > 0
         return may_lose and rng.happens(probability) and rng.acts("lost-answer")
 
     def _delay_us(self, rng: RandomSource, probability: float) -> int:
-        may_delay = self._harsh or self._cluster.network.weather.reorder > 0
+        may_delay = self._harsh or self._cluster.network.network_conditions.reorder > 0
         if not (may_delay and rng.happens(probability)):
             return 0
         delay_us = rng.between(0, MAX_DELAY_US)  # drawn first, so that leaving this fault out changes no later one

@@ -22,7 +22,7 @@ from .store_model import Answer, Command, State
 
 SMALL_LIMITS = {
     "kv_commands": {"PIECE_BYTES": 8},
-    "kv_history": {"MAX_CHANGES": 12, "_LEFT_CHANGES": 8, "MAX_TOLD": 3},
+    "kv_history": {"MAX_CHANGES": 12, "_LEFT_CHANGES": 8, "MAX_REPORTED": 3},
     "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""

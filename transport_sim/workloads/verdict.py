@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raft.config import Config
-from transport_sim.faults.injector import LONGEST_PAUSE_US
+from transport_sim.faults.injector import MAX_PAUSE_US
 from transport_sim.histories.budget import Budget, OutOfBudget
 from transport_sim.histories.models import problem_of
 from transport_sim.histories.operation import CAS, DELETE, GET, Operation
@@ -77,4 +77,4 @@ def allowance_s(config: Config) -> float:
     """
     unnoticed_ms = config.election_timeout_ms
     late_ms = config.election_timeout_ms  # lease attacks delay by three quarters of it; clocks jump back by a quarter
-    return (unnoticed_ms + late_ms) / 1000 + 2 * LONGEST_PAUSE_US / 1e6 + MAX_MESSAGE_DELAY_S
+    return (unnoticed_ms + late_ms) / 1000 + 2 * MAX_PAUSE_US / 1e6 + MAX_MESSAGE_DELAY_S

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.client.blocking_query import Waiter
 from actors.errors import NodeStopped
-from actors.runtime.loop import Outcome
+from actors.runtime.loop import PendingResult
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import ReadFailed
 from transport_sim.world.checker_state import InvariantError
@@ -59,7 +59,7 @@ class Waiting:
             self.stop()
             done(error, answer)
 
-    def _submit(self, member: str, request: Callable[[Any], WaitFor | StopWaiting]) -> Outcome:
+    def _submit(self, member: str, request: Callable[[Any], WaitFor | StopWaiting]) -> PendingResult:
         outcome = self._loop.future()
         host = self._hosts[member]
         if host.actor is None:

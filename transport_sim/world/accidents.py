@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 LEAST_POWER_LOSS = 0.5
 """Minimum share of power losses among all crashes: torn writes are what the real storage must survive."""
 
-LONGEST_START = 12
+MAX_START = 12
 """Maximum number of operations after which a start is interrupted."""
 
 
@@ -53,7 +53,7 @@ def stop_while_starting(files: FaultyDisk, segment_bytes: int, rng: RandomSource
         rng: source of the random decisions.
         loses_power: whether the machine stops; otherwise a sync fails and the machine keeps running.
     """
-    left = rng.between(1, LONGEST_START)
+    left = rng.between(1, MAX_START)
 
     def count(operation: tuple[Any, ...]) -> None:
         nonlocal left

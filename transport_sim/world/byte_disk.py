@@ -240,7 +240,7 @@ class ByteDisk(SimDisk):
         jobs = self._worker.power_off()
         self._left = jobs[0] if jobs else Job([])
         self._may_fail_again = self.has_failed
-        under_way = sum(len(job.writes) for job in jobs)
+        in_flight = sum(len(job.writes) for job in jobs)
         if loses_power and self._power.strikes("power-loss", max(self.power_loss, LEAST_POWER_LOSS)):
             kept = self._switch_off()
         else:
@@ -249,7 +249,7 @@ class ByteDisk(SimDisk):
         self._store = None
         self.fails = self.has_failed = False
         self._power_cycles += 1
-        return under_way - kept
+        return in_flight - kept
 
     def _switch_off(self) -> int:
         """Lose power and all cached data; return how many of the pending writes are kept."""
@@ -307,8 +307,8 @@ class ByteDisk(SimDisk):
             if difference(found, files, model) is None:
                 return outcome
         different = difference(found, files, self)
-        under_way = f"with {len(job.writes)} writes pending"
-        raise InvariantError("D5", f"{self._owner} restarts after a crash {under_way} and recovers {different}")
+        in_flight = f"with {len(job.writes)} writes pending"
+        raise InvariantError("D5", f"{self._owner} restarts after a crash {in_flight} and recovers {different}")
 
     def _take(self, outcome: CrashState) -> None:
         for write in outcome.writes:

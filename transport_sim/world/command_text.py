@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-LONGEST_COMMAND = 200
+MAX_COMMAND_LENGTH = 200
 """Maximum length of a command in texts, in characters."""
 
 
@@ -19,7 +19,7 @@ def text_of(machine: object, command: bytes) -> str:
     return shortened(repr(command))
 
 
-def shortened(text: str, longest: int = LONGEST_COMMAND) -> str:
+def shortened(text: str, longest: int = MAX_COMMAND_LENGTH) -> str:
     """Return a text with at most `longest` characters, on one line."""
     text = text[: longest + 1].replace("\n", "\\n")
     return text if len(text) <= longest else text[: longest - 1] + "…"

@@ -44,7 +44,7 @@ class Delays:
     def __init__(self, scheduler: Scheduler) -> None:
         self.slowest_us = 0
         self._slow_at_us = 0  # when a write last took about that long
-        self._told_us = 0  # its value when `look` last reported a change
+        self._reported_us = 0  # its value when `look` last reported a change
         self._scheduler = scheduler
         self._begun_us: dict[int, int] = {}  # start of each pending write by number, oldest first
         self._done_in_us = -1  # slowest write completed since the last look; -1 for none
@@ -80,8 +80,8 @@ class Delays:
             self.slowest_us = max(lasts_us, self.slowest_us)
         elif lasts_us >= 0 and now_us - self._slow_at_us > CALM * (self.slowest_us + timeout_us):
             self.slowest_us = lasts_us
-        low_us, high_us = sorted((self.slowest_us, self._told_us))
+        low_us, high_us = sorted((self.slowest_us, self._reported_us))
         if 2 * high_us < max(3 * low_us, timeout_us):
             return False
-        self._told_us = self.slowest_us
+        self._reported_us = self.slowest_us
         return True

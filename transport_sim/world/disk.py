@@ -96,7 +96,7 @@ class SimDisk(Storage):
         self._power = rng.fork(" power")
         self._cache = rng.fork(" cache")
         self._quick = rng.fork(" quick")
-        self._under_way: deque[Write] = deque()
+        self._in_flight: deque[Write] = deque()
         self._waiting: list[Write] = []  # the last of the pending writes: those that wait for space
         self._done: set[int] = set()
         self._last_done_us = 0
@@ -187,12 +187,12 @@ class SimDisk(Storage):
     def write(self, write: Write) -> bool:
         """Start a write; return whether it has already finished."""
         self.delays.begin(write.number)
-        is_free = not self._under_way and self._last_done_us <= self._scheduler.now_us and not self.fails
-        self._under_way.append(write)
+        is_free = not self._in_flight and self._last_done_us <= self._scheduler.now_us and not self.fails
+        self._in_flight.append(write)
         if not self.space.take(write):
             self._waiting.append(write)
         elif is_free and not self.has_failed and self._quick.happens(self.speed.at_once):
-            self._make_durable(self._under_way.popleft())
+            self._make_durable(self._in_flight.popleft())
             return True
         else:
             self._begin(write)
@@ -220,8 +220,8 @@ class SimDisk(Storage):
 
     def finish(self) -> None:
         """Finish the pending writes now, as for a clean shutdown; a failing disk does not."""
-        while len(self._under_way) > len(self._waiting) and not (self.fails or self.has_failed):
-            self._make_durable(self._under_way.popleft())
+        while len(self._in_flight) > len(self._waiting) and not (self.fails or self.has_failed):
+            self._make_durable(self._in_flight.popleft())
 
     def rot(self, share: float) -> None:
         """Corrupt one entry, at the relative position 0 <= share < 1 in the log; the log must not be empty."""
@@ -237,7 +237,7 @@ class SimDisk(Storage):
             loses_power: whether the machine may crash, and not only the process; see `power_loss`.
         """
         for _ in self._waiting:
-            self._under_way.pop()
+            self._in_flight.pop()
         if self.has_failed and self._cache.happens(0.7):
             self._show_what_failed()
         else:
@@ -247,8 +247,8 @@ class SimDisk(Storage):
         if loses_power and self._unsynced and self._power.strikes("power-loss", self.power_loss):
             self._lose_power()
         self.fails = self.has_failed = self.has_just_failed = False
-        lost = len(self._under_way) + len(self._waiting)
-        self._under_way.clear()
+        lost = len(self._in_flight) + len(self._waiting)
+        self._in_flight.clear()
         self._waiting.clear()
         self._done.clear()
         if self.download is not None:
@@ -259,19 +259,19 @@ class SimDisk(Storage):
 
     def _keep_some(self) -> None:
         """Let some pending writes reach the disk, and possibly a part of the next one."""
-        for _ in range(self._rng.between(0, len(self._under_way))):
-            self._make_durable(self._under_way.popleft())
+        for _ in range(self._rng.between(0, len(self._in_flight))):
+            self._make_durable(self._in_flight.popleft())
         share = self._rng.unit() if self.tearing else 0.0
-        part = torn(self._under_way[0], share) if self._under_way else None
+        part = torn(self._in_flight[0], share) if self._in_flight else None
         if part is not None and self._rng.strikes("torn-write", self.tearing):
             self._make_durable(part)
 
     def _show_what_failed(self) -> None:
         """Let the next start read some of the failed writes, although none of them has reached the disk."""
-        for _ in range(self._cache.between(0, len(self._under_way))):
-            if self._under_way[0].install is not None:
+        for _ in range(self._cache.between(0, len(self._in_flight))):
+            if self._in_flight[0].install is not None:
                 break  # the snapshot content that it needs may be lost
-            self._shown.append(self._under_way.popleft())
+            self._shown.append(self._in_flight.popleft())
 
     def _fall_into_hole(self, first: int) -> None:
         """Lose the entries that were never written, and everything behind them."""
@@ -294,9 +294,9 @@ class SimDisk(Storage):
         if power_cycle != self._power_cycles or self._breaks():
             return
         self._done.add(number)
-        while self._under_way and self._under_way[0].number in self._done:
-            self._done.remove(self._under_way[0].number)
-            self._make_durable(self._under_way.popleft())
+        while self._in_flight and self._in_flight[0].number in self._done:
+            self._done.remove(self._in_flight[0].number)
+            self._make_durable(self._in_flight.popleft())
         self._tell(Persisted(number))
 
     def _breaks(self) -> bool:

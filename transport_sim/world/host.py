@@ -357,8 +357,8 @@ class Host:
     def learn_of_end(self, member: str) -> None:
         """Tell the node that the process of a member seems to have ended, whether it has or not (contract E13)."""
         if self.actor is not None and not self._world.boards:  # datagrams are never refused
-            self._world.checker.told_down(self, member)
-            self._world.coverage.told_down(self, member)
+            self._world.checker.reported_down(self, member)
+            self._world.coverage.reported_down(self, member)
             self.tell(MemberDown(member))
 
     def propose(self, data: bytes, reply: Reply) -> bool:

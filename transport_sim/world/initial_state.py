@@ -12,7 +12,7 @@ from .disk import SimDisk
 from .rng import RandomSource
 
 TERMS = 8
-LONGEST_REIGN = 6  # entries of one leader
+MAX_REIGN = 6  # entries of one leader
 
 
 def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], founding: bytes | None = None) -> None:
@@ -52,7 +52,7 @@ def _end(disk: SimDisk) -> tuple[int, int]:
 def _reign(rng: RandomSource, disks: Mapping[str, SimDisk], leader: str, term: int, founding: bytes | None) -> None:
     log = disks[leader].entries
     first = len(log) + 1
-    for index in range(first, first + rng.between(1, LONGEST_REIGN)):
+    for index in range(first, first + rng.between(1, MAX_REIGN)):
         noop = index == first
         founds = founding is not None and all(entry.kind == NOOP for entry in log)
         data = founding if founding is not None and founds else plain(b"past %d" % index)

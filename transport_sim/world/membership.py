@@ -50,7 +50,7 @@ class Membership:
         return tuple(sorted({*self.voters, *self.outgoing, *self.learners}))
 
     @property
-    def halves(self) -> tuple[tuple[str, ...], ...]:
+    def voter_sets(self) -> tuple[tuple[str, ...], ...]:
         """The sets of voters; a quorum needs a majority of each."""
         return (self.voters, self.outgoing) if self.outgoing else (self.voters,)
 
@@ -66,7 +66,7 @@ class Membership:
     def is_that_of(self, configuration: Configuration) -> bool:
         """Whether the core has decoded the same."""
         return (
-            self.halves == configuration.halves
+            self.voter_sets == configuration.voter_sets
             and self.voters == configuration.voters
             and self.outgoing == configuration.outgoing
             and self.learners == configuration.learners

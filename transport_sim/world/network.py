@@ -46,7 +46,7 @@ class Hold:
 
 
 @dataclass
-class Weather:
+class NetworkConditions:
     """The quality of the network.
 
     Attributes:
@@ -73,7 +73,7 @@ class Network:
         deliver: called as deliver(receiver, message) for each arrival; returns whether the receiver is running.
 
     Attributes:
-        weather: may be changed at any time.
+        network_conditions: may be changed at any time.
         late: members that receive messages late, with the maximum delay in microseconds.
         filter: called as filter(sender, receiver, message) for every message; if it returns False, the network does not
             send the message. None for no filter.
@@ -89,10 +89,10 @@ class Network:
         self,
         scheduler: Scheduler,
         rng: RandomSource,
-        weather: Weather,
+        network_conditions: NetworkConditions,
         deliver: Callable[[str, Message], bool],
     ) -> None:
-        self.weather = weather
+        self.network_conditions = network_conditions
         self.late: dict[str, int] = {}
         self._cut: set[tuple[str, str]] = set()
         self.filter: Callable[[str, str, Message], bool] | None = None
@@ -103,7 +103,7 @@ class Network:
         self.places: Places | None = None
         self.trace: Recorder | None = None
         self._strays_until_us: dict[str, int] = {}  # by sender: when its last reordered message arrives
-        self._weather_until_us: dict[float, int] = {}  # the same, by the share that the weather reordered
+        self._conditions_until_us: dict[float, int] = {}  # the same, by the share that the weather reordered
         self._past: dict[tuple[str, type[Message]], deque[Packet]] | None = None
         self._sent = 0
         self._scheduler = scheduler
@@ -127,7 +127,7 @@ class Network:
 
     def send(self, sender: str, messages: Iterable[tuple[str, Message]]) -> None:
         """Send messages."""
-        weather = self.weather
+        network_conditions = self.network_conditions
         for receiver, message in messages:
             if self.filter is not None and not self.filter(sender, receiver, message):
                 continue
@@ -142,17 +142,19 @@ class Network:
                 self._lose(link, id, "astray")
                 continue
             rng = self._rng_of(link)
-            if rng.strikes("drop", weather.drop):
+            if rng.strikes("drop", network_conditions.drop):
                 self._lose(link, id, "loss")
                 continue
-            self._carry(link, message, id, weather.reorder)
+            self._carry(link, message, id, network_conditions.reorder)
             if rng.strikes("duplicate", self._duplicate_of(message)):
                 if self.trace is not None:
                     self.trace.record("duplicate", node=sender, to=receiver, id=id)
-                self._carry(link, message, id, max(weather.reorder, STRAY) if weather.reorder else 0.0)
+                self._carry(
+                    link, message, id, max(network_conditions.reorder, STRAY) if network_conditions.reorder else 0.0
+                )
 
     def _duplicate_of(self, message: Message) -> float:
-        duplicate = self.weather.duplicate
+        duplicate = self.network_conditions.duplicate
         return max(duplicate, LARGE_TWICE) if duplicate and isinstance(message, SnapshotChunk) else duplicate
 
     def _rng_of(self, link: tuple[str, str]) -> RandomSource:
@@ -163,7 +165,7 @@ class Network:
 
     def carry(self, link: tuple[str, str], message: Message) -> None:
         """Deliver a message after a delay, unless its link is cut by then."""
-        self._carry(link, message, self._number(link, message), self.weather.reorder)
+        self._carry(link, message, self._number(link, message), self.network_conditions.reorder)
 
     def _number(self, link: tuple[str, str], message: Message) -> int:
         self._sent += 1
@@ -177,18 +179,22 @@ class Network:
 
     def has_strays_beyond(self, share: float) -> bool:
         """Whether reordered messages are still on their way from weather that reordered more than this share."""
-        return any(until_us > self._scheduler.now_us for was, until_us in self._weather_until_us.items() if was > share)
+        return any(
+            until_us > self._scheduler.now_us for was, until_us in self._conditions_until_us.items() if was > share
+        )
 
     def _carry(self, link: tuple[str, str], message: Message, id: int, reorder: float) -> None:
-        weather = self.weather
+        network_conditions = self.network_conditions
         rng = self._rng_of(link)
-        arrival = self._scheduler.now_us + rng.long_tailed(weather.least_us, weather.usual_us)
+        arrival = self._scheduler.now_us + rng.long_tailed(network_conditions.least_us, network_conditions.usual_us)
         last = self._last_arrival_us.get(link, 0)
-        late_us = rng.between(0, weather.late_us) if weather.reorder else 0
+        late_us = rng.between(0, network_conditions.late_us) if network_conditions.reorder else 0
         if rng.strikes("reorder", reorder):
             arrival += late_us
             self._strays_until_us[link[0]] = max(arrival, self._strays_until_us.get(link[0], 0))
-            self._weather_until_us[weather.reorder] = max(arrival, self._weather_until_us.get(weather.reorder, 0))
+            self._conditions_until_us[network_conditions.reorder] = max(
+                arrival, self._conditions_until_us.get(network_conditions.reorder, 0)
+            )
         elif link[1] in self.late and rng.strikes("late"):
             arrival += rng.between(0, self.late[link[1]])
         else:

@@ -56,7 +56,7 @@ class Places:
         self._scheduler = scheduler
         self._network = network
         self._hosts = hosts
-        self._founding = founding
+        self._bootstrapping = founding
         self._timeout_us = timeout_us
         self._at: dict[str, str] = {}
         self._books: dict[str, AddressBook] = {}
@@ -78,7 +78,7 @@ class Places:
         for number, host in enumerate(hosts):
             self.moves += 1
             self._at[host.id] = places[number - 1] if swap else f"{host.id}:{7000 + self.moves}"
-        self.tell_addresses(hosts)
+        self.announce_addresses(hosts)
 
     def move_back(self, hosts: Sequence[Host]) -> None:
         """Move machines that are down to their initial addresses, unless another machine is there."""
@@ -86,9 +86,9 @@ class Places:
         for host in hosts:
             if first_place(host.id) not in taken:
                 del self._at[host.id]
-        self.tell_addresses(hosts)
+        self.announce_addresses(hosts)
 
-    def tell_addresses(self, hosts: Sequence[Host]) -> None:
+    def announce_addresses(self, hosts: Sequence[Host]) -> None:
         """Give machines a list of all current addresses for their next start."""
         for host in hosts:
             self._told[host.id] = {other.id: self.of(other.id) for other in self._hosts}
@@ -101,7 +101,7 @@ class Places:
         if incarnation != host.disk.incarnation:
             remembered = {}
         told = self._told.setdefault(host.id, {other.id: self.of(other.id) for other in self._hosts})
-        book = self._books[host.id] = AddressBook(host.id, told, remembered, {} if host.joins else self._founding)
+        book = self._books[host.id] = AddressBook(host.id, told, remembered, {} if host.joins else self._bootstrapping)
         book.begin(host.node.configuration, host.node.log.last_index)
         book.incarnation = host.disk.incarnation
         self._remembered[host.id] = host.disk.incarnation, dict(book.entries)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from raft.driver.actor import RoomLeft
+from raft.driver.actor import SpaceLeft
 from raft.entries import COMMAND
 from raft.ready import Write
 
@@ -45,7 +45,7 @@ class Space:
         """Reserve as much as possible and report it."""
         if not self.is_full:
             self._promised = max(self._promised, self._written + self.reserve_bytes)
-        self._tell(RoomLeft(self._promised, self.is_full))
+        self._tell(SpaceLeft(self._promised, self.is_full))
 
     def take(self, write: Write) -> bool:
         """Count the space for a write; return whether it can start, or must wait for space.

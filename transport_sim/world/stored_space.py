@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from actors.storage.space import Reserve, carry_out
-from raft.driver.actor import RoomLeft
+from raft.driver.actor import SpaceLeft
 from raft.ready import Write
 from raft.storage.store import exists
 
@@ -50,7 +50,7 @@ class StoredSpace(Space):
         self._reserve.begin(self.is_full)
 
     def _pass_on(self, report: object) -> None:
-        assert isinstance(report, RoomLeft)
+        assert isinstance(report, SpaceLeft)
         self._promised = max(self._promised, report.limit_bytes)
         self.is_full = report.is_full
         self._tell(report)

@@ -37,14 +37,14 @@ class Boards:
 
     Args:
         listen: the UDP address; port 0 picks a free port.
-        patience_ms: a board that has not answered for this long counts as disconnected.
+        grace_ms: a board that has not answered for this long counts as disconnected.
     """
 
-    def __init__(self, network: Network, member: str, listen: Address, keys: BoardKeys, patience_ms: int) -> None:
+    def __init__(self, network: Network, member: str, listen: Address, keys: BoardKeys, grace_ms: int) -> None:
         self.network = network
         self.member = member
         self.keys = keys
-        self.patience_ms = patience_ms
+        self.grace_ms = grace_ms
         self.now_ms = MonotonicClock().now_ms
         self._listen = listen
         self._port: DatagramPort | None = None
@@ -140,7 +140,7 @@ class Board:
     def connected(self) -> bool:
         """Whether it has answered before, and no message has gone unanswered for too long."""
         waits_since = self._unanswered_ms
-        is_patient = waits_since is None or self._boards.now_ms() - waits_since <= self._boards.patience_ms
+        is_patient = waits_since is None or self._boards.now_ms() - waits_since <= self._boards.grace_ms
         return self._link.connected and is_patient
 
     @property

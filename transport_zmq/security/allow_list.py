@@ -29,7 +29,7 @@ PEER = "peer"
 CLIENT = "client"
 ADMIN = "admin"
 ROLES = (PEER, CLIENT, ADMIN)
-MOST_SHOWN = 40
+MAX_SHOWN = 40
 MAX_FILE_BYTES = 4 * 1024 * 1024  # 50,000 keys; parsing blocks the event loop
 
 _COMMENT = re.compile(rf"(?<=\s\S{{{KEY_LENGTH}}})\s+#.*")  # only after a key, since a name may contain #
@@ -148,7 +148,7 @@ class AllowList:
                 continue
             name, roles, key = entry
             if not roles or not set(roles) <= set(ROLES):
-                shown = ",".join(roles)[:MOST_SHOWN]
+                shown = ",".join(roles)[:MAX_SHOWN]
                 problem = f"the roles must be one or more of {', '.join(ROLES)}, not {shown!r}"
                 raise InvalidAllowList(self.path, number, problem)
             if key not in self._grants and not is_key(key):  # checking a key is slow

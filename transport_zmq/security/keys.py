@@ -102,8 +102,8 @@ def _key_in(content: bytes) -> str | None:
     return keys[0] if len(keys) == 1 else None
 
 
-def read_secret(path: Path, most_bytes: int) -> bytes:
-    """Read up to `most_bytes` from a file that holds secrets.
+def read_secret(path: Path, max_bytes: int) -> bytes:
+    """Read up to `max_bytes` from a file that holds secrets.
 
     Raises:
         KeyFileExposed: other users can read the file; see `_is_exposed`.
@@ -114,7 +114,7 @@ def read_secret(path: Path, most_bytes: int) -> bytes:
             status = os.fstat(file.fileno())
             if _is_exposed(status):
                 raise KeyFileExposed(path, stat.S_IMODE(status.st_mode))
-            return file.read(most_bytes)
+            return file.read(max_bytes)
     except OSError as error:
         raise KeyFileError(path, error.strerror or str(error)) from error
 

@@ -26,7 +26,7 @@ class AdmissionControl:
         self._limits = limits
         self._statistics = statistics
 
-    def has_room(self, caller: Caller, requests: int, size_bytes: int) -> bool:
+    def has_capacity(self, caller: Caller, requests: int, size_bytes: int) -> bool:
         """Return whether a client's batch of `requests`, totalling `size_bytes`, is certain to fit the limits."""
         limits = self._limits
         return (
@@ -71,6 +71,6 @@ class AdmissionControl:
             self.bytes -= pending.size
             caller.pending_bytes -= pending.size
 
-    def _refuse(self, what: str, under_way: int, limit: int) -> NoReturn:
+    def _refuse(self, what: str, in_flight: int, limit: int) -> NoReturn:
         self._statistics.refuse(TOO_MANY_REQUESTS, what, "a client")
-        raise PortOverloaded(what, under_way, limit)
+        raise PortOverloaded(what, in_flight, limit)

@@ -21,7 +21,7 @@ from transport_zmq.sockets.alarm import Alarm
 
 PIECE_BYTES = 1024 * 1024  # minimum piece size, except for the last; always below twice this
 TURN_S = 0.002  # building a piece yields to the event loop after this long
-MOST = 4  # concurrent backups; each keeps alive the state that has since been overwritten
+MAXIMUM = 4  # concurrent backups; each keeps alive the state that has since been overwritten
 IDLE_S = 10.0  # a copy idle for this long may be evicted for another
 FORGOTTEN_S = 120.0  # a copy idle for this long is dropped: its client is gone or has a stalled disk
 
@@ -55,10 +55,10 @@ class Backups:
             PortOverloaded: other clients are taking too many backups.
         """
         self._copies.pop(connection, None)
-        if len(self._copies) >= MOST:
+        if len(self._copies) >= MAXIMUM:
             idlest = min(self._copies, key=lambda each: self._copies[each].used_s)
             if time.monotonic() - self._copies[idlest].used_s < IDLE_S:
-                raise PortOverloaded("backups", MOST + 1, MOST)
+                raise PortOverloaded("backups", MAXIMUM + 1, MAXIMUM)
             del self._copies[idlest]
         copy = self._copies[connection] = _Copy()
         self._alarm.set()

@@ -93,7 +93,7 @@ from .watches import Watches
 if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
 
-LONGEST_WATCH_MS = 90_000  # bounds the watches of disconnected clients; the client renews after a minute
+MAX_WATCH_MS = 90_000  # bounds the watches of disconnected clients; the client renews after a minute
 SWEEP_S = 1.0  # interval between checks for requests whose clients have timed out
 LATE_SWEEP_S = 5.0  # the same when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
@@ -291,7 +291,7 @@ class ClientPort:
             self._answer_error(caller, [0], AnotherCluster())
             return
         now_s = time.monotonic()
-        has_room = self._admission.has_room(caller, len(requests), len(frame))
+        has_capacity = self._admission.has_capacity(caller, len(requests), len(frame))
         messages: list[Any] = []
         budget = result_codec.Budget(self._limits.frame_values)
         budget.spend(REQUEST_VALUES * (len(requests) - 1))
@@ -300,7 +300,7 @@ class ClientPort:
         try:
             # `groupby` is lazy, so a preceding `CONTEXT` is handled before a request's key is computed.
             for kind, group in groupby(requests, self._goes_with_others):
-                together = list(group) if kind and has_room else []
+                together = list(group) if kind and has_capacity else []
                 if together and self._may_begin(caller, together):
                     with suppress(RaftError):  # fall back to one request at a time
                         messages.append(self._together(caller, kind, together, now_s, budget))
@@ -317,7 +317,7 @@ class ClientPort:
                             else:
                                 self._answer(caller, [Answer(request.number, DONE, self._asked_of_daemon(request))])
                         else:
-                            messages.append(self._message(caller, request, grant, now_s, has_room, budget))
+                            messages.append(self._message(caller, request, grant, now_s, has_capacity, budget))
                     except Refusal as refusal:
                         statistics.refuse(refusal.reason, refusal.detail, source_of(frame))
                     except RaftError as error:
@@ -435,7 +435,7 @@ class ClientPort:
         Raises:
             RaftError: the request is refused.
         """
-        kind, number, patience_ms, _ = request
+        kind, number, grace_ms, _ = request
         machine = self._machine
         if self._actor is None or self._draining:
             raise NodeStopped(self._member)
@@ -444,7 +444,7 @@ class ClientPort:
         if number in caller.pending:
             raise Refusal(MALFORMED, "another pending request has the same number")
         self._admission.check(caller, 0)
-        pending = Pending(caller, [number], True, self._translator.encoder(request), 0, now_s + patience_ms / 1000)
+        pending = Pending(caller, [number], True, self._translator.encoder(request), 0, now_s + grace_ms / 1000)
         reply = partial(self._on_reply, pending)
         if kind == BACKUP:
             taken = self._backups.begin(caller.connection, reply)
@@ -465,11 +465,11 @@ class ClientPort:
         request: Request,
         grant: Grant | None,
         now_s: float,
-        has_room: bool,
+        has_capacity: bool,
         budget: result_codec.Budget,
     ) -> Any:
         """Register a request, and return the message for the node; raise an error to refuse it."""
-        kind, number, patience_ms, argument = request
+        kind, number, grace_ms, argument = request
         context, self._context = self._context, None
         self._check_permission(request, grant)
         if kind != PROPOSE and not request.is_known:
@@ -482,13 +482,13 @@ class ClientPort:
             raise Refusal(MALFORMED, "another pending request has the same number")
         if kind == WATCH:
             self._watches.check(caller, self._machine)
-            patience_ms = min(patience_ms, LONGEST_WATCH_MS)
+            grace_ms = min(grace_ms, MAX_WATCH_MS)
         size = len(argument) if isinstance(argument, (bytes, str)) else 0
-        if not has_room:
+        if not has_capacity:
             self._admission.check(caller, size)
         is_read = kind in CONSISTENCIES or kind == WATCH
         encode = self._translator.encoder(request)
-        pending = Pending(caller, [number], is_read, encode, size, now_s + patience_ms / 1000)
+        pending = Pending(caller, [number], is_read, encode, size, now_s + grace_ms / 1000)
         message = message_of(request, partial(self._on_reply, pending), actor, budget)
         if kind == WATCH:
             self._watches.begin(pending, actor, message)

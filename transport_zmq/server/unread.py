@@ -16,16 +16,16 @@ class Unread:
     """Retries sending to slow clients.
 
     Args:
-        most_bytes: the limit on what is held for all of them. Above it, the clients that have been stalled longest are
+        max_bytes: the limit on what is held for all of them. Above it, the clients that have been stalled longest are
             disconnected until half of it is left.
         look_after: called with each client after a retry; it may add the client again.
         cut: closes a client's connection, with a reason.
     """
 
     def __init__(
-        self, most_bytes: int, look_after: Callable[[Caller], None], cut: Callable[[Caller, str], None]
+        self, max_bytes: int, look_after: Callable[[Caller], None], cut: Callable[[Caller, str], None]
     ) -> None:
-        self._most_bytes = most_bytes
+        self._max_bytes = max_bytes
         self._look_after = look_after
         self._cut = cut
         self._callers: dict[Caller, None] = {}
@@ -49,13 +49,13 @@ class Unread:
             caller.retry(now_s)
             self._look_after(caller)
         held = sum(caller.held_bytes for caller in self._callers)
-        if held > self._most_bytes:
-            self._make_room(held)
+        if held > self._max_bytes:
+            self._free_space(held)
 
-    def _make_room(self, held: int) -> None:
+    def _free_space(self, held: int) -> None:
         why = f"{held:,} bytes are queued for clients that do not read"
         for caller in sorted(self._callers, key=lambda each: each.stuck_since_s):
-            if held <= self._most_bytes // 2:
+            if held <= self._max_bytes // 2:
                 break
             held -= caller.held_bytes
             self._cut(caller, why)

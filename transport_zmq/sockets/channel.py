@@ -11,8 +11,8 @@ from actors.runtime.loop import Loop
 from .address import Address, Resolve
 from .connection import Connection, Route
 
-FIRST_PATIENCE_S = 1.0  # connect timeout before the next route is tried; doubles each time
-MAX_PATIENCE_S = 8.0
+FIRST_TIMEOUT_S = 1.0  # connect timeout before the next route is tried; doubles each time
+MAX_TIMEOUT_S = 8.0
 LOOK_AGAIN_S = 30.0  # interval between DNS lookups while connected, since the address may be reassigned
 
 
@@ -87,22 +87,22 @@ class Channel:
         self._hang_up(linger_ms)
 
     async def _keep_connected(self) -> None:
-        patience_s = 0.0
+        attempt_timeout_s = 0.0
         while not self._closed:
             self._changed.clear()
             if self._connection is not None and self._connection.route.server_key not in self._server_keys():
                 self._hang_up()
-                patience_s = 0.0
+                attempt_timeout_s = 0.0
             if self.connected:
-                patience_s = 0.0
+                attempt_timeout_s = 0.0
                 if not await self._loop.wait(self._changed, LOOK_AGAIN_S) and await self._has_moved():
                     self._hang_up()
                 continue
-            if self._connection is None or patience_s:
+            if self._connection is None or attempt_timeout_s:
                 await self._try_next()
-            patience_s = min((2 * patience_s) or FIRST_PATIENCE_S, MAX_PATIENCE_S)
+            attempt_timeout_s = min((2 * attempt_timeout_s) or FIRST_TIMEOUT_S, MAX_TIMEOUT_S)
             # Jitter, so that everyone who lost the same peer does not retry at once.
-            if not await self._loop.wait(self._changed, patience_s * uniform(1.0, 1.5)):
+            if not await self._loop.wait(self._changed, attempt_timeout_s * uniform(1.0, 1.5)):
                 await self._loop.sleep(0)  # in a busy process the connect event may still be unread
 
     def _on_change(self) -> None:

@@ -71,7 +71,7 @@ class ClientConnection(Connection):
         ):
             self._socket.set(option, value)
 
-    def _watch_for_room(self, wanted: bool) -> None:
+    def _watch_free_space(self, wanted: bool) -> None:
         # One watcher for both events: a second one would consume the signals of the first.
         self._watcher.watch_for(zmq.POLLIN | zmq.POLLOUT if wanted else zmq.POLLIN)
 

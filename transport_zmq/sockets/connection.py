@@ -125,7 +125,7 @@ class Connection:
             self._wait(frame)
         elif not self._sent(frame):
             self._wait(frame)
-            self._watch_for_room(True)
+            self._watch_free_space(True)
 
     def close(self, linger_ms: int = 0) -> None:
         """Close the connection immediately; queued frames are lost.
@@ -147,7 +147,7 @@ class Connection:
         self._flush()
         return True
 
-    def _watch_for_room(self, wanted: bool) -> None:
+    def _watch_free_space(self, wanted: bool) -> None:
         """Start or stop calling `_on_ready` when frames can be sent."""
         if wanted:
             self._watcher.start()
@@ -175,7 +175,7 @@ class Connection:
         while self._queue and self._sent(self._queue[0]):
             self._queued_bytes -= len(self._queue.popleft())
         if not self._queue:
-            self._watch_for_room(False)
+            self._watch_free_space(False)
 
     def _on_event(self, event: int, value: int) -> None:
         self.is_opening = event == OPENED
@@ -188,7 +188,7 @@ class Connection:
         was_connected, self.connected = self.connected, event == CONNECTED
         if not self.connected:
             self._watchdog.stop()
-            self._watch_for_room(False)
+            self._watch_free_space(False)
             self._forget()
         if self.connected or was_connected:  # a failed attempt is not a change
             self._on_change()

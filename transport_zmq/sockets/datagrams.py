@@ -12,7 +12,7 @@ from .address import Address, Resolve
 from .binding import open_one
 
 TURN_DATAGRAMS = 64  # datagrams to read before yielding to the event loop
-MOST_BYTES = 65_535  # no datagram is longer
+MAX_BYTES = 65_535  # no datagram is longer
 
 
 class DatagramPort:
@@ -57,7 +57,7 @@ class DatagramPort:
     def _take(self) -> None:
         for _ in range(TURN_DATAGRAMS):
             try:
-                datagram, source = self._socket.recvfrom(MOST_BYTES)
+                datagram, source = self._socket.recvfrom(MAX_BYTES)
             except OSError:  # nothing to read, or an earlier datagram was undeliverable
                 return
             try:

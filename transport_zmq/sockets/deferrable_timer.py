@@ -14,13 +14,13 @@ class DeferrableTimer:
 
     Args:
         least_s: the minimum interval between calls. It does not wake a sleeping loop.
-        most_s: the longest that the loop may sleep before the timer wakes it.
+        max_s: the longest that the loop may sleep before the timer wakes it.
         on_time: the callback; must not block or raise.
     """
 
-    def __init__(self, least_s: float, most_s: float, on_time: Callable[[], None]) -> None:
+    def __init__(self, least_s: float, max_s: float, on_time: Callable[[], None]) -> None:
         self._least_s = least_s
-        self._most_s = most_s
+        self._max_s = max_s
         self._on_time = on_time
         self._due_s = 0.0
         self._watcher: Any = None  # runs before the loop waits
@@ -33,7 +33,7 @@ class DeferrableTimer:
             self._due_s = time.monotonic() + self._least_s
             self._watcher = loop.prepare(ref=False)
             self._watcher.start(self._look)
-            self._timer = loop.timer(self._most_s, self._most_s, ref=False)
+            self._timer = loop.timer(self._max_s, self._max_s, ref=False)
             self._timer.start(self._look, update=True)
 
     def stop(self) -> None:

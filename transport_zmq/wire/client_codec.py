@@ -87,7 +87,7 @@ _ARGUMENTS: dict[int, tuple[type, ...]] = {
 }
 
 MAX_NUMBER = (1 << 63) - 1
-MAX_PATIENCE_MS = 24 * 3600 * 1000
+MAX_GRACE_MS = 24 * 3600 * 1000
 MAX_TEXT_BYTES = 4096  # for member ids and error messages
 _VALUES = (_NOTHING, int, str, bytes)
 
@@ -98,13 +98,13 @@ class Request(NamedTuple):
     Attributes:
         kind: one of the constants above. A received request may have any other, from a later release.
         number: identifies the answer; unique among the pending requests of a connection.
-        patience_ms: the client's timeout, from 1 ms to a day.
+        grace_ms: the client's timeout, from 1 ms to a day.
         argument: depends on the kind.
     """
 
     kind: int
     number: int
-    patience_ms: int
+    grace_ms: int
     argument: bytes | str | int | None
 
     @property
@@ -188,15 +188,15 @@ class RowReader:
         for row in self._rows(body):
             if type(row) is not tuple or len(row) != 4:
                 raise Refusal(MALFORMED, "a request must be an array of four")
-            kind, number, patience_ms, argument = row
+            kind, number, grace_ms, argument = row
             if type(kind) is not int:
                 raise Refusal(MESSAGE_KIND, "it must be a number")
             if type(number) is not int or not 1 <= number <= MAX_NUMBER:
                 raise Refusal(MALFORMED, f"the number of a request must be an integer from 1 to {MAX_NUMBER}")
-            if type(patience_ms) is not int or not 1 <= patience_ms <= MAX_PATIENCE_MS:
-                raise Refusal(MALFORMED, f"the timeout of a request must be an integer from 1 to {MAX_PATIENCE_MS}")
+            if type(grace_ms) is not int or not 1 <= grace_ms <= MAX_GRACE_MS:
+                raise Refusal(MALFORMED, f"the timeout of a request must be an integer from 1 to {MAX_GRACE_MS}")
             if kind not in _ARGUMENTS:
-                row = (kind, number, patience_ms, None)  # from a later release; the receiver rejects it
+                row = (kind, number, grace_ms, None)  # from a later release; the receiver rejects it
             elif type(argument) not in _ARGUMENTS[kind]:
                 wrong = type(argument).__name__
                 raise Refusal(MALFORMED, f"a request of kind {kind} must not have a {wrong} as its argument")

@@ -23,7 +23,7 @@ from .frame import PEER, Header
 from .rows import END
 
 CONTEXTS = 4  # the kind of a frame; `client_codec` has 2 and 3
-MOST_ROWS = 1024
+MAX_ROWS = 1024
 
 Traced = tuple[int, int, TraceContext]
 """The index and the term of an entry, and a span."""
@@ -44,7 +44,7 @@ def is_question(header: Header) -> bool:
 def frame_of(member: str, receiver: str, cluster: int, rows: Iterable[Traced]) -> bytes:
     """Return a frame with contexts."""
     body = [_ROW.pack(index, term, context.encode()) for index, term, context in rows]
-    return Header(CONTEXTS, cluster, 0, member, receiver).encode() + b"".join(body[:MOST_ROWS])
+    return Header(CONTEXTS, cluster, 0, member, receiver).encode() + b"".join(body[:MAX_ROWS])
 
 
 def contexts_in(body: memoryview) -> list[Traced]:
@@ -53,8 +53,8 @@ def contexts_in(body: memoryview) -> list[Traced]:
     Raises:
         Refusal: it is malformed. No other error is ever raised, whatever the bytes.
     """
-    if len(body) > MOST_ROWS * _ROW.size:
-        raise Refusal(TOO_MANY, f"more than {MOST_ROWS} trace contexts")
+    if len(body) > MAX_ROWS * _ROW.size:
+        raise Refusal(TOO_MANY, f"more than {MAX_ROWS} trace contexts")
     if len(body) % _ROW.size:
         raise Refusal(MALFORMED, "truncated trace contexts")
     rows = [(index, term, TraceContext.decode(data)) for index, term, data in _ROW.iter_unpack(body)]

@@ -26,7 +26,7 @@ from .histogram import Histogram
 
 KEYS = 100_000  # per client; they are reused, so that the stored data does not grow over time
 READ_KEYS = 1000  # written before the measurement
-PATIENCE_S = 10.0  # timeout of a request
+TIMEOUT_S = 10.0  # timeout of a request
 WARM_UP_PART = 0.2  # duration of the warm-up, relative to the measurement
 SLICE_S = 0.05  # unused, but programs may import it
 
@@ -63,17 +63,17 @@ class _Load:
         self._prefix = settings.name.encode() + b"-"
         self._keys = READ_KEYS if settings.reads else KEYS
         self._begun = 0
-        self._under_way = 0
+        self._in_flight = 0
         self._ends = False
         self._ended = Event()
 
     def fill(self) -> None:
         """Store the values to read."""
         with self._pipeline:
-            stored = [self._pipeline.put(self._key(number), self._value, PATIENCE_S) for number in range(self._keys)]
+            stored = [self._pipeline.put(self._key(number), self._value, TIMEOUT_S) for number in range(self._keys)]
         for future in stored:
             future.get()
-        self._pipeline.get(self._key(0), PATIENCE_S).get()
+        self._pipeline.get(self._key(0), TIMEOUT_S).get()
 
     def start(self) -> None:
         for _ in range(self._settings.outstanding):
@@ -81,7 +81,7 @@ class _Load:
 
     def end(self) -> None:
         self._ends = True
-        if self._under_way:
+        if self._in_flight:
             self._ended.wait()
 
     def _key(self, number: int) -> bytes:
@@ -89,17 +89,17 @@ class _Load:
 
     def _begin(self) -> None:
         self._begun += 1
-        self._under_way += 1
+        self._in_flight += 1
         key = self._key(self._begun % self._keys)
         begun_s = time.perf_counter()
         if self._settings.reads:
-            future: GeventFuture[Any] = self._pipeline.get(key, PATIENCE_S)
+            future: GeventFuture[Any] = self._pipeline.get(key, TIMEOUT_S)
         else:
-            future = self._pipeline.put(key, self._value, PATIENCE_S)
+            future = self._pipeline.put(key, self._value, TIMEOUT_S)
         future.when_done(partial(self._done, begun_s))
 
     def _done(self, begun_s: float, error: BaseException | None) -> None:
-        self._under_way -= 1
+        self._in_flight -= 1
         if error is not None:
             name = type(error).__name__
             self.failures[name] = self.failures.get(name, 0) + 1
@@ -107,7 +107,7 @@ class _Load:
             self.durations_s.append(time.perf_counter() - begun_s)
         if not self._ends:
             self._begin()
-        elif not self._under_way:
+        elif not self._in_flight:
             self._ended.set()
 
 
@@ -118,7 +118,7 @@ def run(settings: Settings) -> dict[str, Any]:
         if settings.reads:
             load.fill()
         else:
-            client.put(b"warm", b"", PATIENCE_S)
+            client.put(b"warm", b"", TIMEOUT_S)
         print(json.dumps({"ready": True}), flush=True)
         sys.stdin.readline()
         load.start()

@@ -22,7 +22,7 @@ from quorate.daemon.local_daemons import three
 from raft.errors import RaftError
 
 from .histogram import Histogram
-from .load import PATIENCE_S, WARM_UP_PART, Settings
+from .load import TIMEOUT_S, WARM_UP_PART, Settings
 
 START_S = 30.0  # timeout for the start of daemons and client processes
 SHOWN_EVERY_S = 0.25
@@ -142,7 +142,7 @@ def _begin(settings: Settings) -> subprocess.Popen[bytes]:
 
 def _line(process: subprocess.Popen[bytes]) -> dict[str, Any]:
     assert process.stdout is not None
-    wait_read(process.stdout.fileno(), START_S + PATIENCE_S, BenchmarkFailed("a client process does not respond"))
+    wait_read(process.stdout.fileno(), START_S + TIMEOUT_S, BenchmarkFailed("a client process does not respond"))
     line = process.stdout.readline()
     try:
         report: dict[str, Any] = json.loads(line)

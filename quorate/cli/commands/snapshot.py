@@ -138,10 +138,10 @@ def export(directory: Path, file: Path, force: bool, as_json: bool) -> None:
             newest = SnapshotFile(disk, names[-1])
             written = write_backup(file, newest.snapshot, newest.counted(told), force=force)
         except DamagedStorage as damage:
-            way_out = (
+            remedy = (
                 f"if quorate wal verify says that the node starts without it, use quorate backup {directory} instead"
             )
-            end(DAMAGED, f"{_described(directory, damage)}; {way_out}")
+            end(DAMAGED, f"{_described(directory, damage)}; {remedy}")
     if as_json:
         click.echo(json.dumps(written.as_object()))
     else:

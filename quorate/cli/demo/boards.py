@@ -21,7 +21,7 @@ MAP_BYTES = 64 * 1024  # enough for every write in the demo
 WRITES = 60  # before the kill, while two boards are down, and after their return
 REST_S = 0.05  # between two writes to the same board
 LOOK_S = 0.05
-PATIENCE_S = 30.0  # after this time a step counts as failed
+TIMEOUT_S = 30.0  # after this time a step counts as failed
 BY_SIGNAL = 128  # shells report a signal as 128 plus its number
 
 T = TypeVar("T")
@@ -229,11 +229,11 @@ class _Play:
         Raises:
             _Failed: on timeout.
         """
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         with self._console.status(f"{what} ..."):
             while not (result := await condition()):
                 if time.monotonic() > deadline:
-                    raise _Failed(f"{claim} within {PATIENCE_S:g} s")
+                    raise _Failed(f"{claim} within {TIMEOUT_S:g} s")
                 await asyncio.sleep(LOOK_S)
         return result
 

@@ -19,7 +19,7 @@ from raft.machines.kv import KeyValue
 NODES = 3
 WRITES = 100  # before the crash, and again after it
 CAUGHT = 5  # writes in flight during the crash; as many again start right after it
-PATIENCE_S = 10.0  # a step that takes longer has failed
+TIMEOUT_S = 10.0  # a step that takes longer has failed
 
 
 def run(console: Console, *, machine: Callable[[], KeyValue] = KeyValue, pace_s: float = 1.2) -> bool:
@@ -65,7 +65,7 @@ class _Demo:
         )
         self._pause()
 
-        first = cluster.wait_for_leader(PATIENCE_S)
+        first = cluster.wait_for_leader(TIMEOUT_S)
         first_term = self._term(first)
         self._step(f"{first} is elected", f"A majority voted for it, so it leads term {first_term}.")
         self._pause()
@@ -83,9 +83,9 @@ class _Demo:
             f"sequence numbers, so none takes effect twice. Another {CAUGHT} arrive now and wait for a new leader.",
         )
 
-        second = cluster.wait_for_leader(PATIENCE_S)
+        second = cluster.wait_for_leader(TIMEOUT_S)
         took_s = time.monotonic() - crashed_at
-        gevent.joinall(self._writers, timeout=PATIENCE_S)
+        gevent.joinall(self._writers, timeout=TIMEOUT_S)
         self._step(f"{second} is elected", "Two of three are still a majority.")
         self.check(second != first, f"another node leads, {took_s:.2f} s after the crash")
         self.check(self._term(second) > first_term, f"its term is higher than {first}'s term {first_term}")
@@ -151,7 +151,7 @@ class _Demo:
 
     def _put(self, key: str) -> None:
         value = f"value of {key}"
-        self._cluster.put(key, value, PATIENCE_S)
+        self._cluster.put(key, value, TIMEOUT_S)
         self._acknowledged[key] = value
 
     def _put_aside(self, key: str) -> None:
@@ -174,7 +174,7 @@ class _Demo:
         return len({node.applied_index if node else None for node in nodes}) == 1 and None not in nodes
 
     def _wait_until(self, condition: Callable[[], bool]) -> bool:
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while not condition() and time.monotonic() < deadline:
             self._cluster.sleep(0.02)
         return condition()

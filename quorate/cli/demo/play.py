@@ -22,7 +22,7 @@ from .report import Report
 
 WRITES = 200  # before the crash, and again after the killed member has returned
 READERS = 32  # concurrent reads at the end
-PATIENCE_S = 30.0  # after this time a step counts as failed
+TIMEOUT_S = 30.0  # after this time a step counts as failed
 STATUS_S = 1.0
 TERMINATED = SIGNALLED + signal.SIGTERM  # the exit code after SIGTERM
 
@@ -85,7 +85,7 @@ class _Play:
         with self._console.status("The daemons start and elect a leader ..."):
             first = self._wait(self._leader)
         if first is None:
-            self._report.check(False, f"a leader is elected within {PATIENCE_S:g} s")
+            self._report.check(False, f"a leader is elected within {TIMEOUT_S:g} s")
             return
         term = self._term(first)
         self._report.check(True, f"{first.id} is elected, in term {term}")
@@ -120,7 +120,7 @@ class _Play:
             second = self._wait(lambda: self._leader(later_than=term))
             self._wait(lambda: len(self._acknowledged) > before + 1 or self.writer.dead)
         if second is None:
-            self._report.check(False, f"another member leads within {PATIENCE_S:g} s")
+            self._report.check(False, f"another member leads within {TIMEOUT_S:g} s")
             return
         took_s = time.monotonic() - killed
         self.found["failover_ms"] = round(self._longest_gap_s * 1000)
@@ -147,7 +147,7 @@ class _Play:
     def _read_back(self) -> None:
         wanted = self._acknowledged
         self._report.step("The client reads everything back", "Each read is linearizable: a majority confirms it.")
-        read = Pool(READERS).map(lambda key: self._client.get(key, timeout=PATIENCE_S), wanted)
+        read = Pool(READERS).map(lambda key: self._client.get(key, timeout=TIMEOUT_S), wanted)
         lost = [key for key, value in zip(wanted, read, strict=True) if value != wanted[key].encode()]
         self.found |= {"acknowledged": len(wanted), "lost": len(lost)}
         what = f"all {len(wanted)} acknowledged writes are present" if not lost else f"lost: {', '.join(lost)}"
@@ -156,7 +156,7 @@ class _Play:
 
     def _end_all(self) -> None:
         self._report.step("Clean shutdown", "On SIGTERM the leader hands over; all three sync and exit with code 0.")
-        codes = {daemon.id: daemon.stop(PATIENCE_S) for daemon in self._daemons}
+        codes = {daemon.id: daemon.stop(TIMEOUT_S) for daemon in self._daemons}
         shown = ", ".join(f"{id}: {code}" for id, code in codes.items())
         self._report.check(set(codes.values()) == {0}, f"exit codes {shown}")
 
@@ -171,7 +171,7 @@ class _Play:
         while True:
             key = f"key {len(self._acknowledged):05}"
             try:
-                self._client.put(key, f"value of {key}", timeout=PATIENCE_S)
+                self._client.put(key, f"value of {key}", timeout=TIMEOUT_S)
             except RaftError as error:
                 self._report.check(False, f"the write of {key!r} failed: {error}")
                 return
@@ -188,7 +188,7 @@ class _Play:
 
     def _wait(self, condition: Callable[[], Any]) -> Any:
         """Wait until a condition is true, or the time is up; return its last result."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while not (result := condition()) and time.monotonic() < deadline:
             gevent.sleep(0.02)
         return result

@@ -107,8 +107,8 @@ def command(
     try:
         with _ended_by_supervisors(), display.shown():
             plan = Plan(nodes, kinds, seconds, climate, storage=storage)
-            most_minutes = math.inf if minutes is None else minutes
-            soak(state, plan, jobs or os.cpu_count() or 1, first_seed, most_minutes, longest_run, display.show)
+            max_minutes = math.inf if minutes is None else minutes
+            soak(state, plan, jobs or os.cpu_count() or 1, first_seed, max_minutes, longest_run, display.show)
     except SoakError as error:
         refuse("soak", error)
     except KeyboardInterrupt:

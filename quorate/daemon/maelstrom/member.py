@@ -49,17 +49,17 @@ class MaelstromMember:
         on_down: Callable[[BaseException | None], None],
     ) -> None:
         self._transport = MaelstromTransport(settings.name, Limits.of(settings.config), send)
-        founders = Configuration(tuple(sorted(members)))
+        initial_members = Configuration(tuple(sorted(members)))
         self._storage: DirectoryStorage | None = None
         if durable:
             if identity_of(settings.data_dir) is None:
                 check_may_begin(settings.data_dir, besides=settings.files)
-            self._storage = DirectoryStorage(settings.data_dir, settings.name, first=founders, may_wait=True)
+            self._storage = DirectoryStorage(settings.data_dir, settings.name, first=initial_members, may_wait=True)
         machine = KeyValue()
         try:
             self._actor = NodeActor.spawn(
                 settings.name,
-                founders,
+                initial_members,
                 settings.config,
                 secrets.randbits(SEED_BITS),
                 clock=MonotonicClock(),

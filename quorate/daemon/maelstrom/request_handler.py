@@ -32,8 +32,8 @@ from .envelope import CRASH, MALFORMED_REQUEST, NOT_SUPPORTED, TEMPORARILY_UNAVA
 FORWARD = "forward"
 FORWARDED = "forward_ok"
 ERROR = "error"
-PATIENCE_S = 4.0  # Maelstrom's clients give up after 5 s, and need a definite answer before that
-MOST = 4096  # requests that are handled at the same time
+TIMEOUT_S = 4.0  # Maelstrom's clients give up after 5 s, and need a definite answer before that
+MAXIMUM = 4096  # requests that are handled at the same time
 
 Body = dict[str, Any]
 
@@ -58,7 +58,7 @@ class RequestHandler:
         self._actor = actor
         self._machine = machine
         self._send = send
-        self._pool = Pool(MOST)
+        self._pool = Pool(MAXIMUM)
         self._forwarded: dict[tuple[str, object], GeventFuture[Body]] = {}  # pending, by (leader, number)
         self._last = 0  # number of the last forwarded request
 
@@ -70,7 +70,7 @@ class RequestHandler:
             if future is not None:
                 future.set(envelope.body)
         elif self._pool.full():
-            self._answer(envelope, Failure(TEMPORARILY_UNAVAILABLE, f"{MOST} requests are pending here").body)
+            self._answer(envelope, Failure(TEMPORARILY_UNAVAILABLE, f"{MAXIMUM} requests are pending here").body)
         else:
             self._pool.spawn(self._deal_with, envelope)
 
@@ -94,7 +94,7 @@ class RequestHandler:
         Raises:
             Failure: the answer is this error.
         """
-        deadline = Deadline(PATIENCE_S)
+        deadline = Deadline(TIMEOUT_S)
         if body["type"] == FORWARD:
             try:
                 encoded = self._machine.encode_result(self._propose(_bytes_in(body, "command"), deadline))

@@ -7,7 +7,7 @@ import { roleInWords, sign } from "./words.js";
 const CENTER = { x: 232, y: 226 };
 const ORBIT = 146;
 const LETTER = 13; // about the width of one, with some space
-const MOST_LETTERS = 14;
+const MAX_LETTERS = 14;
 
 /** Draws the ring. `flowing` says whether entries are being committed. */
 export function drawRing(cluster, flowing) {
@@ -91,7 +91,7 @@ function isAbove(y) {
 }
 
 function short(id) {
-  return id.length > MOST_LETTERS ? `${id.slice(0, MOST_LETTERS - 1)}…` : id;
+  return id.length > MAX_LETTERS ? `${id.slice(0, MAX_LETTERS - 1)}…` : id;
 }
 
 function inWords({ members, term }) {

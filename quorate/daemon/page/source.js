@@ -2,7 +2,7 @@
 
 const SILENT_MS = 12_000; // a node sends something every five seconds, even if nothing happens
 const RETRY_MS = 2_000; // for cases in which the browser does not retry
-const MOST_EVENTS = 400;
+const MAX_EVENTS = 400;
 
 /** The states of a source, from the best to the worst. */
 export const LIVE = "live";
@@ -60,7 +60,7 @@ export class Source {
     const fresh = events.filter(({ number }) => number > known);
     if (!fresh.length) return;
     this.#seen = { run, number: fresh.at(-1).number };
-    this.events = [...this.events, ...fresh].slice(-MOST_EVENTS);
+    this.events = [...this.events, ...fresh].slice(-MAX_EVENTS);
     this.#changed();
   }
 

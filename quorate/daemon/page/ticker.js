@@ -4,7 +4,7 @@ import { byId, element } from "./dom.js";
 import { describe } from "./words.js";
 import { isWell } from "./cluster.js";
 
-const MOST_LINES = 150;
+const MAX_LINES = 150;
 const SIGNS = { election: "◆", leader: "★", snapshot: "▣", members: "◎", trouble: "▲", life: "•" };
 
 export class Ticker {
@@ -30,7 +30,7 @@ export class Ticker {
     const items = [];
     for (const { id, event } of lines) {
       const words = describe(id, event);
-      if (words && items.length < MOST_LINES) items.push([event.at_ms, ...words]);
+      if (words && items.length < MAX_LINES) items.push([event.at_ms, ...words]);
     }
     const key = JSON.stringify(items);
     if (key === this.#shown) return;
@@ -39,7 +39,7 @@ export class Ticker {
   }
 
   #add(id, event, by) {
-    this.#noticed = [...this.#noticed, { id, event: { event, by, at_ms: Date.now(), number: 0 } }].slice(-MOST_LINES);
+    this.#noticed = [...this.#noticed, { id, event: { event, by, at_ms: Date.now(), number: 0 } }].slice(-MAX_LINES);
   }
 }
 

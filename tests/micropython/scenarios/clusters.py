@@ -19,11 +19,13 @@ LEASES = "lease_promise_ms=100 quiescent_timeouts=3"
 # By name, those last that can do something about what is still rare. The clocks begin at different
 # moments, one just below 2**30.
 CLUSTERS = {
-    "three": partial(Surroundings, founders=["voters a b c"], people=PEOPLE),
-    "five": partial(Surroundings, founders=["voters a b c d e"], people=PEOPLE, now=(1 << 30) - 1000, incarnated=True),
+    "three": partial(Surroundings, initial_members=["voters a b c"], people=PEOPLE),
+    "five": partial(
+        Surroundings, initial_members=["voters a b c d e"], people=PEOPLE, now=(1 << 30) - 1000, incarnated=True
+    ),
     "leases": partial(
         Surroundings,
-        founders=["voters a b c", "priorities b=2 c=1"],
+        initial_members=["voters a b c", "priorities b=2 c=1"],
         people=PEOPLE,
         settings=LEASES,
         now=1,
@@ -31,7 +33,7 @@ CLUSTERS = {
     ),
     "witness": partial(
         Surroundings,
-        founders=["voters a b w", "witnesses w", "priorities b=1"],
+        initial_members=["voters a b w", "witnesses w", "priorities b=1"],
         people=PEOPLE,
         settings=LEASES,
         now=7000,
@@ -40,7 +42,7 @@ CLUSTERS = {
     # A leader that is removed can hand over to nobody here.
     "joint": partial(
         Surroundings,
-        founders=["voters a b c", "outgoing b c d", "learners e"],
+        initial_members=["voters a b c", "outgoing b c d", "learners e"],
         people=(Client, Reader, Liar, Committee),
         now=500,
         always_lost=TimeoutNow,
@@ -48,7 +50,7 @@ CLUSTERS = {
     # Nobody else wants anything here that keeps a leader from what it has begun.
     "members": partial(
         Surroundings,
-        founders=["voters a b c"],
+        initial_members=["voters a b c"],
         people=(Client, Liar, Committee),
         incarnated=True,
         joiners=("d", "e"),

@@ -15,7 +15,7 @@ from transport_sim.traces.explain import bundle, explain
 
 PAGE = resources.files("transport_sim.traces") / "page"
 MODULES = sorted((part for part in PAGE.iterdir() if part.name.endswith(".js")), key=lambda part: part.name)
-MOST_LINES = 400
+MAX_LINES = 400
 
 
 def between(text, before, after):
@@ -79,7 +79,7 @@ def test_names_at_the_top_of_the_modules_are_unique():
 
 
 def test_modules_are_small():
-    assert [module.name for module in MODULES if module.read_text(encoding="utf-8").count("\n") > MOST_LINES] == []
+    assert [module.name for module in MODULES if module.read_text(encoding="utf-8").count("\n") > MAX_LINES] == []
 
 
 def palettes():

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.long  # its tests share five recorded runs
 
 DOCUMENT = Path(__file__).resolve().parents[3] / "docs" / "trace.md"
 SEEDS = range(5)
-MOST_SEEDS = 120  # until every event was seen; rare ones take some
+MAX_SEEDS = 120  # until every event was seen; rare ones take some
 
 
 def described():
@@ -71,7 +71,7 @@ def test_every_event_of_the_document_is_reached_and_no_other(runs):
     wanted = set(described()) - {"violation"}
     seen = {event["event"] for *_, events, end in runs for event in [*events, end]}
     Simulation(0, seconds=1, trace=lambda line: seen.add(line.get("event", "end")), clients=[ask]).run().check()
-    for seed in range(len(SEEDS), MOST_SEEDS):
+    for seed in range(len(SEEDS), MAX_SEEDS):
         if seen == wanted:
             break
         Simulation(seed, seconds=3, trace=lambda line: seen.add(line.get("event", "end"))).run()

@@ -5,7 +5,7 @@ import os
 
 from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import quorate, until
-from tests.transport_zmq.daemon.test_one_daemon import T, founder, ready
+from tests.transport_zmq.daemon.test_one_daemon import T, bootstrapper, ready
 
 
 def debug(daemon, *arguments):
@@ -16,7 +16,7 @@ def debug(daemon, *arguments):
 
 
 def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, closing):
-    daemon = ready(closing(founder(tmp_path, "--log-format", "json")).start())
+    daemon = ready(closing(bootstrapper(tmp_path, "--log-format", "json")).start())
     client = closing(Client(daemon.client_address))
     client.put("secret1", "secret2", timeout=T)
 
@@ -48,7 +48,7 @@ def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, 
 
 
 def test_dump_of_unreachable_daemon_exits_1(tmp_path, closing):
-    daemon = founder(tmp_path)
+    daemon = bootstrapper(tmp_path)
 
     code, printed = debug(daemon, "dump", "--timeout", "0.2")
 
@@ -57,7 +57,7 @@ def test_dump_of_unreachable_daemon_exits_1(tmp_path, closing):
 
 
 def test_member_serves_and_exits_while_its_log_is_not_read(tmp_path, closing):
-    daemon = closing(founder(tmp_path))
+    daemon = closing(bootstrapper(tmp_path))
     read, write = os.pipe()
     os.set_blocking(write, False)
     try:

@@ -9,7 +9,7 @@ from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, Daemon, free_port
 FAST = ("--election-timeout-ms", "150", "--heartbeat-interval-ms", "20")
 
 
-def founder(folder, *options):
+def bootstrapper(folder, *options):
     ports = free_ports(3)
     return Daemon("n1", folder, ports, f"n1=127.0.0.1:{ports[0]}", (*FAST, *options))
 
@@ -22,7 +22,7 @@ def told_by(example, daemon):
 
 
 def test_queue_example_survives_a_daemon_restart(tmp_path, closing):
-    daemon = closing(founder(tmp_path, "--machine", "examples.fifo_queue:FifoQueue")).start()
+    daemon = closing(bootstrapper(tmp_path, "--machine", "examples.fifo_queue:FifoQueue")).start()
 
     pushed = [f"pushed {job}, {count} waiting" for count, job in enumerate(("wash", "dry", "fold"), 1)]
     shown = [*pushed, "popped dry, fold, wash", "0 waiting"]
@@ -42,7 +42,7 @@ def test_queue_example_restores_from_its_snapshot():
 
 
 def test_lock_and_election_examples_run_against_a_daemon(tmp_path, closing):
-    daemon = closing(founder(tmp_path)).start()
+    daemon = closing(bootstrapper(tmp_path)).start()
     until(lambda: daemon.is_ready)
     assert told_by("lock_and_election.py", daemon)[-3:] == [
         "each token was greater than the one before: True",

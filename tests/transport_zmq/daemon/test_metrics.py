@@ -8,7 +8,7 @@ from actors.metrics.catalogue import METRICS, PREFIX
 from quorate.client.client import Client
 from tests.transport_zmq.daemon.daemons import trio, until
 from transport_zmq.refusal import REASONS
-from transport_zmq.statistics import MOST_ERRORS, OTHER, Statistics
+from transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics
 
 T = 30.0
 # Nothing of these kinds happens in a sound cluster with the key-value store.
@@ -66,7 +66,7 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
 
 def test_errors_are_counted_by_class_up_to_a_limit():
     statistics = Statistics()
-    for number in range(2 * MOST_ERRORS):
+    for number in range(2 * MAX_ERRORS):
         statistics.count_error(type(f"Error{number}", (Exception,), {})())
-    assert len(statistics.client_errors) == MOST_ERRORS + 1
-    assert statistics.client_errors[OTHER] == MOST_ERRORS
+    assert len(statistics.client_errors) == MAX_ERRORS + 1
+    assert statistics.client_errors[OTHER] == MAX_ERRORS

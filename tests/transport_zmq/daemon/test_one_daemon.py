@@ -20,7 +20,7 @@ T = 30.0
 FAST = ("--election-timeout-ms", "150", "--heartbeat-interval-ms", "20")
 
 
-def founder(folder, *options):
+def bootstrapper(folder, *options):
     """A member that founds a cluster alone."""
     ports = free_ports(3)
     return Daemon("n1", folder, ports, f"n1=127.0.0.1:{ports[0]}", (*FAST, *options))
@@ -39,7 +39,7 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
         keys.save(tmp_path / name)
         allow(allowed, name, roles, keys.public)
     secured = ("--allow-list", allowed, "--key-file")
-    first = ready(closing(founder(tmp_path, *secured, tmp_path / "n1")).start())
+    first = ready(closing(bootstrapper(tmp_path, *secured, tmp_path / "n1")).start())
     second = closing(Daemon("n2", tmp_path, free_ports(3), "", (*FAST, "--join", *secured, tmp_path / "n2"))).start()
     until(lambda: second.ask("/readyz") == (503, "not ready: it waits to be added to a cluster\n"))
 
@@ -93,7 +93,7 @@ class Fails:
 def test_node_failure_exits_1_and_logs_the_cause(tmp_path, closing):
     (tmp_path / "machines.py").write_text(MACHINE, encoding="utf-8")
     daemon = ready(
-        closing(founder(tmp_path, "--machine", "machines:Fails", "--log-format", "json")).start(folder=tmp_path)
+        closing(bootstrapper(tmp_path, "--machine", "machines:Fails", "--log-format", "json")).start(folder=tmp_path)
     )
     client = closing(Client(daemon.client_address, machine=None))
 
@@ -135,7 +135,7 @@ class Quoting:
 @pytest.mark.contract("A4")
 def test_error_with_a_lone_surrogate_stops_the_daemon_like_any_other(tmp_path, closing):
     (tmp_path / "machines.py").write_text(QUOTING, encoding="utf-8")
-    daemon = ready(closing(founder(tmp_path, "--machine", "machines:Quoting")).start(folder=tmp_path))
+    daemon = ready(closing(bootstrapper(tmp_path, "--machine", "machines:Quoting")).start(folder=tmp_path))
 
     with pytest.raises(OutcomeUnknown):
         closing(Client(daemon.client_address, machine=None)).propose(b"\xff", timeout=2, session=False)
@@ -148,7 +148,7 @@ def test_error_with_a_lone_surrogate_stops_the_daemon_like_any_other(tmp_path, c
 def test_snapshot_error_message_is_in_the_log_but_not_in_status_or_dump(tmp_path, closing):
     (tmp_path / "machines.py").write_text(QUOTING, encoding="utf-8")
     options = ("--machine", "machines:Quoting", "--snapshot-entries", "10")
-    daemon = ready(closing(founder(tmp_path, *options)).start(folder=tmp_path))
+    daemon = ready(closing(bootstrapper(tmp_path, *options)).start(folder=tmp_path))
     client = closing(Client(daemon.client_address, machine=None))
     for _ in range(20):
         client.propose(b"private-key", T)
@@ -177,7 +177,7 @@ Member.end = end
 
 def test_unexpected_crash_leaves_a_dump_or_thread_stacks(tmp_path, closing):
     (tmp_path / "machines.py").write_text(MISTAKE, encoding="utf-8")
-    daemon = closing(founder(tmp_path, "--machine", "machines:KeyValue"))
+    daemon = closing(bootstrapper(tmp_path, "--machine", "machines:KeyValue"))
     ready(daemon.start(folder=tmp_path))
     assert daemon.stop() == 1
     assert "a mistake in the program" in daemon.told
@@ -195,7 +195,7 @@ def test_systemd_is_notified_of_readiness_and_shutdown(tmp_path, closing):
     told.bind(str(where))
     told.settimeout(T)
 
-    daemon = closing(founder(tmp_path)).start(environment={"NOTIFY_SOCKET": str(where)})
+    daemon = closing(bootstrapper(tmp_path)).start(environment={"NOTIFY_SOCKET": str(where)})
     heard = []
     while not any("READY=1" in said for said in heard):
         heard.append(told.recv(4096).decode())
@@ -221,7 +221,7 @@ def test_data_directory_overrides_the_configured_members(tmp_path, closing):
 
 @pytest.mark.contract("D1")
 def test_clean_shutdown_marks_the_whole_log_as_durable(tmp_path, closing):
-    daemon = ready(closing(founder(tmp_path)).start())
+    daemon = ready(closing(bootstrapper(tmp_path)).start())
     client = closing(Client(daemon.client_address))
     client.put("k", "here it is" * 10, timeout=T)
     assert daemon.stop() == 0
@@ -236,7 +236,7 @@ def test_clean_shutdown_marks_the_whole_log_as_durable(tmp_path, closing):
 
 
 def test_initial_member_without_syncs_restarts_empty_and_waits_to_be_added(tmp_path, closing):
-    daemon = ready(closing(founder(tmp_path, "--sync", "never")).start())
+    daemon = ready(closing(bootstrapper(tmp_path, "--sync", "never")).start())
     assert daemon.stop() == 0
 
     daemon.start()
@@ -276,7 +276,7 @@ def test_a_typed_client_of_a_renamed_class_is_served_and_a_huge_number_stays_out
     class Renamed(Stock):
         name = "Stock"
 
-    daemon = ready(closing(founder(tmp_path, "--machine", "tests.typed.machines:Stock")).start())
+    daemon = ready(closing(bootstrapper(tmp_path, "--machine", "tests.typed.machines:Stock")).start())
     stock = closing(Renamed.client(daemon.client_address)).options(timeout=T)
     assert stock.reserve("ann").count == 1
     entries = daemon.status["last_index"]

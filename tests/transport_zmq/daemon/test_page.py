@@ -6,7 +6,7 @@ from selenium.webdriver.common.by import By
 from quorate.client.client import Client
 from tests.browser.browsers import browser, prefer, resize
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
-from tests.transport_zmq.daemon.test_one_daemon import founder
+from tests.transport_zmq.daemon.test_one_daemon import bootstrapper
 
 __all__ = ["browser"]
 
@@ -182,7 +182,7 @@ def test_page_supports_phones_dark_mode_and_screen_readers(tmp_path, browser, pa
 
 @pytest.mark.contract("A4")
 def test_unprintable_id_is_shown_escaped(tmp_path, closing, pages):
-    daemon = closing(founder(tmp_path)).start()
+    daemon = closing(bootstrapper(tmp_path)).start()
     until(lambda: daemon.is_ready)
     closing(Client(daemon.client_address)).add(
         "n2\N{SOFT HYPHEN}\N{ZERO WIDTH SPACE}", "h:1", 7, learner=True, timeout=T

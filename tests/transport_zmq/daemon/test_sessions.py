@@ -8,7 +8,7 @@ from quorate.cli.commands import status as command
 from quorate.client.client import Client
 from quorate.client.client_core import EndpointStatus
 from tests.transport_zmq.daemon.daemons import quorate, until
-from tests.transport_zmq.daemon.test_one_daemon import founder, ready
+from tests.transport_zmq.daemon.test_one_daemon import bootstrapper, ready
 
 pytestmark = pytest.mark.contract("C5")
 
@@ -21,7 +21,7 @@ def put(daemon, value):
 
 
 def test_commands_leave_no_sessions_once_the_level_allows_it(tmp_path, closing):
-    daemon = closing(founder(tmp_path, "--max-sessions", "3", "--feature-level", "1"))
+    daemon = closing(bootstrapper(tmp_path, "--max-sessions", "3", "--feature-level", "1"))
     ready(daemon.start(program=LATER))
     for number in range(4):
         put(daemon, str(number))

@@ -15,7 +15,7 @@ from tests.transport_zmq.daemon.daemons import CHECKOUT, T, quorate
 WRITES = """
 import os, sys
 from quorate import standard_error
-standard_error.PATIENCE_S = 0.05
+standard_error.TIMEOUT_S = 0.05
 standard_error.set_up()
 with open(os.devnull) as file:
     assert file.fileno() > 2

@@ -8,10 +8,10 @@ import pytest
 from gevent import socket
 
 from quorate.daemon import server_sent_events as streams_module
-from quorate.daemon.event_history import MOST_CHARACTERS, MOST_EVENTS, EventHistory
+from quorate.daemon.event_history import MAX_CHARACTERS, MAX_EVENTS, EventHistory
 from quorate.daemon.http import HttpServer
 from quorate.daemon.member import Member
-from quorate.daemon.server_sent_events import MOST_STREAMS, Streams
+from quorate.daemon.server_sent_events import MAX_STREAMS, Streams
 from quorate.daemon.state import State
 from raft.driver.requests import Propose
 from raft.events.observer import CampaignWon, ChangeEnded, ConfigurationChanged
@@ -157,7 +157,7 @@ def test_status_is_not_polled_without_watchers(served, closing):
 
 
 def test_watcher_over_the_limit_is_rejected(served, closing):
-    watchers = [watch(served, closing) for _ in range(MOST_STREAMS)]
+    watchers = [watch(served, closing) for _ in range(MAX_STREAMS)]
 
     code, head, body = get(served, "/events")
     assert (code, body) == (
@@ -289,15 +289,15 @@ def test_page_loads_no_external_resources_and_renders_no_data_as_markup():
 def test_history_drops_the_oldest_events_and_truncates_long_ones():
     history = EventHistory(lambda: None)
     configuration = Configuration(("n1", "n2"), learners=("n3",))
-    for index in range(MOST_EVENTS + 5):
+    for index in range(MAX_EVENTS + 5):
         history.observe(ConfigurationChanged("n1", index, configuration))
     history.observe(ChangeEnded("n1", 0, "x" * 10_000))
 
     events = history.after(0)
-    assert len(events) == MOST_EVENTS
+    assert len(events) == MAX_EVENTS
     assert events[0]["index"] == 6
     assert events[0]["configuration"] == {"voters": ["n1", "n2"], "outgoing": [], "learners": ["n3"], "witnesses": []}
-    assert len(events[-1]["reason"]) == MOST_CHARACTERS
+    assert len(events[-1]["reason"]) == MAX_CHARACTERS
 
 
 def test_non_loopback_http_address_logs_a_warning(closing, logged):

@@ -17,7 +17,7 @@ from transport_zmq.wire.frame import split
 from transport_zmq.wire.limits import Limits
 
 T = 30.0
-LONGEST = 64 * 1024 * 1024
+MAXIMUM = 64 * 1024 * 1024
 OPTIONS = ("--election-timeout-ms", "300", "--heartbeat-interval-ms", "50")
 
 
@@ -41,7 +41,7 @@ class Node:
     def start(self):
         with open(self.log, "a", encoding="utf-8") as log:
             self.process = quorate("serve", "--maelstrom", *OPTIONS, *self._options, stdin=-1, stdout=-1, stderr=log)
-        self._lines = Lines(self.process.stdout.fileno(), self.process.stdin.fileno(), LONGEST, LONGEST)
+        self._lines = Lines(self.process.stdout.fileno(), self.process.stdin.fileno(), MAXIMUM, MAXIMUM)
         self._reader = gevent.spawn(self._read, self._lines)
 
     def _read(self, lines):

@@ -4,8 +4,8 @@ import { FAMILIES } from "./kinds.js";
 import { addShape } from "./paint.js";
 import { ARRIVED, flightsWithin, IN_FLIGHT, LOST } from "./run.js";
 
-const MOST_ARROWS = 3000; // with more, only rare families get arrows, beside a histogram of all
-const MOST_HEADS = 900;
+const MAX_ARROWS = 3000; // with more, only rare families get arrows, beside a histogram of all
+const MAX_HEADS = 900;
 const COLUMN = 4; // width of a histogram's column in pixels
 const GAP = 8; // pixels between an arrow and the middle of its lane
 
@@ -33,13 +33,13 @@ export function drawFlights(context, scene) {
     count += 1;
   }
   scene.arrows = [];
-  let left = MOST_ARROWS;
-  const heads = count <= MOST_HEADS;
-  const sparse = count <= MOST_ARROWS;
+  let left = MAX_ARROWS;
+  const heads = count <= MAX_HEADS;
+  const sparse = count <= MAX_ARROWS;
   // Rare families first: they are usually the most interesting.
   const order = FAMILIES.map((_, number) => number).sort((a, b) => rows[a].length - rows[b].length);
   const drawn = order.filter((family) => {
-    const fits = rows[family].length > 0 && (sparse || rows[family].length <= Math.min(left, MOST_ARROWS / 4));
+    const fits = rows[family].length > 0 && (sparse || rows[family].length <= Math.min(left, MAX_ARROWS / 4));
     if (fits) left -= rows[family].length;
     return fits;
   });

@@ -33,7 +33,7 @@ REMOVALS_S = 170.0  # with one more change less than the job may take, since Kub
 STATUS_TIMEOUT_S = 2.0
 LOOK_S = 1.0
 PEER_PORT, CLIENT_PORT = 7101, 7201
-MOST_MEMBERS = 15  # all have a key from the start, so that no allow-list changes when the cluster grows
+MAX_MEMBERS = 15  # all have a key from the start, so that no allow-list changes when the cluster grows
 CLIENT = "client"
 GROUPS = {"StatefulSet": "apis/apps/v1", "Job": "apis/batch/v1"}
 
@@ -172,7 +172,7 @@ def prepare(release: Release, kubernetes: Kubernetes) -> None:
 
 def _keys_of_members(release: Release, kubernetes: Kubernetes) -> dict[str, KeyPair]:
     if not release.secret:
-        return _keys(kubernetes, f"{release.name}-keys", release.members(MOST_MEMBERS))
+        return _keys(kubernetes, f"{release.name}-keys", release.members(MAX_MEMBERS))
     keys = _keys(kubernetes, release.secret)
     missing = [f"{member}.key" for member in release.members(release.replicas) if member not in keys]
     if missing:
