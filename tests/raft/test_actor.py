@@ -120,7 +120,7 @@ class Stage:
 
 
 @pytest.mark.contract("E9")
-def test_the_clock_is_read_once_a_turn():
+def test_clock_is_read_once_per_batch():
     stage = Stage()
     before = stage.ports.readings
 
@@ -130,7 +130,7 @@ def test_the_clock_is_read_once_a_turn():
 
 
 @pytest.mark.contract("E9")
-def test_each_turn_reads_the_clock_anew():
+def test_each_batch_rereads_the_clock():
     stage = Stage()
     deadline = stage.node.deadline
     stage.turn(Heartbeat("b", 1, 1))
@@ -141,7 +141,7 @@ def test_each_turn_reads_the_clock_anew():
     assert stage.node.deadline == deadline + 600
 
 
-def test_a_turn_without_messages_does_nothing():
+def test_empty_batch_does_nothing():
     stage = Stage()
     before = stage.ports.readings
 
@@ -169,7 +169,7 @@ def test_a_mailbox_full_of_messages_makes_one_write_and_one_batch_of_messages():
     assert stage.ports.writes[-1].entries == entries(1, 1, 1)
 
 
-def test_many_proposals_of_one_turn_make_one_write_and_one_append_a_follower():
+def test_batched_proposals_make_one_write_and_one_append_per_follower():
     stage = Stage()
     stage.lead()
     stage.ports.calls.clear()
@@ -181,7 +181,7 @@ def test_many_proposals_of_one_turn_make_one_write_and_one_append_a_follower():
     assert [(to, len(message.entries)) for to, message in stage.ports.sent] == [("b", 50), ("c", 50)]
 
 
-def test_time_passes_at_the_end_of_each_turn_even_without_a_tick():
+def test_time_advances_after_each_batch_even_without_a_tick():
     stage = Stage()
     stage.ports.now = 5000
 
@@ -190,7 +190,7 @@ def test_time_passes_at_the_end_of_each_turn_even_without_a_tick():
     assert stage.node.role.name == "pre-candidate"
 
 
-def test_a_message_that_waits_behind_a_suspension_counts_before_the_deadline_does():
+def test_message_queued_during_a_suspension_is_handled_before_the_deadline():
     stage = Stage()
     stage.ports.now = 5000
 
@@ -207,7 +207,7 @@ def test_events_reach_the_observer():
     assert [type(event) for event in stage.ports.events] == [RoleChanged]
 
 
-def test_what_is_no_message_is_dropped_and_counted():
+def test_non_message_input_is_dropped_and_counted():
     stage = Stage()
 
     stage.turn("hello", None, 7)
@@ -218,13 +218,13 @@ def test_what_is_no_message_is_dropped_and_counted():
 # The alarm
 
 
-def test_the_first_alarm_is_the_nodes_first_deadline():
+def test_first_timer_is_set_to_the_nodes_first_deadline():
     stage = Stage()
 
     assert stage.ports.alarms == [stage.node.deadline]
 
 
-def test_a_deadline_that_moves_away_leaves_the_alarm_alone():
+def test_later_deadline_does_not_reset_the_timer():
     stage = Stage()
     first = stage.ports.alarms[-1]
 
@@ -235,7 +235,7 @@ def test_a_deadline_that_moves_away_leaves_the_alarm_alone():
     assert stage.ports.alarms == [first]
 
 
-def test_an_alarm_that_comes_too_early_is_set_anew():
+def test_timer_that_fires_early_is_rearmed():
     stage = Stage()
     stage.ports.now = 900
     stage.turn(Heartbeat("b", 1, 1))
@@ -247,14 +247,14 @@ def test_an_alarm_that_comes_too_early_is_set_anew():
     assert stage.ports.alarms[-1] > stage.ports.now
 
 
-def test_a_deadline_that_comes_closer_moves_the_alarm():
+def test_earlier_deadline_resets_the_timer():
     stage = Stage()
     stage.lead()
 
     assert stage.ports.alarms[-1] == stage.node.deadline == stage.ports.now + 100
 
 
-def test_every_alarm_leads_to_the_next_so_that_a_node_never_falls_asleep():
+def test_timer_is_always_rearmed_after_it_fires():
     stage = Stage()
 
     for _ in range(50):
@@ -283,7 +283,7 @@ def test_a_proposer_gets_the_result_of_its_command_once_it_is_applied():
 
 
 @pytest.mark.contract("S7")
-def test_a_leader_answers_only_what_is_on_its_own_disk():
+def test_leader_replies_only_after_its_own_write_is_durable():
     stage = Stage()
     stage.lead()
 
@@ -296,7 +296,7 @@ def test_a_leader_answers_only_what_is_on_its_own_disk():
     assert stage.replies == [(b"x", None, b"done: x")]
 
 
-def test_a_lone_voter_answers_after_its_disk():
+def test_single_voter_replies_only_after_its_write_is_durable():
     stage = Stage("a")
     stage.lead()
 
@@ -310,7 +310,7 @@ def test_a_lone_voter_answers_after_its_disk():
 # A disk that is waited for
 
 
-def test_a_follower_acknowledges_in_the_same_turn_what_its_disk_has_at_once_and_before_it_applies():
+def test_follower_with_a_synchronous_write_acknowledges_in_the_same_batch_before_applying():
     stage = Stage(ports=QuickDisk())
     stage.turn(Append("b", 1, 0, 0, 0, entries(1)))
     stage.ports.calls.clear()
@@ -322,7 +322,7 @@ def test_a_follower_acknowledges_in_the_same_turn_what_its_disk_has_at_once_and_
     assert [(type(message), message.match_index) for _, message in stage.ports.sent] == [(AppendAccepted, 2)]
 
 
-def test_others_are_sent_entries_before_the_leader_writes_them():
+def test_leader_sends_entries_before_writing_them():
     stage = Stage(ports=QuickDisk())
     stage.lead()
     stage.ports.calls.clear()
@@ -333,7 +333,7 @@ def test_others_are_sent_entries_before_the_leader_writes_them():
 
 
 @pytest.mark.contract("M8")
-def test_a_witness_is_sent_what_the_leaders_disk_has_at_once_in_the_same_turn_while_a_full_voter_is_silent():
+def test_degraded_leader_sends_synchronously_written_entries_to_the_witness_in_the_same_batch():
     stage = Stage(ports=QuickDisk(), witnesses=("c",))
     stage.lead()
     stage.tick_when_due()
@@ -345,7 +345,7 @@ def test_a_witness_is_sent_what_the_leaders_disk_has_at_once_in_the_same_turn_wh
     assert [len(message.entries) for receiver, message in stage.ports.sent if receiver == "c"] == [1]
 
 
-def test_a_lone_voter_whose_disk_is_waited_for_answers_in_the_same_turn():
+def test_single_voter_with_a_synchronous_write_replies_in_the_same_batch():
     stage = Stage("a", ports=QuickDisk())
     stage.lead()
 
@@ -356,7 +356,7 @@ def test_a_lone_voter_whose_disk_is_waited_for_answers_in_the_same_turn():
 
 
 @pytest.mark.contract("C1")
-def test_what_replaced_a_proposal_and_is_committed_in_the_turn_that_deposed_the_leader_is_not_its_result():
+def test_proposal_overwritten_and_committed_in_one_batch_ends_with_outcome_unknown():
     stage = Stage(ports=QuickDisk())
     stage.lead()
     stage.turn(stage.propose(b"x"))
@@ -369,7 +369,7 @@ def test_what_replaced_a_proposal_and_is_committed_in_the_turn_that_deposed_the_
     assert [(data, type(error), result) for data, error, result in stage.replies] == [(b"x", OutcomeUnknown, None)]
 
 
-def test_a_refusal_is_answered_at_once():
+def test_rejected_proposal_is_answered_immediately():
     stage = Stage()
     stage.turn(Heartbeat("b", 1, 1), stage.propose(b"x"))
 
@@ -377,7 +377,7 @@ def test_a_refusal_is_answered_at_once():
     assert (data, type(error), error.leader, result) == (b"x", NotLeader, "b", None)
 
 
-def test_each_refusal_has_its_name():
+def test_each_proposal_rejection_has_its_own_error():
     stage = Stage(max_uncommitted_bytes=1)
     stage.lead()
 
@@ -404,7 +404,7 @@ def test_when_leadership_is_lost_the_outcome_is_unknown_and_never_failed(message
     ]
 
 
-def test_a_leader_that_steps_down_for_want_of_a_quorum_tells_its_proposers():
+def test_leader_that_loses_its_quorum_notifies_pending_proposers():
     stage = Stage()
     stage.lead()
     stage.turn(stage.propose(b"x"))
@@ -415,7 +415,7 @@ def test_a_leader_that_steps_down_for_want_of_a_quorum_tells_its_proposers():
     assert [type(error) for _, error, _ in stage.replies] == [OutcomeUnknown]
 
 
-def test_a_command_of_a_lost_term_is_not_mistaken_for_that_of_the_next():
+def test_proposal_from_a_lost_term_is_not_confused_with_one_from_the_next():
     # x is proposed in term 1 and lost; y takes its index in term 3, under the same leader.
     stage = Stage()
     stage.lead()
@@ -438,7 +438,7 @@ def test_a_command_of_a_lost_term_is_not_mistaken_for_that_of_the_next():
     assert stage.replies == [(b"y", None, b"done: y")]
 
 
-def test_losing_and_regaining_leadership_within_one_turn_still_tells_the_proposers_of_the_first_term():
+def test_losing_and_regaining_leadership_in_one_batch_notifies_the_earlier_proposers():
     stage = Stage("a")
     stage.lead()
     stage.turn(stage.propose(b"x"))
@@ -478,7 +478,7 @@ def test_no_ops_are_not_shown_to_the_state_machine():
     assert stage.ports.applied == []
 
 
-def test_a_follower_applies_the_same_commands_and_answers_nobody():
+def test_follower_applies_commands_without_replying():
     stage = Stage()
     stage.turn(Append("b", 1, 0, 0, 2, entries(1, 1)))
     assert stage.ports.applied == []
@@ -489,7 +489,7 @@ def test_a_follower_applies_the_same_commands_and_answers_nobody():
     assert stage.node.status().applied_index == 2
 
 
-def test_a_long_backlog_is_applied_in_portions_with_turns_between_them():
+def test_long_backlog_is_applied_over_several_batches():
     stage = Stage(restored=Restored(1, None, entries(*[1] * 10)), max_apply_entries=4)
 
     stage.turn(Append("b", 1, 10, 1, 10, ()))
@@ -535,7 +535,7 @@ def test_a_state_machine_that_raises_stops_the_node_and_the_outcome_is_unknown()
     assert stage.ports.applied == [b"fine", b"explode"]
 
 
-def test_an_unknown_outcome_says_why_and_what_to_do():
+def test_outcome_unknown_error_names_cause_and_remedy():
     assert str(OutcomeUnknown("the node stops")) == "the outcome is unknown: the node stops; read before you retry"
 
 
@@ -551,7 +551,7 @@ class Kept(Surroundings):
 
 
 @pytest.mark.contract("L1")
-def test_a_copy_of_the_state_machine_waits_until_a_quorum_has_confirmed_the_leader():
+def test_backup_waits_until_a_quorum_confirms_the_leader():
     stage = Stage(ports=Kept())
     stage.lead()
     stage.turn(stage.propose(b"x"))
@@ -571,7 +571,7 @@ def test_a_copy_of_the_state_machine_waits_until_a_quorum_has_confirmed_the_lead
     assert snapshot.configuration == stage.node.configuration
 
 
-def test_a_machine_without_snapshots_gives_no_copy():
+def test_backup_fails_for_a_machine_without_snapshots():
     stage = Stage("a")
     stage.lead()
     replies = []
@@ -581,7 +581,7 @@ def test_a_machine_without_snapshots_gives_no_copy():
     assert (type(error), result) == (ReadFailed, None)
 
 
-def test_whoever_waits_for_a_copy_is_told_when_the_node_stops():
+def test_pending_backup_fails_when_the_node_stops():
     stage = Stage(ports=Kept())
     replies = []
     stage.turn(Backup(lambda error, result: replies.append((error, result))))
@@ -591,7 +591,7 @@ def test_whoever_waits_for_a_copy_is_told_when_the_node_stops():
     assert (type(error), result) == (ReadFailed, None)
 
 
-def test_a_node_that_does_not_know_who_takes_part_gives_no_copy():
+def test_backup_fails_while_the_configuration_is_unknown():
     """What says so may be cut off already at the others; a backup that names nobody could not be read."""
     stage = Stage("a", ports=Kept())
     stage.lead()
@@ -646,7 +646,7 @@ def test_a_refused_command_does_not_refuse_those_after_it():
     assert replies[2:] == [(b"1", b"done: 1"), (b"3", b"done: 3"), (b"5", b"done: 5")]
 
 
-def test_a_turn_that_is_late_leaves_some_of_them_to_the_next():
+def test_overrunning_batch_defers_remaining_proposals():
     stage = Stage()
     stage.lead()
     replies = replies_together(stage, b"1", b"2", b"3")
@@ -663,7 +663,7 @@ def test_a_turn_that_is_late_leaves_some_of_them_to_the_next():
     assert replies[2:] == [(b"3", "OutcomeUnknown")]
 
 
-def test_what_was_applied_before_a_command_that_fails_is_answered():
+def test_commands_applied_before_a_failing_one_are_answered():
     stage = Stage()
     stage.lead()
     replies = replies_together(stage, b"1", b"explode", b"3")
@@ -698,14 +698,14 @@ def answers_together(stage, *queries):
     return replies
 
 
-def test_reads_that_come_together_get_their_own_answers():
+def test_batched_reads_get_their_own_results():
     stage = Stage("a", ports=Answering())
     stage.lead()
 
     assert answers_together(stage, 1, 2, 0, 4, 6) == [(1, 12), (2, 6), (0, "ZeroDivisionError"), (4, 3), (6, 2)]
 
 
-def test_a_turn_that_is_late_leaves_some_reads_to_the_next():
+def test_overrunning_batch_defers_remaining_reads():
     stage = Stage("a", ports=Answering())
     stage.lead()
     stage.ports.late = True
@@ -721,7 +721,7 @@ def test_a_turn_that_is_late_leaves_some_reads_to_the_next():
     assert replies[3:] == [(4, "ReadFailed"), (6, "ReadFailed")]
 
 
-def test_reads_that_come_together_fail_together_at_a_machine_without_queries():
+def test_batched_reads_all_fail_on_a_machine_without_queries():
     stage = Stage("a")
     stage.lead()
 

@@ -162,13 +162,13 @@ def said_by(sender):
     ]
 
 
-def test_something_of_every_kind_is_said():
+def test_samples_cover_every_message_type():
     assert tuple(type(message) for message in said_by("b")) == MESSAGES
 
 
 @EVERY_ROLE
 @pytest.mark.parametrize("thing", NO_MESSAGES, ids=lambda thing: type(thing).__name__)
-def test_what_is_no_message_is_dropped_and_counted(role, thing):
+def test_non_message_input_is_dropped_and_counted(role, thing):
     member = role()
     before = picture(member.node)
 
@@ -200,7 +200,7 @@ FROM_ANYONE = (PreVoteRequest, VoteRequest, Append, Heartbeat, SnapshotChunk, Ti
     [message for message in said_by("z") if not isinstance(message, FROM_ANYONE)],
     ids=lambda message: type(message).__name__,
 )
-def test_a_message_of_a_stranger_is_dropped_and_counted(role, message):
+def test_message_from_an_unknown_peer_is_dropped_and_counted(role, message):
     member = role()
     before = picture(member.node)
 
@@ -213,7 +213,7 @@ def test_a_message_of_a_stranger_is_dropped_and_counted(role, message):
 @pytest.mark.contract("M5")
 @EVERY_ROLE
 @pytest.mark.parametrize("position", [4, 7, 9], ids=["append", "heartbeat", "chunk"])
-def test_a_leader_that_a_member_has_not_heard_of_yet_is_followed(role, position):
+def test_member_follows_a_leader_missing_from_its_configuration(role, position):
     member = role()
 
     member.hear(said_by("z")[position])
@@ -224,7 +224,7 @@ def test_a_leader_that_a_member_has_not_heard_of_yet_is_followed(role, position)
 
 @pytest.mark.contract("M5")
 @pytest.mark.parametrize("role", [pre_candidate, candidate], ids=lambda role: role.__name__)
-def test_a_candidate_that_a_member_has_not_heard_of_yet_gets_its_vote(role):
+def test_member_votes_for_a_candidate_missing_from_its_configuration(role):
     member = role()
 
     assert member.hear(PreVoteRequest("z", 9, 7, 9, 8)) == [("z", PreVoteReply("a", member.node.term, 7, True))]
@@ -233,7 +233,7 @@ def test_a_candidate_that_a_member_has_not_heard_of_yet_gets_its_vote(role):
 
 @pytest.mark.contract("E6")
 @pytest.mark.parametrize("role", [follower, leader], ids=lambda role: role.__name__)
-def test_a_stranger_gets_no_vote_from_who_hears_its_leader(role):
+def test_member_with_an_active_leader_denies_its_vote_to_an_unknown_peer(role):
     member = role()
     if member.role == "leader":
         member.hear(HeartbeatEcho("b", member.node.term, 1, 0))
@@ -245,7 +245,7 @@ def test_a_stranger_gets_no_vote_from_who_hears_its_leader(role):
 
 
 @EVERY_ROLE
-def test_a_refusal_of_an_incarnation_changes_nothing_whoever_it_comes_from(role):
+def test_wrong_incarnation_message_from_any_sender_changes_no_state(role):
     member = role()
     told = ("dropped", "events", "now", "node", "_refused_for")  # observers are, once
     before = picture(member.node, told)
@@ -269,7 +269,7 @@ def test_a_message_that_claims_to_come_from_the_node_itself_is_dropped_and_count
 
 @pytest.mark.parametrize("role", [follower, pre_candidate, candidate], ids=lambda role: role.__name__)
 @pytest.mark.parametrize("command", [b"x", b"", None, "text"], ids=repr)
-def test_a_proposal_to_who_does_not_lead_is_refused(role, command):
+def test_proposal_to_a_non_leader_is_rejected(role, command):
     member = role()
     before = picture(member.node)
 
@@ -280,7 +280,7 @@ def test_a_proposal_to_who_does_not_lead_is_refused(role, command):
 
 
 @pytest.mark.parametrize("command", [None, "text", 7, [b"x"], b"x" * 101], ids=lambda command: repr(command)[:10])
-def test_a_proposal_that_a_leader_cannot_take_is_refused(command):
+def test_leader_rejects_an_unacceptable_proposal(command):
     member = Member("a", term=1, log=(1,), max_entry_bytes=100)
     member.lead()
     before = picture(member.node)
@@ -313,7 +313,7 @@ def test_a_proposal_that_a_leader_cannot_take_is_refused(command):
     ],
     ids=repr,
 )
-def test_absurd_settings_are_refused_by_name(settings):
+def test_invalid_settings_raise_a_specific_error(settings):
     with pytest.raises(InvalidConfig) as refusal:
         Config(**settings)
 
@@ -321,7 +321,7 @@ def test_absurd_settings_are_refused_by_name(settings):
 
 
 @pytest.mark.parametrize("id", ["z", "", None, 7, "A"], ids=repr)
-def test_an_absurd_id_is_refused_by_name(id):
+def test_invalid_id_raises_a_specific_error(id):
     with pytest.raises(InvalidConfig) as refusal:
         Node(id, Configuration(("a", "b", "c")))
 
@@ -329,7 +329,7 @@ def test_an_absurd_id_is_refused_by_name(id):
 
 
 @pytest.mark.parametrize("id", ["", "b" * 65, None, 7, b"a"], ids=lambda id: repr(id)[:9])
-def test_an_absurd_id_of_a_member_that_joins_is_refused_by_name(id):
+def test_invalid_id_of_a_joining_member_raises_a_specific_error(id):
     with pytest.raises(InvalidConfig) as refusal:
         Node(id, None)
 
@@ -341,7 +341,7 @@ def test_an_absurd_id_of_a_member_that_joins_is_refused_by_name(id):
     [Restored(-1), Restored(0, "a"), Restored(1, None, entries(2)), Restored(9, None, entries(1, first=3))],
     ids=["negative term", "vote without term", "log ahead of term", "gap"],
 )
-def test_an_absurd_restored_state_is_refused_by_name(restored):
+def test_invalid_restored_state_raises_a_specific_error(restored):
     with pytest.raises(InvalidRestore):
         Node("a", Configuration(("a", "b", "c")), restored=restored)
 
@@ -384,7 +384,7 @@ ANYTHING = st.one_of(
 @settings(max_examples=150, suppress_health_check=[HealthCheck.too_slow], deadline=None)
 @given(st.sampled_from([follower, pre_candidate, candidate, leader]), st.lists(ANYTHING, max_size=25), st.data())
 @pytest.mark.long
-def test_no_flood_of_anything_crashes_a_node_or_breaks_its_invariants(role, flood, data):
+def test_random_input_never_crashes_a_node_or_breaks_its_invariants(role, flood, data):
     member = role()
     for thing in flood:
         before = picture(member.node)

@@ -64,7 +64,7 @@ def commit(stage, *commands):
 # Waiting
 
 
-def test_what_can_be_told_is_told_at_once_and_the_rest_when_it_can():
+def test_blocking_query_is_answered_as_soon_as_it_has_a_result():
     stage = leading(Told())
     commit(stage, b"1", b"2")
 
@@ -79,7 +79,7 @@ def test_what_can_be_told_is_told_at_once_and_the_rest_when_it_can():
     assert stage.replies[2:] == [(3, None, 4)]
 
 
-def test_nobody_is_looked_after_while_nothing_is_applied():
+def test_blocking_queries_are_not_polled_while_nothing_is_applied():
     stage = leading(Told())
     looks = []
     stage.ports.watcher = lambda query: lambda: looks.append(query)
@@ -92,7 +92,7 @@ def test_nobody_is_looked_after_while_nothing_is_applied():
     assert looks == [1]
 
 
-def test_who_does_not_want_to_know_any_more_is_not_told():
+def test_cancelled_blocking_query_is_not_answered():
     stage = leading(Told())
     first = wait(stage, 0)
     wait(stage, 0)
@@ -104,7 +104,7 @@ def test_who_does_not_want_to_know_any_more_is_not_told():
     assert stage.replies[2:] == [(0, None, 1)]
 
 
-def test_a_node_that_loses_its_leader_tells_all_who_wait():
+def test_losing_the_leader_ends_all_blocking_queries():
     stage = leading(Told())
     wait(stage, 5)
     wait(stage, 6)
@@ -120,7 +120,7 @@ def test_a_node_that_loses_its_leader_tells_all_who_wait():
     assert stage.replies[3] == (-1, None, 0), "what it has it tells"
 
 
-def test_a_node_that_stops_tells_all_who_wait():
+def test_stopping_the_node_ends_all_blocking_queries():
     stage = leading(Told())
     wait(stage, 5)
 
@@ -129,7 +129,7 @@ def test_a_node_that_stops_tells_all_who_wait():
     assert "the power went" in str(stage.replies[0][1])
 
 
-def test_what_the_machine_raises_goes_to_who_asked_and_to_nobody_else():
+def test_machine_error_reaches_only_the_query_that_caused_it():
     stage = leading(Told())
     wait(stage, None)
     assert isinstance(stage.replies[0][1], ValueError)
@@ -140,7 +140,7 @@ def test_what_the_machine_raises_goes_to_who_asked_and_to_nobody_else():
     assert stage.node.role.name == "leader"
 
 
-def test_the_number_of_those_who_wait_is_bounded():
+def test_number_of_blocking_queries_is_bounded():
     stage = leading(Told(), max_pending_reads=2)
 
     for _ in range(3):
@@ -151,7 +151,7 @@ def test_the_number_of_those_who_wait_is_bounded():
     assert (error.pending, error.limit) == (2, 2)
 
 
-def test_a_machine_that_cannot_be_waited_for_says_so():
+def test_blocking_query_fails_on_a_machine_that_does_not_support_it():
     stage = leading(Surroundings())
     wait(stage, 1)
     assert "no state machine that can be waited for" in str(stage.replies[0][1])
@@ -167,7 +167,7 @@ def stamps(stage):
 
 
 @pytest.mark.contract("C1")
-def test_the_leader_proposes_one_stamp_when_something_is_due_and_none_before():
+def test_leader_proposes_one_timestamp_entry_only_when_a_timer_is_due():
     stage = leading(Timed(None))
     begin = stage.ports.now
     log_time_ms = stage.node.leading.log_time_ms(begin)
@@ -197,7 +197,7 @@ def answer(stage):
     stage.turn(AppendAccepted("b", stage.node.term, stage.node.log.last_index))
 
 
-def test_a_follower_proposes_nothing():
+def test_follower_proposes_no_timestamp_entry():
     stage = Stage(ports=Timed(0))
 
     stage.turn()
@@ -205,7 +205,7 @@ def test_a_follower_proposes_nothing():
     assert stamps(stage) == []
 
 
-def test_a_stamp_that_is_refused_is_proposed_later():
+def test_rejected_timestamp_entry_is_proposed_again_later():
     stage = leading(Timed(None), max_uncommitted_bytes=100)
     stage.turn(Propose(bytes(90), lambda error, result: None))
     stage.ports.due_ms = stage.node.leading.log_time_ms(stage.ports.now) + 1

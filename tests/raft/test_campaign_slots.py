@@ -1,4 +1,4 @@
-"""Members whose wait ends at the same instant do not campaign at the same instant."""
+"""Members whose election timers fire together do not campaign at the same instant."""
 
 import pytest
 

@@ -51,7 +51,7 @@ def test_a_pre_candidate_asks_every_other_voter_about_the_next_term():
 
 
 @pytest.mark.contract("E3")
-def test_asking_for_pre_votes_changes_no_term_no_vote_and_nothing_durable():
+def test_pre_vote_request_changes_no_term_vote_or_durable_state():
     member = Member("a", term=2, vote="b", log=(1, 2))
     member.stalled = True
 
@@ -86,7 +86,7 @@ def test_a_majority_of_pre_votes_begins_a_campaign():
 
 
 @pytest.mark.contract("E2")
-def test_one_voter_grants_one_pre_vote_however_often_it_answers():
+def test_duplicate_pre_votes_count_once():
     member, campaign = pre_candidate("abcde")
 
     for _ in range(5):
@@ -96,7 +96,7 @@ def test_one_voter_grants_one_pre_vote_however_often_it_answers():
 
 
 @pytest.mark.contract("E2")
-def test_pre_votes_of_an_earlier_round_of_asking_count_for_nothing():
+def test_pre_votes_from_an_earlier_round_are_ignored():
     member, earlier = pre_candidate()
     member.time_out()
 
@@ -106,7 +106,7 @@ def test_pre_votes_of_an_earlier_round_of_asking_count_for_nothing():
 
 
 @pytest.mark.contract("E2")
-def test_pre_votes_of_who_is_no_voter_count_for_nothing():
+def test_pre_votes_from_non_voters_are_ignored():
     member, campaign = pre_candidate(learners="lm")
 
     member.hear(PreVoteReply("l", 2, campaign, True), PreVoteReply("m", 2, campaign, True))
@@ -116,7 +116,7 @@ def test_pre_votes_of_who_is_no_voter_count_for_nothing():
 
 
 @pytest.mark.contract("E3", "E4")
-def test_a_refused_pre_vote_makes_the_asker_adopt_a_higher_term():
+def test_pre_candidate_adopts_the_higher_term_of_a_rejection():
     # A node behind in term and ahead in log can win the next time.
     member, campaign = pre_candidate()
 
@@ -136,7 +136,7 @@ def test_a_granted_pre_vote_never_raises_the_term():
 
 @pytest.mark.contract("E3")
 @pytest.mark.parametrize("granted", [True, False])
-def test_a_late_refusal_that_tells_of_a_higher_term_changes_nothing(granted):
+def test_stale_pre_vote_reply_with_a_higher_term_is_ignored(granted):
     member, campaign = pre_candidate()
     before = picture(member.node)
 
@@ -145,7 +145,7 @@ def test_a_late_refusal_that_tells_of_a_higher_term_changes_nothing(granted):
     assert picture(member.node) == before
 
 
-def test_refused_by_a_majority_a_pre_candidate_waits_before_it_asks_again():
+def test_pre_candidate_rejected_by_a_majority_waits_before_retrying():
     member, campaign = pre_candidate()
 
     assert member.hear(PreVoteReply("b", 2, campaign, False), PreVoteReply("c", 2, campaign, False)) == []
@@ -158,7 +158,7 @@ def test_refused_by_a_majority_a_pre_candidate_waits_before_it_asks_again():
 
 
 @pytest.mark.contract("E7")
-def test_each_round_of_asking_draws_a_fresh_timeout():
+def test_each_pre_vote_round_draws_a_new_timeout():
     member, _ = pre_candidate()
 
     waits = []
@@ -169,7 +169,7 @@ def test_each_round_of_asking_draws_a_fresh_timeout():
     assert len(set(waits)) > 10
 
 
-def test_a_pre_candidate_gives_way_to_the_leader_of_its_term():
+def test_pre_candidate_yields_to_the_leader_of_its_term():
     member, _ = pre_candidate()
 
     sent = member.hear(Heartbeat("b", 2, 5))
@@ -178,7 +178,7 @@ def test_a_pre_candidate_gives_way_to_the_leader_of_its_term():
     assert sent == [("b", HeartbeatEcho("a", 2, 5, 0))]
 
 
-def test_a_pre_candidate_gives_way_to_a_candidate_it_votes_for():
+def test_pre_candidate_yields_to_a_candidate_it_votes_for():
     member, campaign = pre_candidate()
 
     member.hear(VoteRequest("b", 3, 2, 2))
@@ -188,7 +188,7 @@ def test_a_pre_candidate_gives_way_to_a_candidate_it_votes_for():
     assert member.role == "follower"
 
 
-def test_a_pre_candidate_gives_way_to_a_candidate_of_its_own_term_that_it_votes_for():
+def test_pre_candidate_yields_to_a_same_term_candidate_it_votes_for():
     member, _ = pre_candidate()
 
     member.hear(VoteRequest("b", 2, 2, 2))
@@ -264,7 +264,7 @@ def test_a_majority_of_votes_makes_a_leader():
     assert (member.role, member.node.term) == ("leader", 3)
 
 
-def test_the_own_vote_counts_only_when_it_is_durable():
+def test_candidates_own_vote_counts_only_once_durable():
     # A lone voter needs no other vote, and yet has to wait.
     member = Member("a", voters="a", stalled=True)
 
@@ -275,7 +275,7 @@ def test_the_own_vote_counts_only_when_it_is_durable():
     assert member.role == "leader"
 
 
-def test_the_own_vote_does_not_count_by_the_completion_of_an_earlier_write():
+def test_earlier_write_completing_does_not_make_the_candidates_own_vote_count():
     member = Member("a", voters="a", learners="l")
     member.lead()
     member.stalled = True
@@ -297,7 +297,7 @@ def test_the_own_vote_does_not_count_by_the_completion_of_an_earlier_write():
 
 
 @pytest.mark.contract("E2")
-def test_one_voter_has_one_vote_however_often_it_answers():
+def test_duplicate_votes_count_once():
     member = candidate("abcde")
 
     for _ in range(5):
@@ -308,7 +308,7 @@ def test_one_voter_has_one_vote_however_often_it_answers():
 
 @pytest.mark.contract("E2")
 @pytest.mark.parametrize("sender", ["l", "m", "z", "a"])
-def test_votes_of_who_is_no_other_voter_never_elect(sender):
+def test_votes_not_from_another_voter_are_ignored(sender):
     member = candidate("abcd", learners="lm")
     member.hear(VoteReply("b", 3, True))
 
@@ -318,7 +318,7 @@ def test_votes_of_who_is_no_other_voter_never_elect(sender):
 
 
 @pytest.mark.contract("E2")
-def test_votes_of_an_earlier_term_never_elect():
+def test_votes_from_an_earlier_term_are_ignored():
     member = candidate()
     asked = give_up(member)  # nobody answered: campaign in term 4
     member.hear(PreVoteReply("b", 3, asked[0][1].campaign, True))
@@ -330,7 +330,7 @@ def test_votes_of_an_earlier_term_never_elect():
 
 
 @pytest.mark.contract("E2")
-def test_votes_that_arrive_after_the_campaign_ended_never_elect():
+def test_votes_arriving_after_the_campaign_ended_are_ignored():
     member = candidate()
     give_up(member)
     assert (member.role, member.node.term) == ("pre-candidate", 3)
@@ -341,7 +341,7 @@ def test_votes_that_arrive_after_the_campaign_ended_never_elect():
 
 
 @pytest.mark.contract("E2")
-def test_votes_that_arrive_after_the_campaign_was_lost_never_elect():
+def test_votes_arriving_after_the_campaign_was_lost_are_ignored():
     member = candidate()
     member.hear(Heartbeat("b", 3, 1))
 
@@ -360,7 +360,7 @@ def test_a_repeated_request_of_the_same_candidate_is_granted_again():
     assert member.hear(VoteRequest("c", 3, 2, 2)) == [("c", VoteReply("a", 3, False))]
 
 
-def test_a_campaign_that_cannot_be_won_any_more_ends():
+def test_campaign_ends_once_it_cannot_be_won():
     member = candidate("abcde")
 
     member.hear(VoteReply("b", 3, False), VoteReply("c", 3, False))
@@ -382,7 +382,7 @@ def test_a_split_vote_is_followed_by_pre_votes_in_the_same_term():
     assert [message.term for message in only(PreVoteRequest, sent)] == [4, 4]
 
 
-def test_while_nobody_refuses_a_candidate_asks_again_in_the_same_term():
+def test_candidate_repeats_its_requests_in_the_same_term_until_rejected():
     # A disk may take several election timeouts to store a vote; another term would only give it more to write.
     member = candidate("abcde")
     member.hear(VoteReply("b", 3, True))
@@ -395,7 +395,7 @@ def test_while_nobody_refuses_a_candidate_asks_again_in_the_same_term():
     assert (member.role, member.node.term) == ("leader", 3)
 
 
-def test_who_has_granted_its_vote_waits_until_it_is_written_and_no_longer_than_an_election_timeout_then():
+def test_voter_campaigns_only_after_its_vote_is_durable_and_a_timeout_passes():
     # The candidate may be unable to hear.
     member = Member("b", term=2, log=(1, 2), stalled=True)
     for _ in range(10):
@@ -411,7 +411,7 @@ def test_who_has_granted_its_vote_waits_until_it_is_written_and_no_longer_than_a
     assert (member.role, member.node.term) == ("pre-candidate", 3)
 
 
-def test_while_a_vote_is_being_written_nobody_else_is_told_that_it_could_win():
+def test_no_pre_vote_is_granted_while_a_vote_is_being_written():
     member = Member("b", term=2, log=(1, 2), stalled=True)
     member.hear(VoteRequest("a", 3, 2, 2))
 
@@ -435,7 +435,7 @@ def test_a_candidate_does_not_give_up_while_its_own_vote_is_being_written():
 
 
 @pytest.mark.contract("E5")
-def test_a_candidate_that_nobody_answers_gives_up_in_the_end():
+def test_unanswered_candidate_eventually_gives_up():
     member = candidate()
     began = member.now
 
@@ -451,14 +451,14 @@ def test_a_candidate_votes_for_nobody_else_in_its_term():
     assert (member.role, member.node.vote) == ("candidate", "a")
 
 
-def test_a_candidate_gives_way_to_one_of_a_higher_term():
+def test_candidate_yields_to_a_candidate_with_a_higher_term():
     member = candidate()
 
     assert member.hear(VoteRequest("b", 4, 2, 2)) == [("b", VoteReply("a", 4, True))]
     assert (member.role, member.node.term, member.node.vote) == ("follower", 4, "b")
 
 
-def test_a_candidate_gives_way_to_the_leader_of_its_term():
+def test_candidate_yields_to_the_leader_of_its_term():
     member = candidate()
 
     sent = member.hear(Append("b", 3, 2, 2, 0, entries(3, first=3)))
@@ -468,7 +468,7 @@ def test_a_candidate_gives_way_to_the_leader_of_its_term():
 
 
 @pytest.mark.parametrize("message", [VoteReply("b", 9, False), HigherTerm("b", 9)], ids=repr)
-def test_a_candidate_gives_way_to_a_higher_term(message):
+def test_candidate_steps_down_on_a_higher_term(message):
     member = candidate()
 
     member.hear(message)
@@ -477,7 +477,7 @@ def test_a_candidate_gives_way_to_a_higher_term(message):
 
 
 @pytest.mark.contract("E1")
-def test_a_vote_is_answered_only_when_it_is_durable():
+def test_vote_reply_waits_until_the_vote_is_durable():
     member = Member("a", term=2, log=(1, 2), stalled=True)
 
     assert member.hear(VoteRequest("b", 3, 2, 2)) == []
@@ -487,7 +487,7 @@ def test_a_vote_is_answered_only_when_it_is_durable():
 
 
 @pytest.mark.contract("E1")
-def test_a_vote_in_a_term_that_is_durable_already_is_answered_only_when_it_is_durable_itself():
+def test_vote_reply_waits_for_the_vote_even_if_the_term_is_already_durable():
     member = Member("a", term=2, log=(1, 2), stalled=True)
 
     assert member.hear(VoteRequest("b", 2, 2, 2)) == []
@@ -497,7 +497,7 @@ def test_a_vote_in_a_term_that_is_durable_already_is_answered_only_when_it_is_du
 
 
 @pytest.mark.contract("E1")
-def test_a_vote_is_answered_only_when_the_log_it_was_judged_by_is_durable():
+def test_vote_reply_waits_until_the_compared_log_is_durable():
     member = Member("a", term=2, log=(1, 2), stalled=True)
     member.hear(Append("c", 2, 2, 2, 0, entries(2, first=3)))
     member.now += ELECTION_TIMEOUT_MS
@@ -508,7 +508,7 @@ def test_a_vote_is_answered_only_when_the_log_it_was_judged_by_is_durable():
     assert only(VoteReply, member.complete(1)) == [VoteReply("a", 3, True)]
 
 
-def test_a_refusal_states_a_term_only_when_that_term_is_durable():
+def test_vote_rejection_waits_until_its_term_is_durable():
     member = Member("a", term=2, log=(1, 2), stalled=True)
 
     assert member.hear(VoteRequest("b", 3, 0, 0)) == []
@@ -531,7 +531,7 @@ def test_a_late_request_of_an_older_term_does_not_undo_the_vote():
 
 
 @pytest.mark.contract("E2")
-def test_a_vote_once_counted_is_not_taken_back():
+def test_later_rejection_does_not_cancel_a_counted_vote():
     candidate = Member("a", voters="abcde")
     candidate.campaign()
     candidate.hear(VoteReply("b", 1, True))
@@ -543,7 +543,7 @@ def test_a_vote_once_counted_is_not_taken_back():
 
 
 @pytest.mark.contract("E1")
-def test_vote_requests_that_still_wait_are_taken_back_with_the_campaign():
+def test_unsent_vote_requests_are_dropped_when_the_campaign_ends():
     # Arrange: a campaigns on entries 1 and 2 while its disk stalls.
     candidate = Member("a", term=1, log=(1, 1))
     candidate.stalled = True
@@ -560,7 +560,7 @@ def test_vote_requests_that_still_wait_are_taken_back_with_the_campaign():
 
 
 @pytest.mark.contract("E1")
-def test_a_pre_candidate_that_grants_its_vote_says_so():
+def test_pre_candidate_that_grants_its_vote_reports_it():
     member = Member("a", term=3, log=(1,))
     member.time_out()
     assert member.role == "pre-candidate"

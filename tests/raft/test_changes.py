@@ -50,7 +50,7 @@ def leader_in_a_joint_configuration():
         ("abcde", {"b": REMOVED, "c": REMOVED}, "ade/abcde/"),
     ],
 )
-def test_one_voter_more_or_less_is_one_step_and_everything_else_goes_through_a_joint_one(voters, changes, step):
+def test_only_single_voter_changes_skip_joint_consensus(voters, changes, step):
     configuration = Configuration(tuple(voters))
     target = changed(configuration, [Change(member, changes[member]) for member in sorted(changes)])
 
@@ -63,7 +63,7 @@ def test_one_voter_more_or_less_is_one_step_and_everything_else_goes_through_a_j
 
 
 @pytest.mark.contract("M1", "M3")
-def test_a_joint_configuration_is_left_exactly_once_and_only_after_both_halves_have_committed_it():
+def test_joint_configuration_is_left_once_after_both_voter_sets_commit_it():
     member = leading(learners="de")
     member.acknowledge("bcde")
 
@@ -83,7 +83,7 @@ def test_a_joint_configuration_is_left_exactly_once_and_only_after_both_halves_h
 
 
 @pytest.mark.contract("M1")
-def test_the_old_half_alone_does_not_commit_a_joint_configuration_either():
+def test_outgoing_voters_alone_cannot_commit_a_joint_configuration():
     member = leading(learners="de")
     member.acknowledge("bcde")
     member.change(Change("b", REMOVED), Change("c", REMOVED), Change("d", VOTER), Change("e", VOTER))
@@ -94,7 +94,7 @@ def test_the_old_half_alone_does_not_commit_a_joint_configuration_either():
 
 
 @pytest.mark.contract("M3")
-def test_a_configuration_is_in_force_as_soon_as_it_is_in_the_log():
+def test_configuration_takes_effect_when_appended():
     member = leading()
 
     sent = member.sent
@@ -108,7 +108,7 @@ def test_a_configuration_is_in_force_as_soon_as_it_is_in_the_log():
 
 @pytest.mark.contract("M1", "M3")
 @pytest.mark.parametrize(("votes", "role"), [("bc", "candidate"), ("de", "candidate"), ("bd", "leader")])
-def test_a_candidate_with_a_joint_configuration_needs_the_votes_of_both_halves(votes, role):
+def test_joint_candidate_needs_a_majority_of_both_voter_sets(votes, role):
     # The halves are abc and ade.
     member = Member("a", term=1, log=(1,))
     member.hear(Append("b", 1, 1, 1, 0, (configuration_entry(2, 1, "ade", "abc"),)))
@@ -122,7 +122,7 @@ def test_a_candidate_with_a_joint_configuration_needs_the_votes_of_both_halves(v
 
 @pytest.mark.contract("M3")
 @pytest.mark.parametrize(("echoing", "stays"), [("bc", False), ("de", False), ("bd", True)])
-def test_a_leader_needs_the_echoes_of_both_halves(echoing, stays):
+def test_leader_needs_heartbeat_responses_from_both_voter_sets(echoing, stays):
     member = leader_in_a_joint_configuration()
 
     for _ in range(20):
@@ -135,7 +135,7 @@ def test_a_leader_needs_the_echoes_of_both_halves(echoing, stays):
 
 @pytest.mark.contract("M1", "M2")
 @pytest.mark.parametrize("known", [0, 2], ids=["committed unknown", "committed known"])
-def test_a_new_leader_leaves_the_joint_configuration_that_it_finds_once_its_own_term_has_committed(known):
+def test_new_leader_leaves_an_inherited_joint_configuration_after_committing_in_its_term(known):
     member = Member("a", term=1, log=(1,))
     member.hear(Append("b", 1, 1, 1, known, (configuration_entry(2, 1, "ade", "abc"),)))
     member.lead()
@@ -149,7 +149,7 @@ def test_a_new_leader_leaves_the_joint_configuration_that_it_finds_once_its_own_
 
 
 @pytest.mark.contract("M3")
-def test_truncation_restores_the_configuration_before():
+def test_truncation_restores_the_previous_configuration():
     member = Member("a", term=1, log=(1,))
     for index, voters in ((2, "abd"), (3, "abde"), (4, "abe")):
         member.hear(Append("b", 1, index - 1, 1, 0, (configuration_entry(index, 1, voters),)))
@@ -170,7 +170,7 @@ def test_truncation_restores_the_configuration_before():
 
 
 @pytest.mark.contract("M3")
-def test_a_restarted_member_goes_by_the_newest_configuration_of_its_log():
+def test_restarted_member_uses_the_latest_configuration_in_its_log():
     log = (*entries(1), configuration_entry(2, 1, "abd"), *entries(1, first=3))
 
     member = Member("a", voters="abc", restored=Restored(1, None, log))
@@ -182,7 +182,7 @@ def test_a_restarted_member_goes_by_the_newest_configuration_of_its_log():
 
 
 @pytest.mark.contract("M7")
-def test_what_waits_is_committed_when_the_quorum_shrinks():
+def test_pending_entries_commit_when_the_quorum_shrinks():
     member = leading("abcd")
     member.propose(b"x")
     member.acknowledge("b")
@@ -216,7 +216,7 @@ def test_a_new_voter_is_a_learner_first_and_becomes_a_voter_once_it_has_caught_u
 
 
 @pytest.mark.contract("M4")
-def test_a_learner_that_is_promoted_never_counts_before():
+def test_learner_does_not_count_toward_the_quorum_before_its_promotion():
     member = leading()
     member.change(Change("d", VOTER))
 
@@ -228,7 +228,7 @@ def test_a_learner_that_is_promoted_never_counts_before():
 
 
 @pytest.mark.contract("M4")
-def test_the_second_change_of_a_leader_is_answered_when_it_is_done_and_not_before():
+def test_second_change_is_answered_only_when_it_completes():
     member = leading()
     first = member.change(Change("c", REMOVED))
     member.acknowledge("b")
@@ -285,7 +285,7 @@ def test_a_new_voter_that_never_catches_up_is_refused_with_a_reason_and_stays_a_
 
 
 @pytest.mark.contract("M4")
-def test_a_new_voter_that_never_answers_is_refused():
+def test_adding_an_unresponsive_voter_fails():
     member = leading()
     ticket = member.change(Change("d", VOTER))
     member.acknowledge("bc")
@@ -312,7 +312,7 @@ def leader_that_is_removed():
 
 
 @pytest.mark.contract("M5")
-def test_a_removed_leader_hands_over_once_the_joint_configuration_is_committed():
+def test_removed_leader_transfers_leadership_once_the_joint_configuration_commits():
     member, ticket = leader_that_is_removed()
     member.echo("bc")
     assert only(TimeoutNow, member.sent) == []
@@ -327,7 +327,7 @@ def test_a_removed_leader_hands_over_once_the_joint_configuration_is_committed()
 
 
 @pytest.mark.contract("M5")
-def test_a_removed_leader_that_cannot_hand_over_leads_uncounted_until_it_has_left():
+def test_removed_leader_without_a_successor_leads_without_counting_itself():
     member, ticket = leader_that_is_removed()
     member.echo("bc")
     member.acknowledge("bc")
@@ -346,7 +346,7 @@ def test_a_removed_leader_that_cannot_hand_over_leads_uncounted_until_it_has_lef
 
 
 @pytest.mark.contract("M5")
-def test_a_leader_that_is_removed_while_it_hands_over_anyway_goes_on_with_both():
+def test_removal_during_a_leadership_transfer_completes_both():
     member, _ = leader_that_is_removed()
     member.echo("bc")
     ticket = member.transfer("c")
@@ -364,14 +364,14 @@ def test_a_leader_that_is_removed_while_it_hands_over_anyway_goes_on_with_both()
 
 
 @pytest.mark.contract("M5")
-def test_a_promoted_learner_that_has_not_heard_of_it_still_votes_when_asked():
+def test_learner_unaware_of_its_promotion_still_votes():
     member = Member("d", voters="abc", learners="d", term=2, log=(1, 2))
     assert member.node.deadline is None
 
     assert member.hear(VoteRequest("a", 3, 3, 2)) == [("a", VoteReply("d", 3, True))]
 
 
-def test_a_change_that_is_cut_short_by_a_new_leader_is_answered_as_unknown():
+def test_change_interrupted_by_a_new_leader_ends_with_outcome_unknown():
     member = leading()
     ticket = member.change(Change("d", VOTER))
 
@@ -382,5 +382,5 @@ def test_a_change_that_is_cut_short_by_a_new_leader_is_answered_as_unknown():
     assert len(member.answered(ticket)) == 1
 
 
-def test_a_change_shows_what_it_asks_for():
+def test_change_repr_shows_the_request():
     assert repr(Change("d", VOTER)) == "Change('d', 'voter')"

@@ -1,4 +1,4 @@
-"""The notice of a commit waits a moment, so that it travels with the next entries."""
+"""Commit notices are delayed briefly so that they can piggyback on the next append."""
 
 import pytest
 
@@ -28,7 +28,7 @@ def commit(member, command=b"x"):
     return member.hear(AppendAccepted("b", 2, member.node.log.last_index))
 
 
-def test_followers_are_not_told_at_once():
+def test_commit_notice_is_not_sent_immediately():
     member = settled_leader()
 
     assert commit(member) == []
@@ -36,7 +36,7 @@ def test_followers_are_not_told_at_once():
     assert member.node.deadline == member.now + DELAY_MS
 
 
-def test_they_are_told_after_a_while_and_only_once():
+def test_commit_notice_is_sent_once_after_the_delay():
     member = settled_leader()
     commit(member)
 
@@ -47,7 +47,7 @@ def test_they_are_told_after_a_while_and_only_once():
     assert appends(member.wait(DELAY_MS)) == []
 
 
-def test_the_next_entries_bring_it():
+def test_next_append_carries_the_commit_index():
     member = settled_leader()
     commit(member)
 
@@ -58,7 +58,7 @@ def test_the_next_entries_bring_it():
     assert member.node.deadline > member.now + DELAY_MS, "nothing is due any more"
 
 
-def test_the_moment_counts_from_the_first_commit_that_is_kept():
+def test_notice_delay_starts_at_the_first_unsent_commit():
     member = settled_leader(window_messages=1)
     commit(member)
     member.wait(3)
@@ -69,7 +69,7 @@ def test_the_moment_counts_from_the_first_commit_that_is_kept():
     assert [append.commit for append in appends(member.time_out())] == [3]
 
 
-def test_a_round_of_heartbeats_takes_it_along():
+def test_heartbeat_round_carries_the_commit_index():
     member = settled_leader(delay_ms=1000)
     commit(member)
 
@@ -80,7 +80,7 @@ def test_a_round_of_heartbeats_takes_it_along():
 
 @pytest.mark.contract("L1")
 @pytest.mark.parametrize("whose", ["the leader's", "a follower's"])
-def test_a_read_brings_it(whose):
+def test_read_flushes_the_commit_notice(whose):
     member = settled_leader(delay_ms=1000)
     commit(member)
 
@@ -93,11 +93,11 @@ def test_a_read_brings_it(whose):
     assert [append.commit for append in appends(sent)] == [3]
 
 
-def test_without_delay_they_are_told_at_once():
+def test_commit_notice_is_sent_immediately_with_zero_delay():
     assert [append.commit for append in appends(commit(settled_leader(delay_ms=0)))] == [3]
 
 
-def test_news_that_was_lost_is_told_again():
+def test_lost_commit_notice_is_resent():
     member = settled_leader()
     commit(member)
     member.wait(DELAY_MS)
@@ -109,7 +109,7 @@ def test_news_that_was_lost_is_told_again():
     assert appends(member.wait(DELAY_MS), "c") == []
 
 
-def test_the_echo_of_the_round_that_took_it_along_does_not_bring_it_again():
+def test_response_to_the_heartbeat_that_carried_the_commit_triggers_no_resend():
     member = settled_leader()
     commit(member)
     member.time_out()
@@ -119,7 +119,7 @@ def test_the_echo_of_the_round_that_took_it_along_does_not_bring_it_again():
     assert appends(sent) == []
 
 
-def test_a_deposed_leader_has_nothing_to_tell():
+def test_deposed_leader_sends_no_commit_notice():
     member = settled_leader()
     commit(member)
 

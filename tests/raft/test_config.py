@@ -50,12 +50,12 @@ def test_every_field_has_a_default(field, default, smallest, largest):
     assert getattr(Config(), field) == default
 
 
-def test_no_field_is_missing_from_this_table():
+def test_bounds_table_covers_every_field():
     assert sorted(vars(Config())) == sorted(field for field, *_ in FIELDS)
 
 
 @EACH_FIELD
-def test_the_bounds_themselves_are_allowed(field, default, smallest, largest):
+def test_boundary_values_are_accepted(field, default, smallest, largest):
     if field == "heartbeat_interval_ms":
         largest = 1_200_000  # a third of the largest election timeout
 
@@ -64,7 +64,7 @@ def test_the_bounds_themselves_are_allowed(field, default, smallest, largest):
 
 
 @EACH_FIELD
-def test_a_value_out_of_bounds_is_refused_by_name_and_bound(field, default, smallest, largest):
+def test_out_of_range_error_names_the_field_and_bound(field, default, smallest, largest):
     for value in (smallest - 1, largest + 1, -default - 1, 10**30, float(default), str(default), None, True, [default]):
         with pytest.raises(InvalidConfig) as refusal:
             config_with(field, value)
@@ -85,7 +85,7 @@ def test_a_heartbeat_interval_is_at_most_a_third_of_the_election_timeout():
     assert refusal.value.bound == "at most a third of election_timeout_ms (299)"
 
 
-def test_a_promise_lasts_at_most_an_election_timeout():
+def test_lease_promise_is_at_most_the_election_timeout():
     assert Config(election_timeout_ms=300, lease_promise_ms=300).lease_promise_ms == 300
 
     with pytest.raises(InvalidConfig) as refusal:
@@ -107,7 +107,7 @@ def test_an_append_is_sent_again_after_two_heartbeats():
     assert Config(heartbeat_interval_ms=70).retry_ms == 140
 
 
-def test_settings_can_be_had_with_others_in_place_of_some():
+def test_replaced_returns_a_config_with_the_given_overrides():
     config = Config(election_timeout_ms=300, heartbeat_interval_ms=70)
 
     replaced = config.replaced(may_lose_acknowledged=1, heartbeat_interval_ms=50)
@@ -118,7 +118,7 @@ def test_settings_can_be_had_with_others_in_place_of_some():
 
 
 @pytest.mark.contract("M10")
-def test_settings_with_others_in_place_of_some_are_of_the_same_program_and_hold_the_level_down():
+def test_replaced_keeps_the_config_class_and_feature_level():
     replaced = ProgramToCome(feature_level=3).replaced(may_lose_acknowledged=1)
 
     assert (type(replaced), replaced.feature_level) == (ProgramToCome, 3)

@@ -74,7 +74,7 @@ def said(configuration):
 
 @pytest.mark.contract("N4")
 @given(configurations())
-def test_a_configuration_comes_back_from_its_bytes(configuration):
+def test_configuration_round_trips(configuration):
     data = configuration.encode()
 
     back = Configuration.decode(data)
@@ -84,12 +84,12 @@ def test_a_configuration_comes_back_from_its_bytes(configuration):
     assert back.encode() == data
 
 
-def test_the_sample_comes_back_from_its_bytes_as_an_equal_one():
+def test_sample_configuration_round_trips():
     assert Configuration.decode(SAMPLE.encode()) == SAMPLE
 
 
 @pytest.mark.contract("M10")
-def test_at_the_base_level_the_bytes_are_those_that_programs_without_levels_write_and_read():
+def test_base_level_encoding_matches_versions_without_feature_levels():
     plain = Configuration(("a", "b"), addresses={"a": "x"}, incarnations={"b": 7}, cluster=77)
 
     assert plain.encode() == b"2:771:a1:v1:01:01:x1:b1:v1:71:00:"
@@ -98,7 +98,7 @@ def test_at_the_base_level_the_bytes_are_those_that_programs_without_levels_writ
 
 @pytest.mark.contract("M10")
 @pytest.mark.parametrize("rest", [b"", b"1:0", b"?", b"\xff", SAMPLE.encode() + b"5:extra"], ids=repr)
-def test_what_a_later_program_writes_in_another_way_is_too_new_and_not_malformed(rest):
+def test_encoding_from_a_newer_version_is_reported_as_too_new_not_malformed(rest):
     with pytest.raises(ProgramTooOld) as refusal:
         Configuration.decode(b"8:level 77" + rest)
 
@@ -110,7 +110,7 @@ def test_what_a_later_program_writes_in_another_way_is_too_new_and_not_malformed
 @pytest.mark.parametrize(
     "text", ["level 1", "level 0", "level -2", "level 02", "level +2", "level  2", "level ", "level x"]
 )
-def test_a_level_is_written_in_one_way_only(text):
+def test_feature_level_has_one_canonical_encoding(text):
     with pytest.raises(MalformedConfiguration):
         Configuration.decode(b"%d:" % len(text) + text.encode() + SAMPLE.encode())
 
@@ -122,7 +122,7 @@ def test_equal_configurations_have_equal_bytes_however_they_were_made():
     assert one.encode() == other.encode()
 
 
-def test_the_largest_configuration_comes_back():
+def test_largest_configuration_round_trips():
     members = tuple(f"{number:064}" for number in range(MAX_MEMBERS))
     largest = Configuration(
         members,
@@ -185,7 +185,7 @@ MALFORMED = [
 
 
 @pytest.mark.parametrize("data", MALFORMED, ids=lambda data: repr(data)[:40])
-def test_bytes_that_are_no_configuration_are_refused(data):
+def test_malformed_configuration_is_rejected(data):
     with pytest.raises(MalformedConfiguration) as refusal:
         Configuration.decode(data)
 
@@ -215,7 +215,7 @@ def within_a_second(run, *arguments):
 
 
 @pytest.mark.parametrize("data", [b"-3:", b"1:0-3:", b"-2:", b"1:0-1:x", b"-1:-1:"], ids=repr)
-def test_bytes_with_a_length_below_0_are_refused(data):
+def test_negative_length_is_rejected(data):
     def decode():
         with pytest.raises(MalformedConfiguration):
             Configuration.decode(data)
@@ -224,7 +224,7 @@ def test_bytes_with_a_length_below_0_are_refused(data):
 
 
 @given(st.binary(max_size=40) | st.text("0123456789:vlowab", max_size=40).map(str.encode))
-def test_whatever_the_bytes_are_they_are_decoded_or_refused(data):
+def test_arbitrary_bytes_either_decode_or_are_rejected(data):
     try:
         configuration = Configuration.decode(data)
     except MalformedConfiguration:
@@ -234,7 +234,7 @@ def test_whatever_the_bytes_are_they_are_decoded_or_refused(data):
 
 
 @given(st.data())
-def test_bytes_of_which_one_is_wrong_are_refused_or_say_something_else(data):
+def test_corrupt_byte_is_rejected_or_decodes_to_a_different_configuration(data):
     encoded = bytearray(SAMPLE.encode())
     position = data.draw(st.integers(0, len(encoded) - 1))
     byte = data.draw(st.integers(0, 255).filter(lambda byte: byte not in (encoded[position], ord("-"))))

@@ -1,4 +1,4 @@
-"""The promises about elections, on whole clusters."""
+"""Election guarantees, on whole clusters."""
 
 from itertools import combinations, product
 from statistics import median
@@ -100,7 +100,7 @@ def test_a_vote_is_never_cleared_within_its_term():
 
 
 @pytest.mark.contract("E2")
-def test_votes_that_were_late_repeated_or_of_another_term_never_elect():
+def test_late_duplicate_or_wrong_term_votes_never_elect_a_leader():
     # A reply of a first campaign arrives, several times, after it and in the middle of a second one.
     def campaign():
         cluster.links.clear()
@@ -155,7 +155,7 @@ def test_a_candidate_whose_reply_was_lost_asks_the_same_voter_again_and_wins():
 
 @pytest.mark.contract("E3")
 @pytest.mark.parametrize("how", ["partitioned", "restarted", "partitioned and restarted"])
-def test_a_member_that_returns_raises_nobodys_term(how):
+def test_rejoining_member_does_not_raise_any_term(how):
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -177,7 +177,7 @@ def test_a_member_that_returns_raises_nobodys_term(how):
 
 
 @pytest.mark.contract("E3")
-def test_asking_for_pre_votes_for_ever_writes_nothing():
+def test_repeated_pre_votes_write_nothing():
     cluster = Cluster()
     cluster.elect("a")
     cluster.partition("ab", "c")
@@ -249,7 +249,7 @@ def stays_in_office(cluster, leader):
     ids=lambda value: "-".join(value),
 )
 @pytest.mark.long
-def test_a_leader_linked_both_ways_with_a_majority_stays_in_office(pairs, leader):
+def test_leader_connected_to_a_majority_keeps_leadership(pairs, leader):
     cluster = Cluster("abcde")
     cluster.elect(leader)
 
@@ -283,7 +283,7 @@ def test_a_leader_survives_links_that_work_one_way_only(deaf, direction):
 
 @pytest.mark.contract("E5")
 @pytest.mark.parametrize("kind", ["cut off", "hears nobody", "nobody hears it", "linked with too few"])
-def test_a_leader_without_the_echoes_of_a_majority_steps_down_within_two_election_timeouts(kind):
+def test_leader_without_a_responding_majority_steps_down_within_two_election_timeouts(kind):
     cluster = Cluster("abcde")
     cluster.elect("a")
     cluster.run(ELECTION_TIMEOUT_MS)
@@ -306,7 +306,7 @@ def test_a_leader_without_the_echoes_of_a_majority_steps_down_within_two_electio
 @pytest.mark.contract("E5")
 @pytest.mark.parametrize("pairs", [RING, BRIDGE, STAR, CHAIN], ids="-".join)
 @pytest.mark.long
-def test_a_leader_appears_where_some_voter_is_linked_with_a_majority_and_terms_stop_growing(pairs):
+def test_leader_is_elected_and_terms_stabilize_if_a_voter_reaches_a_majority(pairs):
     for seed in range(6):
         cluster = Cluster("abcde", seed=seed)
         cluster.link_only(*pairs)
@@ -321,7 +321,7 @@ def test_a_leader_appears_where_some_voter_is_linked_with_a_majority_and_terms_s
 
 
 @pytest.mark.contract("E5")
-def test_a_leader_that_loses_its_majority_gives_way_to_one_that_has_one():
+def test_leader_without_a_majority_is_replaced_by_one_that_has_it():
     cluster = Cluster("abcde")
     cluster.elect("a")
 
@@ -385,7 +385,7 @@ def test_a_returning_voter_without_a_higher_term_deposes_nobody(lag):
 
 
 @pytest.mark.contract("E7")
-def test_a_candidate_that_is_refused_over_and_over_does_not_keep_others_from_being_elected():
+def test_repeatedly_rejected_candidate_does_not_block_elections():
     # c has the shortest log and campaigns at once, again and again, with terms of its own making.
     cluster = Cluster(disks={"a": Disk(2, None, (1, 2)), "b": Disk(2, None, (1, 2)), "c": Disk(2, None, (1,))})
     cluster.partition("ab")
@@ -412,7 +412,7 @@ def test_a_node_that_starts_draws_a_fresh_timeout_each_time():
 
 
 @pytest.mark.contract("E7")
-def test_who_has_lost_many_leaders_waits_no_longer_for_the_next_one():
+def test_election_timeout_does_not_grow_after_many_lost_leaders():
     # Who draws least leads next. If the others kept what they drew, only long timeouts would be left.
     cluster = Cluster(checked=False)
     took = []
@@ -492,7 +492,7 @@ def test_a_suspended_leader_steps_down_as_soon_as_it_learns_the_time():
 
 
 @pytest.mark.contract("E11")
-def test_a_leader_stays_in_office_while_every_followers_disk_stalls():
+def test_leader_keeps_leadership_while_every_followers_disk_stalls():
     cluster = Cluster()
     cluster.elect("a")
     for id in "bc":

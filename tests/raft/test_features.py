@@ -1,4 +1,4 @@
-"""The feature level, raised when every member's program supports more, on one node and on whole clusters (M10)."""
+"""The feature level rises once every member's version supports it: on one node and on whole clusters (M10)."""
 
 import pytest
 
@@ -62,7 +62,7 @@ def test_a_level_out_of_bounds_is_refused():
     assert Configuration(("a",), feature_level=HIGHEST_LEVEL).feature_level == HIGHEST_LEVEL
 
 
-def test_nobody_can_claim_what_the_program_does_not_support():
+def test_config_cannot_claim_an_unsupported_level():
     with pytest.raises(InvalidConfig, match=f"an integer from 1 to {FEATURE_LEVEL}"):
         Config(feature_level=FEATURE_LEVEL + 1)
 
@@ -78,7 +78,7 @@ def upgraded_leader(voters="abc", **arguments):
 
 
 @pytest.mark.parametrize("told", [{"b": 3, "c": 3}, {"b": 2, "c": 3}, {"b": 9, "c": 2}, {"b": 9, "c": 9}])
-def test_the_level_rises_to_the_lowest_that_all_support(told):
+def test_level_rises_to_the_minimum_that_all_members_support(told):
     member = upgraded_leader()
 
     for follower, level in told.items():
@@ -91,7 +91,7 @@ def test_the_level_rises_to_the_lowest_that_all_support(told):
 
 
 @pytest.mark.parametrize("follower", "bc")
-def test_one_member_that_does_not_tell_holds_the_level_down(follower):
+def test_member_that_has_not_reported_its_level_blocks_a_raise(follower):
     member = upgraded_leader()
 
     for _ in range(5):
@@ -102,7 +102,7 @@ def test_one_member_that_does_not_tell_holds_the_level_down(follower):
     assert member.node.status().upgrade_waits_for == (follower,)
 
 
-def test_who_tells_no_level_supports_the_base_level():
+def test_member_that_reports_no_level_is_at_the_base_level():
     member = upgraded_leader()
     member.echo("b", level=3)
 
@@ -112,7 +112,7 @@ def test_who_tells_no_level_supports_the_base_level():
     assert [follower.feature_level for follower in member.node.status().followers] == [3, BASE_LEVEL]
 
 
-def test_learners_and_witnesses_count_too():
+def test_levels_of_learners_and_witnesses_count():
     for parts in ({"learners": "d"}, {"voters": "abcd", "parts": {"witnesses": ("d",)}}):
         member = upgraded_leader(**parts)
         member.echo("bc", level=2)
@@ -123,7 +123,7 @@ def test_learners_and_witnesses_count_too():
         assert list(levels_in_log(member.node).values()) == [2]
 
 
-def test_a_leader_of_an_older_program_raises_nothing():
+def test_leader_on_an_older_version_does_not_raise_the_level():
     member = leading("abc", program=1)
 
     member.echo("bc", level=3)
@@ -132,7 +132,7 @@ def test_a_leader_of_an_older_program_raises_nothing():
     assert member.node.status().upgrade_waits_for == ()
 
 
-def test_a_single_member_needs_nobody_else():
+def test_single_member_raises_the_level_by_itself():
     member = Member("a", "a", program=2)
 
     member.campaign()
@@ -140,7 +140,7 @@ def test_a_single_member_needs_nobody_else():
     assert (member.node.features.level, levels_in_log(member.node)) == (2, {2: 2})
 
 
-def test_the_level_is_in_force_once_it_is_committed_and_on_the_own_disk():
+def test_level_takes_effect_once_committed_and_locally_durable():
     member = upgraded_leader(stalled=False)
     member.stalled = True
     member.echo("bc", level=2)
@@ -157,7 +157,7 @@ def test_the_level_is_in_force_once_it_is_committed_and_on_the_own_disk():
     assert [repr(event) for event in raised] == ["FeatureLevelRaised('a', 2)"]
 
 
-def test_it_is_raised_once_and_again_when_all_support_still_more():
+def test_level_is_raised_once_per_upgrade_of_all_members():
     member = upgraded_leader()
     for level in (2, 2, 3, 3, 9):
         member.echo("bc", level=level)
@@ -167,7 +167,7 @@ def test_it_is_raised_once_and_again_when_all_support_still_more():
     assert levels_in_log(member.node) == {3: 2, 4: 3}
 
 
-def test_it_never_goes_down():
+def test_level_never_decreases():
     member = upgraded_leader()
     member.echo("bc", level=3)
     member.acknowledge("bc")
@@ -180,7 +180,7 @@ def test_it_never_goes_down():
     assert levels_in_log(member.node) == {3: 3}
 
 
-def test_what_is_told_last_counts():
+def test_latest_reported_level_counts():
     # b was started again with an older program, and an echo of its life before comes late.
     member = upgraded_leader()
     first_round = member.node.role.round
@@ -193,7 +193,7 @@ def test_what_is_told_last_counts():
     assert levels_in_log(member.node) == {}
 
 
-def test_a_member_that_goes_back_to_an_older_program_holds_the_level_down():
+def test_downgraded_member_blocks_a_raise():
     member = upgraded_leader()
     member.echo("b", level=3)
     member.wait(100)
@@ -204,7 +204,7 @@ def test_a_member_that_goes_back_to_an_older_program_holds_the_level_down():
     assert levels_in_log(member.node) == {}
 
 
-def test_who_is_silent_does_not_count():
+def test_level_reported_by_a_now_unresponsive_member_is_not_used():
     # It may be starting with an older program just now.
     member = upgraded_leader("abcde")
     member.echo("b", level=3)
@@ -222,7 +222,7 @@ def test_who_is_silent_does_not_count():
 
 
 @pytest.mark.contract("M6", "M10")
-def test_what_another_incarnation_told_does_not_count():
+def test_level_reported_by_another_incarnation_is_ignored():
     # b was replaced by a machine with an older program, and an echo of the old machine comes late.
     cluster = three(3, 1, 3, bound=True)
     cluster.cut_link("b", "a")
@@ -236,7 +236,7 @@ def test_what_another_incarnation_told_does_not_count():
     assert leader.dropped["wrong incarnation"] == 1
 
 
-def test_nothing_is_raised_before_the_leader_has_committed_in_its_term():
+def test_level_is_not_raised_before_the_leader_commits_in_its_term():
     member = Member("a", "abc", term=1, log=(1,), program=3)
     member.lead()
 
@@ -247,7 +247,7 @@ def test_nothing_is_raised_before_the_leader_has_committed_in_its_term():
     assert levels_in_log(member.node) == {3: 3}
 
 
-def test_nothing_is_raised_while_members_change_or_leadership_moves():
+def test_level_is_not_raised_during_a_membership_change_or_transfer():
     member = upgraded_leader()
     member.change(Change("d", VOTER))
     member.echo("bcd", level=3)
@@ -265,7 +265,7 @@ def test_nothing_is_raised_while_members_change_or_leadership_moves():
     assert levels_in_log(member.node) == {}
 
 
-def test_a_quiescent_leader_wakes_to_raise_it():
+def test_quiescent_leader_wakes_to_raise_the_level():
     member = upgraded_leader(quiescent_timeouts=2)
     for _ in range(5):
         member.wait(100)
@@ -279,7 +279,7 @@ def test_a_quiescent_leader_wakes_to_raise_it():
     assert not member.node.role._pause_ms
 
 
-def test_an_idle_cluster_of_one_level_sends_nothing_more_than_before():
+def test_idle_cluster_sends_only_heartbeats_after_a_raise():
     member = upgraded_leader()
     member.echo("bc", level=3)
     member.acknowledge("bc")
@@ -304,7 +304,7 @@ def old_follower(**arguments):
 
 
 @pytest.mark.parametrize("extra", [0, 1])
-def test_a_node_stops_before_it_stores_what_its_program_does_not_support(extra):
+def test_node_stops_before_storing_an_unsupported_level(extra):
     member = old_follower(stalled=True)
     sent = (*entries(2, first=3), brings(4, 2, at_level(3)), *entries(2, first=5)[:extra])
 
@@ -317,7 +317,7 @@ def test_a_node_stops_before_it_stores_what_its_program_does_not_support(extra):
     assert only(AppendAccepted, member.sent) == []
 
 
-def test_a_node_takes_what_its_program_supports():
+def test_node_accepts_a_supported_level():
     member = old_follower()
 
     sent = member.hear(Append("b", 2, 2, 1, 3, (brings(3, 2, at_level(2)),)))
@@ -326,7 +326,7 @@ def test_a_node_takes_what_its_program_supports():
     assert member.node.features.level == 2
 
 
-def test_a_node_stops_before_it_stores_a_snapshot_that_its_program_does_not_support():
+def test_node_stops_before_storing_a_snapshot_with_an_unsupported_level():
     member = old_follower(by_hand=True)
     snapshot = Snapshot(9, 2, 0, at_level(3))
 
@@ -337,7 +337,7 @@ def test_a_node_stops_before_it_stores_a_snapshot_that_its_program_does_not_supp
     assert member.node.snapshots.installing is None
 
 
-def test_a_node_starts_with_no_storage_that_its_program_does_not_support():
+def test_node_refuses_to_start_on_storage_with_an_unsupported_level():
     log = (Entry(1, 1, 1, b""), brings(2, 1, at_level(3)))
     snapshot = Snapshot(9, 2, 0, at_level(3))
     for restored in (Restored(1, None, log), Restored(2, None, (), (9, 2), snapshot)):
@@ -348,7 +348,7 @@ def test_a_node_starts_with_no_storage_that_its_program_does_not_support():
         Node("a", at_level(3), config_of(2))
 
 
-def test_a_node_starts_with_nothing_that_a_later_program_writes_in_another_way():
+def test_node_refuses_to_start_on_an_encoding_from_a_newer_version():
     log = (Entry(1, 1, CONFIGURATION, b"8:level 77" + b"whatever"),)
 
     with pytest.raises(ProgramTooOld, match="level 77"):
@@ -362,7 +362,7 @@ def test_a_snapshot_holds_the_level_as_of_its_last_entry():
     assert member.save().configuration == at_level(2)
 
 
-def test_a_snapshot_brings_the_level_with_it():
+def test_installing_a_snapshot_applies_its_level():
     member = old_follower()
     snapshot = Snapshot(9, 2, 0, at_level(2))
     member.stored[snapshot] = b"state"
@@ -375,7 +375,7 @@ def test_a_snapshot_brings_the_level_with_it():
     assert again.node.features.level == 2, "it is known to be committed"
 
 
-def test_a_truncated_level_was_never_in_force():
+def test_truncated_level_never_takes_effect():
     member = old_follower()
     member.hear(Append("b", 2, 2, 1, 2, (brings(3, 2, at_level(2)),)))
     assert (member.node.configuration.feature_level, member.node.features.level) == (2, 1)
@@ -386,7 +386,7 @@ def test_a_truncated_level_was_never_in_force():
 
 
 @pytest.mark.contract("M9")
-def test_a_survivor_keeps_the_level_and_is_not_founded_anew_by_an_older_program():
+def test_quorum_recovery_keeps_the_level_and_rejects_an_older_version():
     later = FEATURE_LEVEL + 1
     before = Restored(3, None, (brings(1, 3, at_level(later)),))
 
@@ -398,7 +398,7 @@ def test_a_survivor_keeps_the_level_and_is_not_founded_anew_by_an_older_program(
 
 
 @pytest.mark.contract("M9")
-def test_a_cluster_made_of_a_backup_keeps_the_level_and_is_not_founded_by_an_older_program():
+def test_restore_from_backup_keeps_the_level_and_rejects_an_older_version():
     later = FEATURE_LEVEL + 1
     backup = Snapshot(9, 2, 0, at_level(later))
 
@@ -410,7 +410,7 @@ def test_a_cluster_made_of_a_backup_keeps_the_level_and_is_not_founded_by_an_old
 # Whole clusters
 
 
-def test_the_members_are_upgraded_one_by_one_and_the_level_rises_at_the_end():
+def test_level_rises_at_the_end_of_a_rolling_upgrade():
     cluster = three(1, 1, 1)
     for id in "abc":
         assert levels(cluster) == dict.fromkeys("abc", 1)
@@ -426,7 +426,7 @@ def test_the_members_are_upgraded_one_by_one_and_the_level_rises_at_the_end():
     assert cluster.commands(cluster.leader)[-3:] == [b"a", b"b", b"c"]
 
 
-def test_a_member_that_is_down_holds_the_level_down_until_it_is_removed():
+def test_down_member_blocks_a_raise_until_it_is_removed():
     cluster = three(1, 1, 1)
     cluster.crash("c")
     for id in "ab":
@@ -467,7 +467,7 @@ def leader_crashes_after(steps):
 
 
 @pytest.mark.parametrize("steps", range(12))
-def test_whenever_the_leader_crashes_the_level_is_raised_by_a_successor_or_its_own(steps):
+def test_level_is_raised_despite_a_leader_crash_at_any_step(steps):
     cluster = leader_crashes_after(steps)
     cluster.run(2 * ELECTION_TIMEOUT_MS)
     in_force = set(levels(cluster).values())
@@ -479,7 +479,7 @@ def test_whenever_the_leader_crashes_the_level_is_raised_by_a_successor_or_its_o
     assert list(levels_in_log(cluster.nodes["b"]).values()) == [2]
 
 
-def test_those_crashes_meet_a_level_that_is_lost_and_one_that_is_kept():
+def test_leader_crashes_cover_both_a_lost_and_a_surviving_raise():
     found = set()
     for steps in range(12):
         cluster = leader_crashes_after(steps)
@@ -488,7 +488,7 @@ def test_those_crashes_meet_a_level_that_is_lost_and_one_that_is_kept():
     assert found == {1, 2}
 
 
-def test_an_older_program_that_comes_back_stops_and_the_others_go_on():
+def test_downgraded_member_stops_and_the_others_continue():
     cluster = three(2, 2, 2)
     assert levels(cluster) == dict.fromkeys("abc", 2)
 
@@ -499,7 +499,7 @@ def test_an_older_program_that_comes_back_stops_and_the_others_go_on():
     assert cluster.upgrade("c", 3).configuration.feature_level == 2
 
 
-def test_an_older_program_that_missed_the_level_stops_when_it_hears_of_it():
+def test_older_version_that_missed_the_raise_stops_on_learning_of_it():
     # c told that it supports level 2, and is replaced by an older program before it got the entry.
     cluster = about_to_rise()
     cluster.links.clear()
@@ -529,7 +529,7 @@ def joined_by(program, part=VOTER, **arguments):
 
 
 @pytest.mark.parametrize("bound", [False, True])
-def test_a_member_of_an_older_program_is_not_made_a_voter(bound):
+def test_member_on_an_older_version_is_not_promoted(bound):
     cluster, ticket = joined_by(1, bound=bound)
 
     cluster.run(ELECTION_TIMEOUT_MS)
@@ -542,7 +542,7 @@ def test_a_member_of_an_older_program_is_not_made_a_voter(bound):
     assert (error.member, error.level, error.supported) == ("d", 2, 1)
 
 
-def test_it_is_made_one_after_its_program_was_upgraded():
+def test_member_is_promoted_after_its_upgrade():
     cluster, _ = joined_by(1)
     cluster.run(ELECTION_TIMEOUT_MS)
     cluster.upgrade("d", 2)
@@ -555,7 +555,7 @@ def test_it_is_made_one_after_its_program_was_upgraded():
     assert cluster.nodes["d"].features.level == 2
 
 
-def test_who_stops_without_having_told_its_level_does_not_catch_up():
+def test_member_that_stops_before_reporting_its_level_never_counts_as_caught_up():
     cluster, ticket = joined_by(1)
     cluster.links = {
         link: [message for message in messages if not isinstance(message, Heartbeat)]
@@ -569,7 +569,7 @@ def test_who_stops_without_having_told_its_level_does_not_catch_up():
     assert cluster.answered("a", ticket) == [NotCaughtUp]
 
 
-def test_nobody_is_made_a_voter_before_it_has_told_its_level():
+def test_member_is_not_promoted_before_it_reports_its_level():
     member = upgraded_leader()
     member.echo("bc", level=2)
     member.acknowledge("bc")
@@ -585,7 +585,7 @@ def test_nobody_is_made_a_voter_before_it_has_told_its_level():
     assert member.node.configuration == at_level(2, "abcd")
 
 
-def test_a_joining_member_of_a_newer_program_takes_part():
+def test_member_on_a_newer_version_can_join():
     cluster, ticket = joined_by(5)
 
     cluster.run(2 * ELECTION_TIMEOUT_MS)
@@ -594,7 +594,7 @@ def test_a_joining_member_of_a_newer_program_takes_part():
     assert levels(cluster) == dict.fromkeys("abcd", 2)
 
 
-def test_a_learner_holds_the_level_down():
+def test_learner_on_an_older_version_blocks_a_raise():
     cluster, _ = joined_by(2, LEARNER)
     for id in "abc":
         cluster.upgrade(id, 3)
@@ -610,7 +610,7 @@ def test_a_learner_holds_the_level_down():
 
 
 @pytest.mark.contract("M1", "M10")
-def test_a_joint_configuration_carries_the_level_through():
+def test_joint_configuration_preserves_the_level():
     cluster = three(2, 2, 2)
     for id in "de":
         cluster.programs[id] = 2

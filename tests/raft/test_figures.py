@@ -123,7 +123,7 @@ def test_figure_8_d_an_entry_of_an_earlier_term_on_a_majority_can_be_overwritten
 
 
 @pytest.mark.contract("R3", "S4")
-def test_figure_8_e_with_an_entry_of_the_leaders_own_term_on_a_majority_the_old_one_is_committed_for_good():
+def test_figure_8_e_old_entry_commits_once_a_current_term_entry_reaches_a_majority():
     cluster = figure_8()
 
     for _ in range(3):

@@ -25,7 +25,7 @@ def follower(term=2, log=(1, 1, 2), **settings):
     return member
 
 
-def test_a_new_node_is_a_follower_that_knows_nothing():
+def test_new_node_starts_as_a_follower_with_empty_state():
     status = Member("a").node.status()
 
     assert (status.role, status.term, status.leader, status.last_index, status.commit_index) == (
@@ -41,7 +41,7 @@ def test_a_new_node_is_a_follower_that_knows_nothing():
 # Appends
 
 
-def test_entries_that_fit_are_taken_over_and_acknowledged():
+def test_matching_entries_are_appended_and_acknowledged():
     member = follower()
 
     sent = member.hear(Append("b", 2, 3, 2, 0, entries(2, 2, first=4)))
@@ -50,7 +50,7 @@ def test_entries_that_fit_are_taken_over_and_acknowledged():
     assert terms(member.node.log) == [1, 1, 2, 2, 2]
 
 
-def test_the_first_entries_of_all_are_taken_over():
+def test_empty_log_accepts_the_first_entries():
     member = Member("a")
 
     sent = member.hear(Append("b", 1, 0, 0, 0, entries(1, 1)))
@@ -69,7 +69,7 @@ def test_the_first_entries_of_all_are_taken_over():
     ],
 )
 @pytest.mark.contract("R4")
-def test_entries_that_do_not_fit_are_rejected_with_a_hint(prev_index, prev_term, hint):
+def test_mismatching_entries_are_rejected_with_a_hint(prev_index, prev_term, hint):
     member = follower(term=7, log=(1, 1, 1, 4, 4, 4, 6, 6))
 
     sent = member.hear(Append("b", 7, prev_index, prev_term, 0, entries(7, first=prev_index + 1)))
@@ -78,7 +78,7 @@ def test_entries_that_do_not_fit_are_rejected_with_a_hint(prev_index, prev_term,
     assert terms(member.node.log) == [1, 1, 1, 4, 4, 4, 6, 6]
 
 
-def test_the_hint_is_zero_when_nothing_here_can_match():
+def test_hint_is_zero_when_no_entry_can_match():
     member = follower(term=7, log=(4, 4))
 
     sent = member.hear(Append("b", 7, 2, 3, 0, ()))
@@ -119,7 +119,7 @@ def test_the_commit_index_never_goes_back():
 
 
 @pytest.mark.contract("E11")
-def test_an_acknowledgement_waits_for_the_disk_and_an_echo_does_not():
+def test_acknowledgement_waits_for_the_disk_but_heartbeat_response_does_not():
     # Arrange
     member = follower()
     member.stalled = True
@@ -145,14 +145,14 @@ def test_an_acknowledgement_of_entries_that_are_still_being_written_waits_for_th
     assert only(AppendAccepted, member.complete()) != []
 
 
-def test_an_acknowledgement_of_entries_that_are_durable_already_goes_at_once():
+def test_already_durable_entries_are_acknowledged_immediately():
     member = follower()
 
     assert member.hear(Append("b", 2, 1, 1, 0, entries(1, first=2))) == [("b", AppendAccepted("a", 2, 2, 1))]
 
 
 @pytest.mark.contract("E11")
-def test_an_echo_in_a_durable_term_does_not_wait_for_a_vote_in_that_term():
+def test_heartbeat_response_in_a_durable_term_does_not_wait_for_a_vote_write():
     # Arrange: the term is durable, the vote in it is still being written, and the candidate has won without it.
     member = Member("a", term=2, log=(1,))
     member.stalled = True
@@ -166,7 +166,7 @@ def test_an_echo_in_a_durable_term_does_not_wait_for_a_vote_in_that_term():
     assert sent == [("b", HeartbeatEcho("a", 2, 1, 0))]
 
 
-def test_an_echo_in_a_new_term_waits_until_the_term_is_durable():
+def test_heartbeat_response_in_a_new_term_waits_until_the_term_is_durable():
     member = follower()
     member.stalled = True
 
@@ -174,7 +174,7 @@ def test_an_echo_in_a_new_term_waits_until_the_term_is_durable():
     assert member.complete() == [("c", HeartbeatEcho("a", 3, 1, 0))]
 
 
-def test_held_answers_die_with_their_term():
+def test_held_replies_are_dropped_when_the_term_changes():
     member = follower()
     member.stalled = True
     member.hear(Append("b", 2, 3, 2, 0, entries(2, first=4)))
@@ -199,7 +199,7 @@ def test_a_stalled_disk_does_not_pile_up_answers():
 
 
 @pytest.mark.contract("S7")
-def test_an_echo_reports_as_committed_only_what_is_on_the_own_disk():
+def test_heartbeat_response_caps_the_commit_index_at_the_durable_index():
     member = follower()
     member.stalled = True
     member.hear(Append("b", 2, 3, 2, 4, entries(2, first=4)))
@@ -239,7 +239,7 @@ def test_an_entry_that_contradicts_a_committed_one_stops_the_node():
 # Terms
 
 
-def test_a_leader_of_an_older_term_is_told_of_the_newer_one():
+def test_stale_leader_is_sent_the_current_term():
     member = follower(term=4)
 
     assert member.hear(Append("c", 3, 3, 2, 0, ())) == [("c", HigherTerm("a", 4))]
@@ -252,7 +252,7 @@ def test_a_leader_of_an_older_term_is_told_of_the_newer_one():
     [AppendAccepted("c", 1, 3), AppendRejected("c", 1, 3, 0, 0), HeartbeatEcho("c", 1, 1, 0), VoteReply("c", 1, True)],
     ids=repr,
 )
-def test_a_late_answer_of_an_older_term_is_not_answered(late):
+def test_reply_from_an_older_term_gets_no_response(late):
     assert follower().hear(late) == []
 
 
@@ -274,7 +274,7 @@ def test_a_leader_of_a_higher_term_is_followed_at_once(message):
     [AppendAccepted("c", 5, 3), HeartbeatEcho("c", 5, 1, 0), VoteReply("c", 5, False), HigherTerm("c", 5)],
     ids=lambda message: type(message).__name__,
 )
-def test_a_higher_term_is_adopted_whoever_tells_of_it(message):
+def test_higher_term_is_adopted_from_any_sender(message):
     member = follower()
 
     member.hear(message)
@@ -287,7 +287,7 @@ def test_a_higher_term_is_adopted_whoever_tells_of_it(message):
 @pytest.mark.parametrize(
     "message", [Append("c", 2, 3, 2, 3, entries(2, first=4)), Heartbeat("c", 2, 9)], ids=lambda m: type(m).__name__
 )
-def test_a_second_leader_of_the_term_is_not_believed(message):
+def test_second_leader_in_the_same_term_is_ignored(message):
     member = follower()
 
     assert member.hear(message) == []
@@ -309,7 +309,7 @@ def test_a_second_leader_of_the_term_is_not_believed(message):
         pytest.param(Heartbeat("b", 2, 2), id="a heartbeat of the leader"),
     ],
 )
-def test_a_sign_of_life_from_the_leader_restarts_the_timer(message):
+def test_message_from_the_leader_resets_the_election_timer(message):
     member = follower()
     deadline = member.node.deadline
     member.now += 500
@@ -320,7 +320,7 @@ def test_a_sign_of_life_from_the_leader_restarts_the_timer(message):
 
 
 @pytest.mark.contract("E7")
-def test_a_vote_that_is_granted_restarts_the_timer():
+def test_granting_a_vote_resets_the_election_timer():
     member = Member("a", term=2, log=(1, 1, 2))
     deadline = member.node.deadline
     member.now += 500
@@ -350,7 +350,7 @@ def test_a_vote_that_is_granted_restarts_the_timer():
         pytest.param(WrongIncarnation("z", 2, 7), id="a refusal of its incarnation"),
     ],
 )
-def test_nothing_else_restarts_the_timer(message):
+def test_other_messages_do_not_reset_the_election_timer(message):
     member = Member("a", term=2, vote="c", log=(1, 1, 2))
     deadline = member.node.deadline
     member.now += 500
@@ -361,7 +361,7 @@ def test_nothing_else_restarts_the_timer(message):
 
 
 @pytest.mark.contract("E7")
-def test_a_second_leader_of_the_term_does_not_restart_the_timer():
+def test_second_leader_in_the_same_term_does_not_reset_the_election_timer():
     member = follower()
     deadline = member.node.deadline
     member.now += 500
@@ -371,7 +371,7 @@ def test_a_second_leader_of_the_term_does_not_restart_the_timer():
     assert member.node.deadline == deadline
 
 
-def test_the_timer_runs_out_after_one_to_two_election_timeouts():
+def test_election_timer_fires_after_one_to_two_election_timeouts():
     deadlines = [Member("a", seed=seed).node.deadline for seed in range(300)]
 
     assert all(ELECTION_TIMEOUT_MS <= deadline < 2 * ELECTION_TIMEOUT_MS for deadline in deadlines)
@@ -379,7 +379,7 @@ def test_the_timer_runs_out_after_one_to_two_election_timeouts():
     assert max(deadlines) > 1950
 
 
-def test_a_follower_that_hears_nobody_asks_for_pre_votes():
+def test_follower_without_a_leader_requests_pre_votes():
     member = follower()
 
     before = member.wait(member.node.deadline - member.now - 1)
@@ -415,7 +415,7 @@ def test_a_follower_refuses_proposals_and_names_its_leader():
     assert "propose to b" in str(refusal.value)
 
 
-def test_of_held_echoes_the_newest_round_is_kept():
+def test_only_the_newest_held_heartbeat_response_is_kept():
     member = follower()
     member.stalled = True
     member.hear(Heartbeat("c", 3, 5), Heartbeat("c", 3, 4))
@@ -424,7 +424,7 @@ def test_of_held_echoes_the_newest_round_is_kept():
 
 
 @pytest.mark.contract("E6")
-def test_a_pre_vote_granted_but_still_held_is_taken_back_when_a_leader_is_heard():
+def test_held_pre_vote_grant_is_dropped_on_hearing_from_a_leader():
     # Arrange: a adopts term 3 while its disk stalls, and would help b; the answer waits for the disk.
     member = Member("a", term=2)
     member.stalled = True

@@ -1,4 +1,4 @@
-"""Members without a cluster ask before they vote, so lost disks do not found a second cluster (contract M12)."""
+"""Empty members probe their peers before voting, so lost disks do not bootstrap a second cluster (contract M12)."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def answer(sender, asked, **fields):
 
 
 @pytest.mark.contract("M12")
-def test_a_member_that_knows_of_no_cluster_asks_all_others_at_once_and_then_whoever_is_silent():
+def test_empty_member_probes_all_peers_and_retries_the_unresponsive_ones():
     member, asked = bootstrapper()
     assert [(to, type(question)) for to, question in asked] == [("b", PreVoteRequest), ("c", PreVoteRequest)]
 
@@ -39,7 +39,7 @@ def test_a_member_that_knows_of_no_cluster_asks_all_others_at_once_and_then_whoe
 
 
 @pytest.mark.contract("M12")
-def test_it_elects_nobody_before_all_have_answered():
+def test_empty_member_elects_no_leader_before_all_peers_reply():
     member, asked = bootstrapper()
     member.hear(answer("b", asked))
 
@@ -56,7 +56,7 @@ def test_it_elects_nobody_before_all_have_answered():
 
 
 @pytest.mark.contract("M12")
-def test_who_is_silent_is_waited_for_three_election_timeouts_and_no_more():
+def test_bootstrap_waits_three_election_timeouts_for_an_unresponsive_peer():
     member, asked = bootstrapper()
     member.hear(answer("b", asked))
 
@@ -67,7 +67,7 @@ def test_who_is_silent_is_waited_for_three_election_timeouts_and_no_more():
 
 
 @pytest.mark.contract("M12")
-def test_refused_by_a_committed_cluster_it_waits_however_long_and_asks_on():
+def test_member_rejected_by_a_committed_cluster_keeps_probing_indefinitely():
     member, asked = bootstrapper()
     member.hear(answer("c", asked), refusal())
 
@@ -83,7 +83,7 @@ def test_refused_by_a_committed_cluster_it_waits_however_long_and_asks_on():
 
 
 @pytest.mark.contract("M12")
-def test_it_is_free_when_nobody_refuses_it_any_more():
+def test_bootstrap_proceeds_once_no_peer_rejects_the_member():
     member, asked = bootstrapper()
     member.hear(answer("c", asked), refusal())
     member.wait(10 * ELECTION_TIMEOUT_MS)
@@ -96,7 +96,7 @@ def test_it_is_free_when_nobody_refuses_it_any_more():
 
 
 @pytest.mark.contract("M12")
-def test_refusal_counts_although_the_refusing_member_knows_of_no_commit():
+def test_rejection_without_a_committed_cluster_id_still_blocks_bootstrap():
     # The lost disk may have been the leader's, which committed and answered a write just before.
     member, asked = bootstrapper()
 
@@ -109,7 +109,7 @@ def test_refusal_counts_although_the_refusing_member_knows_of_no_commit():
 
 
 @pytest.mark.contract("M12")
-def test_whoever_turns_up_during_the_first_campaign_may_still_refuse():
+def test_peer_that_appears_during_the_first_campaign_can_still_reject_it():
     """The survivor was silent for too long, and hears the very question of the campaign."""
     member = Member("a", incarnation=OWN)
     member.time_out()
@@ -123,7 +123,7 @@ def test_whoever_turns_up_during_the_first_campaign_may_still_refuse():
 
 
 @pytest.mark.contract("M12")
-def test_who_has_heard_of_a_term_and_has_no_log_still_asks_after_a_restart():
+def test_member_with_a_term_but_no_log_probes_again_after_a_restart():
     """A leader that does not believe it may have told it the term: that says nothing of its disk."""
     asked = Member("a", term=5, incarnation=OWN, greeted=False).wait(0)
 
@@ -131,7 +131,7 @@ def test_who_has_heard_of_a_term_and_has_no_log_still_asks_after_a_restart():
 
 
 @pytest.mark.contract("M12")
-def test_who_has_founded_the_cluster_alone_founds_no_other_if_a_leader_speaks_to_it():
+def test_sole_initial_member_does_not_bootstrap_after_hearing_from_a_leader():
     """It knows nobody to ask."""
     member = Member("a", configuration=Configuration(("a",)), incarnation=OWN)
     member.wait(ELECTION_TIMEOUT_MS - 1)
@@ -143,14 +143,14 @@ def test_who_has_founded_the_cluster_alone_founds_no_other_if_a_leader_speaks_to
     assert (member.role, member.node.log.last_index) == ("follower", 0)
 
 
-def test_without_incarnations_nobody_is_asked():
+def test_bootstrap_sends_no_probes_without_incarnations():
     assert Member("a", greeted=False).wait(0) == []
     assert Member("a", configuration=None, incarnation=OWN, greeted=False).wait(0) == []
 
 
 @pytest.mark.contract("M12", "S4")
 @pytest.mark.parametrize("lost", ["b", "bc"])
-def test_disks_that_are_lost_found_no_second_cluster(lost):
+def test_members_with_lost_disks_do_not_bootstrap_a_second_cluster(lost):
     cluster = Cluster(bound=True, checked=False)
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -166,7 +166,7 @@ def test_disks_that_are_lost_found_no_second_cluster(lost):
 
 
 @pytest.mark.contract("M12")
-def test_a_first_member_that_is_merely_late_takes_part():
+def test_late_initial_member_still_joins():
     cluster = Cluster(bound=True)
     cluster.crash("c")
     cluster.elect("a")
@@ -181,7 +181,7 @@ def test_a_first_member_that_is_merely_late_takes_part():
 
 
 @pytest.mark.contract("M12")
-def test_a_first_start_is_not_delayed():
+def test_first_bootstrap_is_not_delayed():
     """All answer within a round trip, so who times out first campaigns."""
     cluster = Cluster(bound=True, seed=5)
     took_ms = cluster.run_until_leader()
@@ -189,7 +189,7 @@ def test_a_first_start_is_not_delayed():
     assert took_ms < 2 * ELECTION_TIMEOUT_MS
 
 
-def test_entries_without_the_id_of_a_cluster_leave_it_a_founder():
+def test_entries_without_a_cluster_id_do_not_rule_out_a_lost_disk():
     """What is late from the first moments of the old cluster says nothing yet of who is bound."""
     member, _ = bootstrapper()
 

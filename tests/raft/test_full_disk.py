@@ -24,7 +24,7 @@ def leave_room(member, size_bytes, is_full=True):
 # Who proposes
 
 
-def test_a_command_without_room_is_refused_before_it_enters_the_log():
+def test_command_is_rejected_before_append_when_the_disk_is_full():
     member = leading()
     leave_room(member, 2 * SIZE_BYTES)
     member.propose(TEN, TEN)
@@ -38,7 +38,7 @@ def test_a_command_without_room_is_refused_before_it_enters_the_log():
     assert member.node.log.last_index == last_index
 
 
-def test_a_disk_that_is_not_full_only_needs_time():
+def test_lack_of_space_on_a_disk_that_is_not_full_raises_overloaded():
     member = leading()
     leave_room(member, SIZE_BYTES - 1, is_full=False)
 
@@ -48,7 +48,7 @@ def test_a_disk_that_is_not_full_only_needs_time():
     member.propose(TEN)
 
 
-def test_room_is_counted_when_it_is_taken_and_not_when_it_is_written():
+def test_space_is_charged_at_append_not_at_write():
     member = leading()
     member.stalled = True
     leave_room(member, 3 * SIZE_BYTES)
@@ -59,26 +59,26 @@ def test_room_is_counted_when_it_is_taken_and_not_when_it_is_written():
         member.node.propose(TEN, member.now)
 
 
-def test_a_storage_that_says_nothing_has_no_bounds():
+def test_storage_that_reports_no_limit_is_unbounded():
     member = leading()
     member.propose(*[TEN] * 1000)
 
 
-def test_what_was_promised_is_not_taken_back():
+def test_granted_space_is_never_revoked():
     member = leading()
     leave_room(member, 2 * SIZE_BYTES, is_full=False)
     leave_room(member, 0)
     member.propose(TEN, TEN)
 
 
-def test_the_no_op_of_a_term_needs_no_room():
+def test_leader_no_op_needs_no_free_space():
     member = Member("a", log=(1,), term=1)
     leave_room(member, 0)
     member.lead()
     assert member.node.log.entry(2).kind == NOOP
 
 
-def test_observers_and_the_status_tell():
+def test_full_disk_is_reported_in_events_and_status():
     member = leading()
     leave_room(member, 0)
     leave_room(member, 0)
@@ -92,7 +92,7 @@ def test_observers_and_the_status_tell():
 # Who follows
 
 
-def test_a_follower_refuses_what_it_has_no_room_for_and_says_why():
+def test_full_follower_rejects_entries_and_gives_the_reason():
     member = Member("a", log=(1,), term=1)
     leave_room(member, SIZE_BYTES)
 
@@ -106,14 +106,14 @@ def test_a_follower_refuses_what_it_has_no_room_for_and_says_why():
     assert member.node.log.commit_index == 2, "what it holds may be committed all the same"
 
 
-def test_what_it_holds_already_needs_no_room():
+def test_already_stored_entries_need_no_free_space():
     member = Member("a", log=(1, 1, 1), term=1)
     leave_room(member, 0)
 
     assert member.hear(Append("b", 1, 1, 1, 1, tuple(entries(1, 1, first=2)))) == [("b", AppendAccepted("a", 1, 3))]
 
 
-def test_it_takes_what_is_no_command_and_echoes_heartbeats_and_votes():
+def test_full_follower_still_handles_no_ops_heartbeats_and_votes():
     member = Member("a", log=(1,), term=1)
     leave_room(member, 0)
 
@@ -122,7 +122,7 @@ def test_it_takes_what_is_no_command_and_echoes_heartbeats_and_votes():
     assert accepted == ("b", AppendAccepted("a", 2, 2, round=1))
 
 
-def test_a_conflict_truncates_only_if_there_is_room_for_what_follows():
+def test_conflict_truncates_only_if_the_new_entries_fit():
     member = Member("a", log=(1, 1, 1), term=1)
     leave_room(member, SIZE_BYTES)
     member.hear(Append("b", 2, 1, 1, 1, (Entry(2, 2, COMMAND, TEN),)))
@@ -132,7 +132,7 @@ def test_a_conflict_truncates_only_if_there_is_room_for_what_follows():
     assert member.node.log.last_term == 2
 
 
-def test_entries_that_never_reached_a_write_give_their_room_back():
+def test_entries_dropped_before_a_write_release_their_space():
     member = Member("a", log=(1,), term=1)
     leave_room(member, SIZE_BYTES)
     node = member.node
@@ -144,7 +144,7 @@ def test_entries_that_never_reached_a_write_give_their_room_back():
     assert node.log.taken_bytes == 2 * OVERHEAD_BYTES, "what was handed to the disk counts for ever"
 
 
-def test_it_obeys_no_order_to_lead_and_says_why():
+def test_full_follower_declines_a_transfer_and_gives_the_reason():
     member = Member("a", log=(1,), term=1)
     member.hear(Heartbeat("b", 1, 1))
     leave_room(member, 0)
@@ -155,7 +155,7 @@ def test_it_obeys_no_order_to_lead_and_says_why():
     assert member.role == "candidate"
 
 
-def test_it_waits_longer_before_it_campaigns():
+def test_full_follower_delays_its_campaign():
     node = Node("a", Configuration(("a", "b", "c")), Config(election_timeout_ms=ELECTION_TIMEOUT_MS))
     node.disk_space.note(0, True)
     drawn = [node.eligibility.draw_timeout() for _ in range(200)]
@@ -165,7 +165,7 @@ def test_it_waits_longer_before_it_campaigns():
 # Who leads
 
 
-def test_a_follower_without_room_is_left_alone_for_a_while_and_shown():
+def test_leader_backs_off_from_a_full_follower_and_reports_it():
     member = leading()
     last_index = member.node.log.last_index
     member.hear(AppendAccepted("b", member.node.term, last_index), AppendAccepted("c", member.node.term, last_index))
@@ -185,7 +185,7 @@ def test_a_follower_without_room_is_left_alone_for_a_while_and_shown():
     assert not member.node.status().followers[0].no_room
 
 
-def test_a_late_refusal_of_what_was_taken_since_changes_nothing():
+def test_stale_disk_full_rejection_is_ignored():
     member = leading()
     last_index = member.node.log.last_index
     member.hear(AppendAccepted("b", member.node.term, last_index))
@@ -193,7 +193,7 @@ def test_a_late_refusal_of_what_was_taken_since_changes_nothing():
     assert not member.node.status().followers[0].no_room
 
 
-def test_a_leader_with_a_full_disk_hands_over_to_one_with_room():
+def test_full_leader_transfers_to_a_member_with_free_space():
     member = leading("abc")
     last_index = member.node.log.last_index
     member.hear(*[AppendAccepted(follower, member.node.term, last_index) for follower in "bc"])
@@ -210,7 +210,7 @@ def test_a_leader_with_a_full_disk_hands_over_to_one_with_room():
     assert set(told) == {"c"}
 
 
-def test_a_leader_goes_on_at_once_when_its_successor_has_no_room():
+def test_leader_resumes_immediately_if_the_transfer_target_is_full():
     """It is asked again and again where it has a higher priority, and no command is taken meanwhile."""
     member = leading("abc")
     last_index = member.node.log.last_index

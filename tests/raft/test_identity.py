@@ -55,7 +55,7 @@ def bound(**incarnations):
 
 
 @pytest.mark.contract("M6")
-def test_the_first_leader_binds_those_that_it_was_elected_by():
+def test_first_leader_binds_the_members_that_voted_for_it():
     member = leader()
 
     assert member.node.configuration.incarnations == {"a": OWN, "b": OF_B}
@@ -74,7 +74,7 @@ def test_first_leader_binds_a_member_that_answered_without_voting():
 
 
 @pytest.mark.contract("M2", "M6")
-def test_late_member_counts_for_nothing_until_it_is_bound_after_the_first_commit():
+def test_late_member_does_not_count_until_it_is_bound_after_the_first_commit():
     member = leader()
 
     member.hear(signed(AppendAccepted("c", 1, 2), incarnation=OF_C))
@@ -121,7 +121,7 @@ def test_only_the_last_disk_of_a_removed_id_may_finish_its_removal(incarnation, 
 
 
 @pytest.mark.contract("S1", "M6")
-def test_vote_names_the_disk_that_asked_for_the_transport():
+def test_vote_reply_is_addressed_to_the_requesting_incarnation():
     [(_, reply)] = bound_follower().hear(signed(VoteRequest("b", 9, 9, 8), incarnation=OTHER, cluster=77))
 
     assert reply.candidate == OTHER
@@ -152,7 +152,7 @@ def test_joining_member_votes_only_for_a_candidate_that_names_its_cluster(cluste
 
 
 @pytest.mark.contract("M6", "M9")
-def test_nobody_of_another_cluster_is_bound_while_the_own_one_is_founded():
+def test_bootstrap_binds_no_member_of_another_cluster():
     """A member of that name still runs in an old cluster, and has the addresses of the new one."""
     member = leader()
 
@@ -163,7 +163,7 @@ def test_nobody_of_another_cluster_is_bound_while_the_own_one_is_founded():
 
 
 @pytest.mark.contract("M6")
-def test_who_is_bound_is_not_bound_again():
+def test_bound_member_is_not_bound_again():
     member = leader()
     last_index = member.node.log.last_index
 
@@ -174,7 +174,7 @@ def test_who_is_bound_is_not_bound_again():
 
 
 @pytest.mark.contract("M6")
-def test_a_later_leader_of_a_bound_cluster_binds_nobody_anew():
+def test_later_leader_does_not_rebind_members():
     member = candidate(configuration=bound(a=OWN, b=OF_B, c=OF_C))
 
     member.hear(signed(VoteReply("b", 1, True), incarnation=OF_B))
@@ -191,7 +191,7 @@ def test_storages_without_an_incarnation_make_a_cluster_without_bindings():
 
 
 @pytest.mark.contract("M6")
-def test_every_message_says_who_speaks():
+def test_every_message_identifies_its_sender():
     member = leader()
     member.hear(signed(AppendAccepted("b", 1, 2), incarnation=OF_B))
     member.sent.clear()
@@ -235,7 +235,7 @@ def bound_candidate():
 @pytest.mark.parametrize("begin", [bound_follower, bound_candidate, leader], ids=lambda begin: begin.__name__)
 @pytest.mark.parametrize("incarnation", [OTHER, 0])
 @pytest.mark.parametrize("message", SAID_BY_B, ids=lambda message: type(message).__name__)
-def test_what_another_incarnation_says_changes_nothing_and_is_answered_so(begin, incarnation, message):
+def test_message_from_another_incarnation_is_rejected_and_changes_nothing(begin, incarnation, message):
     member = begin()
     said = signed(type(message)(*[getattr(message, field) for field in message.FIELDS]), incarnation=incarnation)
     before = picture(member.node)
@@ -249,7 +249,7 @@ def test_what_another_incarnation_says_changes_nothing_and_is_answered_so(begin,
 
 @pytest.mark.contract("M6", "R5")
 @pytest.mark.parametrize("begin", [bound_follower, bound_candidate, leader], ids=lambda begin: begin.__name__)
-def test_a_leader_of_a_later_term_than_all_of_the_log_may_be_bound_by_what_is_still_missing(begin):
+def test_later_term_leader_of_the_same_cluster_is_followed_despite_an_outdated_binding(begin):
     for message in (Heartbeat("b", 9, 1), Append("b", 9, 1, 1, 1, ())):
         member = begin()
 
@@ -271,7 +271,7 @@ def test_candidate_of_the_same_cluster_gets_a_vote_despite_an_outdated_binding()
 @pytest.mark.contract("M6")
 @pytest.mark.parametrize("begin", [bound_follower, bound_candidate, leader], ids=lambda begin: begin.__name__)
 @pytest.mark.parametrize("cluster", [0, 123])
-def test_whom_empty_disks_have_elected_is_not_believed_in_a_later_term_either(begin, cluster):
+def test_leader_elected_by_empty_disks_is_ignored_even_in_a_later_term(begin, cluster):
     for message in (Heartbeat("b", 9, 1), Append("b", 9, 0, 0, 1, entries(9))):
         member = begin()
         before = picture(member.node)
@@ -282,7 +282,7 @@ def test_whom_empty_disks_have_elected_is_not_believed_in_a_later_term_either(be
 
 
 @pytest.mark.contract("M6")
-def test_refusals_are_not_refused_in_turn():
+def test_wrong_incarnation_message_gets_no_rejection_in_reply():
     member = bound_follower()
 
     assert member.hear(signed(WrongIncarnation("b", 1, OWN + 5), incarnation=OTHER)) == []
@@ -312,7 +312,7 @@ def test_an_acknowledgement_of_another_incarnation_never_commits():
 
 
 @pytest.mark.contract("M6")
-def test_who_is_refused_tells_its_observers():
+def test_rejected_member_notifies_its_observers():
     member = Member("a", incarnation=OTHER)
 
     member.hear(WrongIncarnation("b", 1, OWN))
@@ -322,7 +322,7 @@ def test_who_is_refused_tells_its_observers():
     assert repr(Refused("a", "b", 255)) == "Refused('a', 'b', ff)"
 
 
-def test_who_is_refused_by_mistake_tells_nobody():
+def test_rejection_that_names_the_members_own_incarnation_is_not_reported():
     member = Member("a", incarnation=OWN)
 
     member.hear(WrongIncarnation("b", 1, OWN))
@@ -331,7 +331,7 @@ def test_who_is_refused_by_mistake_tells_nobody():
 
 
 @pytest.mark.contract("M6")
-def test_who_is_not_the_incarnation_that_its_own_log_speaks_of_never_campaigns():
+def test_member_whose_log_binds_another_incarnation_never_campaigns():
     for incarnation, role in ((OWN, "pre-candidate"), (OTHER, "follower"), (0, "follower")):
         member = Member("a", configuration=bound(a=OWN), incarnation=incarnation)
         member.wait(10 * ELECTION_TIMEOUT_MS)
@@ -342,14 +342,14 @@ def test_who_is_not_the_incarnation_that_its_own_log_speaks_of_never_campaigns()
 
 
 @pytest.mark.contract("M6")
-def test_the_first_leader_gives_the_cluster_an_id_and_each_cluster_another():
+def test_first_leader_assigns_a_unique_cluster_id():
     ids = {leader(seed=seed).node.configuration.cluster for seed in range(1, 50)}
 
     assert len(ids) == 49
     assert all(0 < id < 1 << 64 for id in ids)
 
 
-def test_the_id_of_a_cluster_counts_once_it_is_committed():
+def test_cluster_id_takes_effect_once_committed():
     member = leader()
     cluster = member.node.configuration.cluster
     assert member.node.identity.cluster == 0
@@ -363,7 +363,7 @@ def test_the_id_of_a_cluster_counts_once_it_is_committed():
     assert member.node.dropped == {"another cluster": 1}
 
 
-def test_an_id_that_is_taken_back_was_never_the_clusters():
+def test_truncated_cluster_id_is_never_adopted():
     member = Member("a", incarnation=OWN)
     ours = Configuration(("a", "b", "c"), incarnations={"a": OWN}, cluster=55)
     member.hear(Append("b", 1, 0, 0, 1, (*entries(1), Entry(2, 1, CONFIGURATION, ours.encode()))))
@@ -403,7 +403,7 @@ def test_every_member_of_a_static_bootstrap_is_bound_and_restarts_change_nothing
 
 
 @pytest.mark.contract("M6")
-def test_who_returns_with_an_empty_disk_counts_for_nothing():
+def test_wiped_member_does_not_count_toward_a_quorum():
     cluster = bound_cluster()
     cluster.wipe("b")
     cluster.crash("c")
@@ -421,7 +421,7 @@ def test_who_returns_with_an_empty_disk_counts_for_nothing():
 
 
 @pytest.mark.contract("M6", "S4")
-def test_who_returns_with_an_empty_disk_elects_nobody():
+def test_wiped_member_cannot_help_elect_a_leader():
     # y is on a and b; c lacks it. With the vote of b, which has forgotten y, c would lose it.
     cluster = bound_cluster()
     cluster.crash("c")
@@ -441,7 +441,7 @@ def test_who_returns_with_an_empty_disk_elects_nobody():
 
 
 @pytest.mark.contract("M6")
-def test_who_returns_with_an_empty_disk_takes_part_again_once_it_is_removed_and_added():
+def test_wiped_member_rejoins_after_it_is_removed_and_added_again():
     cluster = bound_cluster()
     cluster.wipe("b")
     cluster.run(500)
@@ -462,7 +462,7 @@ def test_who_returns_with_an_empty_disk_takes_part_again_once_it_is_removed_and_
 
 
 @pytest.mark.contract("M6")
-def test_a_join_carries_the_incarnation_and_no_other_may_speak_for_the_id():
+def test_join_binds_the_id_to_a_single_incarnation():
     cluster = bound_cluster()
     cluster.join("d")
     cluster.change("a", Change("d", LEARNER, incarnation=12345))

@@ -20,7 +20,7 @@ def breach(cluster, text):
         cluster.invariants.check()
 
 
-def test_a_healthy_cluster_breaks_nothing():
+def test_healthy_cluster_violates_no_invariant():
     cluster = healthy()
 
     cluster.invariants.check()
@@ -30,7 +30,7 @@ def test_a_healthy_cluster_breaks_nothing():
 
 
 @pytest.mark.contract("S1")
-def test_a_second_leader_of_a_term_is_noticed():
+def test_two_leaders_in_one_term_are_detected():
     cluster = healthy()
 
     cluster.nodes["c"].become_leader(cluster.now, {"c": 0})
@@ -39,7 +39,7 @@ def test_a_second_leader_of_a_term_is_noticed():
 
 
 @pytest.mark.contract("S2")
-def test_a_leader_that_overwrites_its_log_is_noticed():
+def test_leader_overwriting_its_log_is_detected():
     cluster = healthy()
     cluster.propose("b", b"more")
     cluster.cut_link("b", "a")
@@ -50,7 +50,7 @@ def test_a_leader_that_overwrites_its_log_is_noticed():
 
 
 @pytest.mark.contract("S3")
-def test_logs_that_agree_at_an_index_and_differ_before_it_are_noticed():
+def test_log_matching_violation_is_detected():
     cluster = healthy()
 
     cluster.disks["c"].entries[1] = Entry(2, 1, COMMAND, b"other")
@@ -61,7 +61,7 @@ def test_logs_that_agree_at_an_index_and_differ_before_it_are_noticed():
 
 
 @pytest.mark.contract("S4")
-def test_a_leader_that_lacks_a_committed_entry_is_noticed():
+def test_leader_missing_a_committed_entry_is_detected():
     cluster = healthy()
     cluster.invariants.committed[2] = Entry(3, 1, COMMAND, b"forgotten")
 
@@ -71,7 +71,7 @@ def test_a_leader_that_lacks_a_committed_entry_is_noticed():
 
 @pytest.mark.contract("S5")
 @pytest.mark.parametrize("kind", ["gap", "repeat", "other"])
-def test_different_applications_are_noticed(kind):
+def test_different_applied_entries_are_detected(kind):
     cluster = healthy()
 
     applied = cluster.applied["c"]
@@ -87,7 +87,7 @@ def test_different_applications_are_noticed(kind):
 
 @pytest.mark.contract("S6")
 @pytest.mark.parametrize("what", ["term", "vote", "log"])
-def test_a_disk_that_goes_back_is_noticed(what):
+def test_durable_state_regression_is_detected(what):
     cluster = healthy()
 
     disk = cluster.disks["c"]
@@ -103,7 +103,7 @@ def test_a_disk_that_goes_back_is_noticed(what):
 
 
 @pytest.mark.contract("S6")
-def test_a_commit_index_that_goes_back_is_noticed():
+def test_commit_index_regression_is_detected():
     cluster = healthy()
     log = cluster.nodes["c"].log
     log.commit_index = log.applied_index = log._applying_index = log.appliable_index = 3
@@ -112,7 +112,7 @@ def test_a_commit_index_that_goes_back_is_noticed():
 
 
 @pytest.mark.contract("S7")
-def test_what_counts_as_durable_and_is_not_on_the_disk_is_noticed():
+def test_unwritten_state_counted_as_durable_is_detected():
     cluster = healthy()
     cluster.disks["c"].entries.pop()
 
@@ -121,7 +121,7 @@ def test_what_counts_as_durable_and_is_not_on_the_disk_is_noticed():
 
 
 @pytest.mark.contract("S8")
-def test_a_committed_entry_that_no_quorum_holds_is_noticed():
+def test_commit_without_a_quorum_is_detected():
     cluster = healthy()
     for id in "ac":
         del cluster.nodes[id]

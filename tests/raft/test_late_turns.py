@@ -1,4 +1,4 @@
-"""A turn that has lasted long enough leaves to the next ones what can wait, and loses none of it (contract A3)."""
+"""A batch that overruns its time budget defers the remaining work and loses none of it (contract A3)."""
 
 import pytest
 
@@ -38,7 +38,7 @@ def turns_until_quiet(stage):
     return turns
 
 
-def test_reads_are_served_one_by_one_and_miss_nothing(stage):
+def test_deferred_reads_are_served_one_at_a_time_and_none_is_lost(stage):
     stage.turn(*[told(stage, Read, query, LINEARIZABLE) for query in range(5)])
     assert stage.replies == [], "their turn had no time left"
     stage.turn(Tick())
@@ -67,7 +67,7 @@ def test_entries_are_applied_one_at_a_time_each_once_and_in_order(stage):
     assert log.applied_bytes == sum(log.entry(index).size_bytes for index in range(1, log.last_index + 1))
 
 
-def test_who_waits_for_changes_is_told_one_by_one_however_many_changes_there_are(stage):
+def test_deferred_blocking_queries_are_answered_one_at_a_time(stage):
     stage.turn(*[told(stage, WaitFor, 0) for _ in range(5)], told(stage, WaitFor, 99))
     stage.turn(Propose(b"x", lambda error, result: None))
     stage.persist()
@@ -81,7 +81,7 @@ def test_who_waits_for_changes_is_told_one_by_one_however_many_changes_there_are
     assert len(stage.replies) == 5
 
 
-def test_who_has_not_been_served_when_the_node_stops_is_told(stage):
+def test_deferred_requests_are_answered_when_the_node_stops(stage):
     stage.turn(*[told(stage, Read, query, LINEARIZABLE) for query in range(3)])
     stage.turn(Tick())
 

@@ -76,7 +76,7 @@ def test_entries_of_earlier_terms_are_never_committed_by_counting():
     assert member.node.log.commit_index == 4, "with the no-op all before it is committed too"
 
 
-def test_a_lone_voter_leads_and_commits_by_itself():
+def test_single_voter_leads_and_commits_by_itself():
     member = Member("a", voters="a")
 
     member.lead()
@@ -87,7 +87,7 @@ def test_a_lone_voter_leads_and_commits_by_itself():
 
 
 @pytest.mark.contract("R10", "S7")
-def test_a_lone_voter_commits_nothing_before_its_disk_is_done():
+def test_single_voter_commits_only_after_its_write_is_durable():
     member = Member("a", voters="a")
     member.lead()
     member.stalled = True
@@ -104,7 +104,7 @@ def test_a_lone_voter_commits_nothing_before_its_disk_is_done():
 # Replication
 
 
-def test_everybody_is_sent_what_was_proposed_in_one_turn_in_one_message():
+def test_batched_proposals_go_to_each_follower_in_one_message():
     member = settled_leader()
 
     sent = member.propose(b"x", b"y")
@@ -134,7 +134,7 @@ def test_a_leader_counts_itself_only_after_its_own_durable_write():
 
 
 @pytest.mark.contract("R10")
-def test_a_leader_whose_disk_is_not_done_needs_all_the_others_that_make_a_majority():
+def test_leader_with_a_pending_write_needs_a_majority_of_followers():
     member = settled_leader("abc")
     member.stalled = True
     member.propose(b"x")
@@ -186,7 +186,7 @@ def test_a_learner_receives_the_log_and_never_counts():
 
 
 @pytest.mark.contract("R2")
-def test_a_success_raises_what_matches_to_what_it_says_and_never_lowers_it():
+def test_accepted_append_raises_the_match_index_and_never_lowers_it():
     member = settled_leader()
     member.propose(b"x", b"y")
 
@@ -198,7 +198,7 @@ def test_a_success_raises_what_matches_to_what_it_says_and_never_lowers_it():
 
 
 @pytest.mark.contract("R2")
-def test_an_echo_never_raises_what_matches():
+def test_heartbeat_response_never_raises_the_match_index():
     member = leader()
 
     member.hear(HeartbeatEcho("b", 2, 1, 99), HeartbeatEcho("c", 2, 1, 99))
@@ -220,7 +220,7 @@ def test_an_acknowledgement_beyond_the_log_is_dropped():
 
 
 @pytest.mark.contract("R6")
-def test_packing_never_skips_an_entry():
+def test_batching_never_skips_an_entry():
     member = settled_leader(max_append_bytes=2 * OVERHEAD_BYTES + 10, max_append_entries=3, window_messages=99)
 
     sent = member.propose(b"", b"x" * 100, b"", b"", b"", b"", b"12345678901", b"")
@@ -256,7 +256,7 @@ def test_an_entry_above_the_hard_limit_is_refused():
 
 
 @pytest.mark.contract("R6")
-def test_a_batch_limit_counts_entries():
+def test_batch_limit_caps_the_number_of_entries():
     member = settled_leader(max_append_entries=2)
 
     sent = member.propose(*[b"x"] * 5)
@@ -317,7 +317,7 @@ def test_a_lost_append_is_noticed_by_the_rejection_of_the_next():
 
 
 @pytest.mark.contract("R5")
-def test_a_lost_last_append_is_noticed_by_an_echo():
+def test_lost_last_append_is_detected_by_a_heartbeat_response():
     member = settled_leader()
     member.propose(b"lost")
 
@@ -329,7 +329,7 @@ def test_a_lost_last_append_is_noticed_by_an_echo():
 
 
 @pytest.mark.contract("R5")
-def test_a_lost_probe_is_noticed_by_an_echo():
+def test_lost_probe_is_detected_by_a_heartbeat_response():
     member = leader()
 
     early = member.wait(100) + echo_all(member, 2)
@@ -339,7 +339,7 @@ def test_a_lost_probe_is_noticed_by_an_echo():
     assert [append.prev_index for append in to("b", late)] == [1]
 
 
-def test_lost_news_of_a_commit_is_noticed_by_an_echo():
+def test_lost_commit_notice_is_detected_by_a_heartbeat_response():
     member = settled_leader()
     member.propose(b"x")
     member.hear(AppendAccepted("b", 2, 3), AppendAccepted("c", 2, 3))
@@ -351,7 +351,7 @@ def test_lost_news_of_a_commit_is_noticed_by_an_echo():
     assert to("c", sent) == []
 
 
-def test_a_silent_follower_is_not_sent_the_same_again_and_again():
+def test_appends_are_not_resent_endlessly_to_an_unresponsive_follower():
     member = settled_leader()
     member.propose(b"x")
 
@@ -363,7 +363,7 @@ def test_a_silent_follower_is_not_sent_the_same_again_and_again():
 
 
 @pytest.mark.contract("R4")
-def test_a_leader_goes_back_by_a_whole_term():
+def test_leader_backtracks_a_whole_term_per_rejection():
     member = leader(term=6, log=(1, 1, 1, 4, 4, 5, 5, 6, 6, 6))
 
     sent = member.hear(AppendRejected("b", 7, 10, 10, 3))
@@ -374,7 +374,7 @@ def test_a_leader_goes_back_by_a_whole_term():
 # Time
 
 
-def test_a_leader_beats_at_every_interval():
+def test_leader_sends_a_heartbeat_every_interval():
     member = settled_leader()
 
     assert only(Heartbeat, member.wait(99)) == []
@@ -383,7 +383,7 @@ def test_a_leader_beats_at_every_interval():
 
 
 @pytest.mark.contract("E11")
-def test_a_leader_beats_while_its_disk_stalls():
+def test_leader_sends_heartbeats_while_its_disk_stalls():
     member = settled_leader()
     member.stalled = True
     member.propose(b"x")
@@ -406,7 +406,7 @@ def test_a_leader_that_hears_no_majority_steps_down_within_two_election_timeouts
 
 
 @pytest.mark.contract("E5")
-def test_a_leader_that_a_majority_echoes_stays():
+def test_leader_with_a_responding_majority_keeps_leadership():
     member = leader("abcde")
 
     for round in range(1, 100):
@@ -417,7 +417,7 @@ def test_a_leader_that_a_majority_echoes_stays():
 
 
 @pytest.mark.contract("E5")
-def test_an_echo_counts_from_when_its_round_was_sent_not_from_when_it_arrived():
+def test_heartbeat_response_is_dated_from_when_its_round_was_sent():
     # Every echo arrives later than the one before: every second interval, of the round that comes next.
     member = leader()
 
@@ -431,7 +431,7 @@ def test_an_echo_counts_from_when_its_round_was_sent_not_from_when_it_arrived():
 
 
 @pytest.mark.contract("E5")
-def test_an_echo_of_a_round_never_sent_counts_for_nothing():
+def test_response_to_an_unsent_heartbeat_round_is_ignored():
     member = leader()
 
     for round in range(1, 20):
@@ -442,7 +442,7 @@ def test_an_echo_of_a_round_never_sent_counts_for_nothing():
 
 
 @pytest.mark.contract("E5")
-def test_learners_do_not_keep_a_leader_in_office():
+def test_learners_do_not_count_for_check_quorum():
     member = leader("abc", learners="lm")
 
     for round in range(1, 21):
@@ -452,7 +452,7 @@ def test_learners_do_not_keep_a_leader_in_office():
     assert member.role == "follower"
 
 
-def test_the_noted_rounds_do_not_grow_for_ever():
+def test_heartbeat_round_history_is_bounded():
     member = leader()
 
     for round in range(1, 500):
@@ -476,7 +476,7 @@ def test_stepping_down_draws_a_fresh_timeout():
     assert sum(first == fresh for first, fresh in waits) <= 1
 
 
-def test_a_leader_that_a_majority_hears_refuses_to_be_deposed():
+def test_leader_with_a_responding_majority_refuses_to_be_deposed():
     member = leader()
     echo_all(member, 1)
     member.now += ELECTION_TIMEOUT_MS - 1
@@ -487,7 +487,7 @@ def test_a_leader_that_a_majority_hears_refuses_to_be_deposed():
 
 
 @pytest.mark.contract("E9")
-def test_a_leader_that_nobody_hears_any_more_judges_by_the_time_of_the_request_itself():
+def test_leader_rechecks_its_quorum_when_a_vote_request_arrives():
     member = leader()
     echo_all(member, 1)
     member.now += ELECTION_TIMEOUT_MS  # and no tick since
@@ -498,7 +498,7 @@ def test_a_leader_that_nobody_hears_any_more_judges_by_the_time_of_the_request_i
 
 @pytest.mark.parametrize("message", [Append("b", 2, 1, 1, 0, entries(2, first=2)), Heartbeat("b", 2, 1)], ids=repr)
 @pytest.mark.contract("S1")
-def test_a_leader_believes_no_second_leader_of_its_term(message):
+def test_leader_ignores_a_second_leader_in_its_term(message):
     member = leader()
 
     assert member.hear(message) == []
@@ -518,7 +518,7 @@ def test_a_leader_believes_no_second_leader_of_its_term(message):
     ],
     ids=repr,
 )
-def test_a_leader_gives_way_to_a_higher_term(message):
+def test_leader_steps_down_on_a_higher_term(message):
     member = leader()
     echo_all(member, 1)
 
@@ -530,7 +530,7 @@ def test_a_leader_gives_way_to_a_higher_term(message):
 # Health (contract R8)
 
 
-def test_the_status_tells_who_is_heard_and_for_how_long_the_others_are_silent():
+def test_status_reports_each_followers_contact_and_silence():
     member = settled_leader()
     assert [(status.heard, status.silent_ms) for status in member.node.status().followers] == [(False, 0), (False, 0)]
 
@@ -548,7 +548,7 @@ def test_the_status_tells_who_is_heard_and_for_how_long_the_others_are_silent():
 
 
 @pytest.mark.contract("R8")
-def test_a_follower_that_echoes_while_replication_is_stuck_is_reported_unhealthy():
+def test_responsive_follower_with_stuck_replication_is_reported_unhealthy():
     member = settled_leader()
     member.propose(b"x")
 
@@ -619,7 +619,7 @@ def test_one_proposal_of_any_size_passes_when_nothing_is_pending():
 
 
 @pytest.mark.contract("R7")
-def test_the_no_op_of_the_term_does_not_keep_out_the_one_proposal_that_always_passes():
+def test_pending_no_op_does_not_block_an_oversized_proposal():
     member = leader(log=(), term=1, max_uncommitted_bytes=1)
 
     member.propose(b"x" * 5000)
@@ -629,7 +629,7 @@ def test_the_no_op_of_the_term_does_not_keep_out_the_one_proposal_that_always_pa
 
 
 @pytest.mark.contract("R7")
-def test_what_an_earlier_leader_left_uncommitted_counts_too():
+def test_inherited_uncommitted_entries_count_toward_the_limit():
     member = leader(log=(1, 1, 1), max_uncommitted_bytes=3 * (OVERHEAD_BYTES + 3))
 
     with pytest.raises(Overloaded):
@@ -703,7 +703,7 @@ def test_the_accounting_never_leaks_across_leader_changes():
 @pytest.mark.parametrize(
     "command", ["text", None, 7, bytearray(b"x"), memoryview(b"x")], ids=lambda c: type(c).__name__
 )
-def test_a_command_that_is_no_bytes_is_refused(command):
+def test_non_bytes_command_is_rejected(command):
     member = settled_leader()
 
     with pytest.raises(InvalidCommand) as refusal:
@@ -714,7 +714,7 @@ def test_a_command_that_is_no_bytes_is_refused(command):
 
 
 @pytest.mark.contract("R7")
-def test_a_leader_whose_own_disk_stalls_takes_no_more_than_its_limit():
+def test_leader_with_a_stalled_disk_accepts_no_more_than_its_limit():
     # Arrange: the others are quick, so that everything is committed at once.
     leader = Member("a", max_uncommitted_bytes=1000)
     leader.lead()

@@ -1,4 +1,4 @@
-"""Leases: the promises that voters make with each echo, what they forbid, and the reads that rely on them."""
+"""Leases: the promise in each heartbeat response, what it forbids, and the reads that rely on it."""
 
 import pytest
 
@@ -52,7 +52,7 @@ def voter(**arguments):
 
 
 @pytest.mark.contract("L2")
-def test_a_lease_read_asks_nobody():
+def test_lease_read_sends_no_messages():
     member = lessee()
 
     assert serves_by_lease(member)
@@ -60,7 +60,7 @@ def test_a_lease_read_asks_nobody():
 
 
 @pytest.mark.contract("L2")
-def test_a_lease_ends_a_promise_after_its_round_was_sent_less_what_the_clocks_may_be_wrong():
+def test_lease_lasts_the_promise_minus_clock_drift_from_when_the_round_was_sent():
     for waited, holds in ((SHORTENED_MS - 1, True), (SHORTENED_MS, False)):
         member = lessee()
         member.now += waited  # no tick in between: it is judged by the time of the read itself
@@ -68,7 +68,7 @@ def test_a_lease_ends_a_promise_after_its_round_was_sent_less_what_the_clocks_ma
 
 
 @pytest.mark.contract("L2")
-def test_an_echo_that_took_long_counts_from_when_its_round_was_sent():
+def test_delayed_heartbeat_response_is_dated_from_when_its_round_was_sent():
     for waited, holds in ((SHORTENED_MS - 1, True), (SHORTENED_MS, False)):
         member = leading(**SETTINGS)
         member.wait(BEAT_MS)
@@ -80,7 +80,7 @@ def test_an_echo_that_took_long_counts_from_when_its_round_was_sent():
 
 @pytest.mark.contract("L2")
 @pytest.mark.parametrize(("promises", "lasts_ms"), [((900, 300), 814), ((300, 900), 814), ((300, 200), 271)])
-def test_of_a_majority_the_smallest_promise_counts(promises, lasts_ms):
+def test_lease_uses_the_shortest_promise_in_the_majority(promises, lasts_ms):
     # Three voters: the leader and one more make a majority.
     for waited, holds in ((lasts_ms - 1, True), (lasts_ms, False)):
         member = leading(**SETTINGS)
@@ -99,7 +99,7 @@ def test_a_lease_needs_a_quorum_of_voters(echoing, holds):
 
 @pytest.mark.contract("L2", "M3")
 @pytest.mark.parametrize(("echoing", "holds"), [("bc", False), ("de", False), ("bd", True)])
-def test_a_lease_needs_a_quorum_of_both_halves(echoing, holds):
+def test_lease_needs_a_quorum_of_both_voter_sets(echoing, holds):
     joint = Entry(2, 1, CONFIGURATION, Configuration(("a", "d", "e"), ("a", "b", "c")).encode())
     member = Member("a", term=1, log=(1,), **SETTINGS)
     member.hear(Append("b", 1, 1, 1, 0, (joint,)))
@@ -113,7 +113,7 @@ def test_a_lease_needs_a_quorum_of_both_halves(echoing, holds):
 
 
 @pytest.mark.contract("L2")
-def test_an_echo_of_an_older_round_renews_nothing():
+def test_response_to_an_older_round_does_not_renew_the_lease():
     member = lessee(promise_ms=300)
     newest = member.node.role.round
 
@@ -125,7 +125,7 @@ def test_an_echo_of_an_older_round_renews_nothing():
 
 
 @pytest.mark.contract("L2")
-def test_an_echo_of_a_round_never_sent_renews_nothing():
+def test_response_to_an_unsent_round_does_not_renew_the_lease():
     member = lessee(promise_ms=300)
 
     member.echo("bc", PROMISE_MS, member.node.role.round + 1)
@@ -145,7 +145,7 @@ def test_a_newer_round_with_no_promise_ends_the_lease():
 
 
 @pytest.mark.contract("L2")
-def test_no_promise_counts_for_longer_than_an_election_timeout():
+def test_promise_is_capped_at_the_election_timeout():
     for waited, holds in ((903, True), (904, False)):  # 1000 * 0.95 / 1.05
         member = lessee(promise_ms=3_600_000)
         member.now += waited
@@ -154,7 +154,7 @@ def test_no_promise_counts_for_longer_than_an_election_timeout():
 
 @pytest.mark.contract("L2")
 @pytest.mark.parametrize("own_ms", [0, PROMISE_MS])
-def test_who_promises_nothing_has_no_lease_whatever_others_promise(own_ms):
+def test_leader_with_leases_disabled_ignores_follower_promises(own_ms):
     assert serves_by_lease(lessee(lease_promise_ms=own_ms)) == (own_ms > 0)
 
 
@@ -190,7 +190,7 @@ def test_a_lease_read_waits_until_everything_committed_is_applied():
 
 
 @pytest.mark.contract("L2")
-def test_a_lease_is_checked_again_in_the_turn_that_answers():
+def test_lease_is_rechecked_when_the_read_is_answered():
     # Arrange: the lease holds when the read comes, and its entry is not applied yet.
     member = lessee()
     member.stalled = True
@@ -252,7 +252,7 @@ def test_a_lease_ends_with_the_leadership():
 
 
 @pytest.mark.contract("L2")
-def test_from_an_order_to_campaign_to_the_end_of_the_term_there_is_no_lease():
+def test_timeout_now_disables_the_lease_for_the_rest_of_the_term():
     # The order may be obeyed at any time, however late it arrives.
     member = lessee()
     ticket = member.transfer("b")
@@ -270,7 +270,7 @@ def test_from_an_order_to_campaign_to_the_end_of_the_term_there_is_no_lease():
 
 
 @pytest.mark.contract("L2")
-def test_a_transfer_ends_the_lease_only_when_somebody_is_told():
+def test_transfer_ends_the_lease_only_once_timeout_now_is_sent():
     member = lessee()
     member.propose(b"x")
     member.acknowledge("c")
@@ -301,7 +301,7 @@ def test_a_lease_comes_back_in_a_later_term():
 
 @pytest.mark.contract("L2")
 @pytest.mark.parametrize("promise_ms", [0, 1, PROMISE_MS])
-def test_every_echo_carries_the_promise_of_its_voter(promise_ms):
+def test_every_heartbeat_response_carries_the_voters_promise(promise_ms):
     member = Member("a", term=2, log=(1, 1, 2), lease_promise_ms=promise_ms)
 
     assert only(HeartbeatEcho, member.hear(Heartbeat("b", 2, 1))) == [HeartbeatEcho("a", 2, 1, 0, promise_ms)]
@@ -338,7 +338,7 @@ def test_a_voter_keeps_its_promise_across_terms():
 
 
 @pytest.mark.contract("L2")
-def test_a_vote_given_already_is_told_again_also_under_a_promise():
+def test_granted_vote_is_repeated_during_a_promise():
     member = Member("a", term=2, log=(1, 1, 2), **SETTINGS)
     member.now = 50_000
     member.hear(VoteRequest("b", 3, 3, 2))
@@ -365,14 +365,14 @@ def test_a_voter_does_not_campaign_before_its_promise_is_over():
 
 
 @pytest.mark.contract("L2", "L3")
-def test_a_marked_request_passes_a_promise():
+def test_transfer_vote_request_overrides_a_promise():
     member = voter()
 
     assert member.hear(VoteRequest("c", 3, 9, 2, transfer=True)) == [("c", VoteReply("a", 3, True))]
 
 
 @pytest.mark.contract("L2", "L3")
-def test_an_order_to_campaign_passes_a_promise():
+def test_timeout_now_overrides_a_promise():
     member = voter()
 
     sent = member.take_over(TimeoutNow("b", 2, 3))
@@ -385,7 +385,7 @@ def test_an_order_to_campaign_passes_a_promise():
 
 @pytest.mark.contract("E10")
 @pytest.mark.parametrize("request_kind", ["vote", "pre-vote"])
-def test_a_voter_that_restarts_helps_nobody_for_a_promise(request_kind):
+def test_restarted_voter_grants_no_votes_for_one_promise_period(request_kind):
     for waited, granted in ((0, False), (PROMISE_MS - 1, False), (PROMISE_MS, True)):
         member = Member("a", term=2, log=(1, 1, 2), now=7000, **SETTINGS)
         member.now += waited
@@ -398,7 +398,7 @@ def test_a_voter_that_restarts_helps_nobody_for_a_promise(request_kind):
 
 
 @pytest.mark.contract("E10")
-def test_a_voter_that_restarts_gives_no_vote_in_its_own_term_either():
+def test_restarted_voter_also_withholds_its_vote_in_its_current_term():
     member = Member("a", term=2, log=(1, 1, 2), **SETTINGS)
 
     assert member.hear(VoteRequest("c", 2, 9, 2)) == []
@@ -408,7 +408,7 @@ def test_a_voter_that_restarts_gives_no_vote_in_its_own_term_either():
 
 
 @pytest.mark.contract("E10")
-def test_a_voter_that_restarts_does_not_campaign_for_a_promise():
+def test_restarted_voter_does_not_campaign_for_one_promise_period():
     for seed in range(1, 40):
         member = Member("a", term=2, log=(1, 1, 2), seed=seed, lease_promise_ms=ELECTION_TIMEOUT_MS)
         assert member.node.deadline >= ELECTION_TIMEOUT_MS
@@ -419,7 +419,7 @@ def test_a_voter_that_restarts_does_not_campaign_for_a_promise():
 
 
 @pytest.mark.contract("E10")
-def test_transfers_are_excepted_after_a_restart():
+def test_transfer_overrides_the_promise_after_a_restart():
     member = Member("a", term=2, log=(1, 1, 2), **SETTINGS)
     assert member.hear(VoteRequest("c", 3, 9, 2, transfer=True)) == [("c", VoteReply("a", 3, True))]
 
@@ -430,7 +430,7 @@ def test_transfers_are_excepted_after_a_restart():
 
 
 @pytest.mark.contract("E10")
-def test_without_a_past_or_without_leases_there_is_nothing_to_wait_for():
+def test_no_startup_wait_for_a_new_member_or_with_leases_disabled():
     for member in (Member("a", **SETTINGS), Member("a", term=2, log=(1, 1, 2))):
         answer = member.hear(PreVoteRequest("c", 9, 77, 9, 8))
         assert answer == [("c", PreVoteReply("a", member.node.term, 77, True))]

@@ -67,7 +67,7 @@ def test_a_restored_log_with_a_gap_or_falling_terms_is_refused(restored):
         ((1, 2), 2, 2, True),
     ],
 )
-def test_a_later_last_term_is_more_up_to_date_then_a_longer_log(own, last_index, last_term, up_to_date):
+def test_up_to_date_compares_last_term_then_length(own, last_index, last_term, up_to_date):
     assert log_of(*own).is_up_to_date(last_index, last_term) is up_to_date
 
 
@@ -75,7 +75,7 @@ def test_a_later_last_term_is_more_up_to_date_then_a_longer_log(own, last_index,
     ("index", "term", "found"),
     [(8, 6, 8), (8, 5, 6), (8, 4, 6), (8, 3, 3), (5, 4, 5), (2, 9, 2), (8, 0, 0), (0, 9, 0), (99, 9, 8)],
 )
-def test_the_last_entry_of_at_most_a_term(index, term, found):
+def test_last_at_most_finds_the_last_entry_up_to_a_term(index, term, found):
     assert log_of(1, 1, 1, 4, 4, 4, 6, 6).last_at_most(index, term) == found
 
 
@@ -98,7 +98,7 @@ SIZE = OVERHEAD_BYTES + 3  # of the entries made by `entries`
         (5, 9, 10**6, []),
     ],
 )
-def test_a_slice_keeps_to_both_limits_but_never_comes_back_empty(first, max_entries, max_bytes, indexes):
+def test_slice_respects_both_limits_but_is_never_empty(first, max_entries, max_bytes, indexes):
     assert [entry.index for entry in log_of(1, 1, 1, 1).slice(first, max_entries, max_bytes)] == indexes
 
 
@@ -129,7 +129,7 @@ def test_merging_truncates_only_on_a_term_conflict(own, first, sent, merged):
 
 @pytest.mark.contract("R1")
 @pytest.mark.parametrize("index", [1, 2, 3])
-def test_a_conflict_with_a_committed_entry_names_both(index):
+def test_conflict_with_a_committed_entry_names_both_entries(index):
     log = log_of(1, 1, 1, 1, commit=3)
 
     with pytest.raises(CommittedEntryConflict) as conflict:
@@ -161,7 +161,7 @@ def test_the_commit_index_rises_and_never_falls():
     assert log.commit_index == 2
 
 
-def test_nothing_behind_the_end_is_committed():
+def test_commit_index_cannot_pass_the_end_of_the_log():
     log = log_of(1, 1)
 
     assert log.commit_to(9)
@@ -169,7 +169,7 @@ def test_nothing_behind_the_end_is_committed():
     assert log.commit_index == 2
 
 
-def test_committed_entries_are_handed_out_once_in_order_and_in_portions():
+def test_committed_entries_are_delivered_once_in_order_and_in_batches():
     log = log_of(1, 1, 2, 2, 2, commit=5)
 
     portions = [[entry.index for entry in log.take_committed(2)] for _ in range(4)]
@@ -179,7 +179,7 @@ def test_committed_entries_are_handed_out_once_in_order_and_in_portions():
 
 
 @pytest.mark.contract("S7")
-def test_an_entry_is_handed_out_only_when_it_is_on_the_own_disk_too():
+def test_entry_is_delivered_only_once_locally_durable():
     log = Log()
     log.merge(entries(1, 1), "b")
     number, _ = log.stage()
@@ -192,7 +192,7 @@ def test_an_entry_is_handed_out_only_when_it_is_on_the_own_disk_too():
     assert [entry.index for entry in log.take_committed(9)] == [1, 2]
 
 
-def test_no_more_counts_as_applied_than_was_handed_out():
+def test_applied_index_cannot_pass_the_delivered_entries():
     log = log_of(1, 1, 1, commit=3)
     log.take_committed(2)
 
@@ -206,7 +206,7 @@ def test_no_more_counts_as_applied_than_was_handed_out():
 # Writes (contract R9)
 
 
-def test_a_write_carries_all_that_changed_since_the_last():
+def test_write_contains_all_changes_since_the_previous_write():
     log = log_of(1)
     log.append(2, NOOP, b"")
     log.append(2, COMMAND, b"x")
@@ -241,7 +241,7 @@ def test_a_truncation_of_entries_not_staged_yet_is_part_of_the_same_write():
 
 
 @pytest.mark.contract("R9")
-def test_a_completion_that_overtook_an_earlier_one_makes_nothing_durable():
+def test_out_of_order_completion_makes_nothing_durable():
     log = Log()
     log.merge(entries(1), "b")
     log.stage()
@@ -255,7 +255,7 @@ def test_a_completion_that_overtook_an_earlier_one_makes_nothing_durable():
 
 
 @pytest.mark.contract("R9")
-def test_an_entry_that_comes_back_after_it_was_overwritten_is_not_durable_by_its_first_write():
+def test_re_appended_entry_is_not_made_durable_by_its_first_write():
     # The write of entry 1 of term 1 is still under way when term 2 overwrites it and term 3 brings it back.
     log = Log()
     log.merge(entries(1), "b")
@@ -275,7 +275,7 @@ def test_an_entry_that_comes_back_after_it_was_overwritten_is_not_durable_by_its
 
 
 @pytest.mark.contract("R9")
-def test_an_entry_below_which_the_log_was_cut_is_not_durable_by_its_first_write():
+def test_entry_after_a_truncation_point_is_not_made_durable_by_its_first_write():
     log = Log()
     log.merge(entries(1, 1, 1), "b")
     first, _ = log.stage()
@@ -294,7 +294,7 @@ def test_an_entry_below_which_the_log_was_cut_is_not_durable_by_its_first_write(
 
 
 @pytest.mark.contract("R9")
-def test_a_completion_says_nothing_about_entries_changed_since():
+def test_completion_does_not_cover_entries_changed_after_the_write():
     log = Log()
     log.merge(entries(1, 1), "b")
     number, _ = log.stage()
@@ -427,7 +427,7 @@ def compacted(*own_terms, at, applied=None):
     return log
 
 
-def test_compaction_keeps_index_and_term_of_the_last_entry_cut_off():
+def test_compaction_keeps_the_index_and_term_of_the_last_removed_entry():
     log = compacted(1, 1, 2, 3, 3, at=3)
 
     assert (log.base_index, log.base_term, log.last_index, log.last_term) == (3, 2, 5, 3)
@@ -436,7 +436,7 @@ def test_compaction_keeps_index_and_term_of_the_last_entry_cut_off():
     log.check()
 
 
-def test_a_log_cut_off_whole_ends_at_its_base():
+def test_fully_compacted_log_ends_at_its_base():
     log = compacted(1, 1, 2, at=3)
 
     assert (log.base_index, log.last_index, log.last_term, log.term_at(3)) == (3, 3, 2, 2)
@@ -445,7 +445,7 @@ def test_a_log_cut_off_whole_ends_at_its_base():
     log.check()
 
 
-def test_only_what_is_applied_is_cut_off():
+def test_only_applied_entries_are_compacted():
     log = compacted(1, 1, 1, 1, at=4, applied=2)
 
     assert (log.base_index, terms(log)) == (2, [1, 1])
@@ -459,7 +459,7 @@ def test_compaction_never_goes_back():
         assert (log.base_index, log.base_term, terms(log)) == (3, 2, [2])
 
 
-def test_the_disk_is_told_once_that_the_log_was_cut_off():
+def test_compaction_is_written_to_storage_once():
     log = compacted(1, 1, 1, at=2)
 
     assert log.has_unstaged
@@ -469,7 +469,7 @@ def test_the_disk_is_told_once_that_the_log_was_cut_off():
     assert log.durable_index == 3
 
 
-def test_log_time_survives_the_cut():
+def test_log_time_survives_compaction():
     log = Log((Entry(1, 1, COMMAND, b"", 70), Entry(2, 1, COMMAND, b"", 90)))
     log.commit_to(2)
     log.take_committed(9)
@@ -481,7 +481,7 @@ def test_log_time_survives_the_cut():
 
 
 @pytest.mark.parametrize(("first", "limit", "indexes"), [(4, 9, [4, 5, 6]), (5, 1, [5]), (6, 9, [6]), (7, 9, [])])
-def test_a_slice_of_a_compacted_log(first, limit, indexes):
+def test_slice_works_on_a_compacted_log(first, limit, indexes):
     log = compacted(1, 1, 2, 2, 3, 3, at=3)
 
     assert [entry.index for entry in log.slice(first, limit, 10**6)] == indexes
@@ -497,7 +497,7 @@ def test_a_slice_of_a_compacted_log(first, limit, indexes):
         pytest.param(4, (2, 2), [2, 2], id="right behind the base"),
     ],
 )
-def test_merging_leaves_out_what_is_before_the_base(first, sent, merged):
+def test_merge_skips_entries_before_the_base(first, sent, merged):
     log = compacted(1, 1, 2, 2, 2, at=3, applied=4)
 
     log.merge(entries(*sent, first=first), "b")
@@ -507,7 +507,7 @@ def test_merging_leaves_out_what_is_before_the_base(first, sent, merged):
     log.check()
 
 
-def test_merging_across_the_base_of_an_empty_log():
+def test_merge_can_span_the_base_of_an_empty_log():
     log = compacted(1, 1, at=2)
 
     log.merge(entries(1, 1, 1, first=1), "b")
@@ -535,11 +535,11 @@ def test_an_append_that_contradicts_the_last_entry_of_the_snapshot_is_fatal():
 
 
 @pytest.mark.parametrize(("index", "term", "found"), [(6, 9, 6), (6, 2, 4), (6, 1, 3), (3, 9, 3), (99, 3, 6)])
-def test_the_last_entry_of_at_most_a_term_is_never_sought_before_the_base(index, term, found):
+def test_last_at_most_never_searches_before_the_base(index, term, found):
     assert compacted(1, 1, 1, 2, 3, 3, at=3).last_at_most(index, term) == found
 
 
-def test_the_sum_of_applied_bytes_grows_with_what_is_handed_out():
+def test_applied_bytes_grow_with_delivered_entries():
     log = log_of(1, 1, 1, commit=3)
 
     log.take_committed(2)
@@ -552,7 +552,7 @@ def test_the_sum_of_applied_bytes_grows_with_what_is_handed_out():
 
 
 @pytest.mark.contract("N3")
-def test_a_crash_between_snapshot_and_cut_keeps_the_entries_behind_the_same_entry():
+def test_crash_between_snapshot_and_compaction_keeps_a_matching_log():
     log = Log(entries(1, 1, 2, 2, 3))
 
     log.start_at_snapshot(Snapshot(3, 2, 0, ABC))
@@ -570,7 +570,7 @@ def test_a_crash_between_snapshot_and_cut_keeps_the_entries_behind_the_same_entr
 @pytest.mark.parametrize(
     "stored", [pytest.param((1, 1, 1, 1, 1), id="another term there"), pytest.param((1, 1), id="too short")]
 )
-def test_a_crash_between_snapshot_and_cut_discards_a_log_that_does_not_fit(stored):
+def test_crash_between_snapshot_and_compaction_discards_a_mismatching_log(stored):
     log = Log(entries(*stored))
 
     log.start_at_snapshot(Snapshot(3, 2, 55, ABC))
@@ -582,12 +582,12 @@ def test_a_crash_between_snapshot_and_cut_discards_a_log_that_does_not_fit(store
     log.check()
 
 
-def test_a_log_that_begins_behind_its_snapshot_is_refused():
+def test_log_with_a_gap_after_its_snapshot_is_rejected():
     with pytest.raises(InvalidRestore, match="begins after entry 4, but the snapshot ends at 3"):
         Log(entries(2, first=5), 4, 2).start_at_snapshot(Snapshot(3, 2, 0, ABC))
 
 
-def test_a_restored_log_with_a_base_counts_from_there():
+def test_restored_log_is_indexed_from_its_base():
     log = Log(entries(2, 3, first=5), 4, 2)
 
     log.start_at_snapshot(Snapshot(4, 2, 0, ABC))
@@ -598,13 +598,13 @@ def test_a_restored_log_with_a_base_counts_from_there():
 
 
 @pytest.mark.parametrize("restored", [entries(2, first=4), entries(2, first=6), entries(1, first=5)])
-def test_a_restored_log_that_does_not_join_its_base_is_refused(restored):
+def test_restored_log_not_contiguous_with_its_base_is_rejected(restored):
     with pytest.raises(InvalidRestore):
         Log(restored, 4, 2)
 
 
 @pytest.mark.contract("N3")
-def test_an_installed_snapshot_takes_the_place_of_the_whole_log():
+def test_installed_snapshot_replaces_the_whole_log():
     log = log_of(1, 1, 1, 1, 1, 1, 1, 1, 1, commit=2)
     log.take_committed(1)
 
@@ -621,7 +621,7 @@ def test_an_installed_snapshot_takes_the_place_of_the_whole_log():
     assert [entry.index for entry in log.take_committed(9)] == [8]
 
 
-def test_an_installed_snapshot_begins_the_count_of_applied_bytes_anew():
+def test_installed_snapshot_resets_applied_bytes():
     log = log_of(1, 1, 1, commit=3)
     log.take_committed(3)
     log.applied_to(3)

@@ -39,7 +39,7 @@ def follower_status(member, id):
 
 
 @pytest.mark.contract("D6")
-def test_a_refusal_by_whoever_has_heard_a_later_round_proves_a_loss():
+def test_rejection_with_a_later_heartbeat_round_proves_entry_loss():
     progress = Progress(5, 0)
     progress.accepted(4, 0, leader_round=7)
 
@@ -52,7 +52,7 @@ def test_a_refusal_by_whoever_has_heard_a_later_round_proves_a_loss():
 
 @pytest.mark.contract("D6")
 @pytest.mark.parametrize("settings", [{}, LOSSY], ids=["always", "interval"])
-def test_a_refusal_that_comes_late_or_twice_is_never_taken_for_a_loss(settings):
+def test_late_or_duplicate_rejection_is_not_treated_as_entry_loss(settings):
     member = acknowledged(**settings)
     beat(member)
 
@@ -64,7 +64,7 @@ def test_a_refusal_that_comes_late_or_twice_is_never_taken_for_a_loss(settings):
     assert member.node.role.progress["b"].state == REPLICATE
 
 
-def test_a_refusal_of_what_nobody_has_acknowledged_proves_nothing():
+def test_rejection_of_unacknowledged_entries_is_not_entry_loss():
     member = acknowledged()
     member.propose(b"5")
     round = beat(member)
@@ -75,7 +75,7 @@ def test_a_refusal_of_what_nobody_has_acknowledged_proves_nothing():
     assert member.node.role.progress["b"].state == PROBE
 
 
-def test_an_answer_tells_the_newest_round_that_was_heard_before_it():
+def test_append_reply_carries_the_latest_heartbeat_round():
     member = Member("a", term=2, log=(1, 2))
     assert only(AppendAccepted, member.hear(Append("b", 2, 2, 2, 0, ()))) == [AppendAccepted("a", 2, 2, 0)]
     member.hear(Heartbeat("b", 2, 7), Heartbeat("b", 2, 5))
@@ -90,7 +90,7 @@ def test_an_answer_tells_the_newest_round_that_was_heard_before_it():
 
 
 @pytest.mark.contract("D6", "R2")
-def test_where_it_may_happen_the_follower_is_caught_up_from_its_real_end():
+def test_follower_is_caught_up_from_its_real_last_index_if_loss_is_allowed():
     member = acknowledged(**LOSSY)
     round = beat(member)
 
@@ -110,7 +110,7 @@ def test_where_it_may_happen_the_follower_is_caught_up_from_its_real_end():
 
 
 @pytest.mark.contract("D6")
-def test_an_acknowledgement_of_before_the_loss_counts_for_nothing_after_it():
+def test_acknowledgement_from_before_the_loss_is_ignored():
     member = leading("abcde", **LOSSY)
     member.propose(b"3")
     member.hear(AppendAccepted("b", 2, 3, 1))
@@ -124,7 +124,7 @@ def test_an_acknowledgement_of_before_the_loss_counts_for_nothing_after_it():
     assert member.node.log.commit_index == 3
 
 
-def test_what_is_lost_twice_is_noticed_twice():
+def test_repeated_entry_loss_is_detected_each_time():
     member = acknowledged(**LOSSY)
     for _ in range(2):
         member.hear(AppendRejected("b", 2, 4, 2, 2, beat(member)))
@@ -134,7 +134,7 @@ def test_what_is_lost_twice_is_noticed_twice():
     assert follower_status(member, "b").match_index == 4
 
 
-def test_another_entry_in_the_place_of_an_acknowledged_one_is_a_loss_too():
+def test_replaced_acknowledged_entry_counts_as_entry_loss():
     member = acknowledged(**LOSSY)
 
     sent = member.hear(AppendRejected("b", 2, 4, 3, 1, beat(member)))
@@ -143,7 +143,7 @@ def test_another_entry_in_the_place_of_an_acknowledged_one_is_a_loss_too():
     assert only(Append, sent)[0].prev_index == 1
 
 
-def test_the_commit_index_stays_where_it_is():
+def test_entry_loss_does_not_lower_the_commit_index():
     member = acknowledged(**LOSSY)
     round = beat(member)
 
@@ -157,7 +157,7 @@ def test_the_commit_index_stays_where_it_is():
 
 
 @pytest.mark.contract("D6", "M6")
-def test_where_it_must_not_happen_the_member_is_bound_to_an_incarnation_that_nobody_has():
+def test_member_is_bound_to_an_unused_incarnation_if_loss_is_not_allowed():
     member = acknowledged()
     round = beat(member)
     member.echo("bc")
@@ -175,7 +175,7 @@ def test_where_it_must_not_happen_the_member_is_bound_to_an_incarnation_that_nob
 
 
 @pytest.mark.contract("D6")
-def test_where_it_must_not_happen_nothing_that_the_member_says_counts_any_more():
+def test_member_is_ignored_after_a_loss_that_is_not_allowed():
     member = acknowledged(lease_promise_ms=1000)
     round = beat(member)
     member.echo("b", promise_ms=1000)
@@ -196,7 +196,7 @@ def test_where_it_must_not_happen_nothing_that_the_member_says_counts_any_more()
 
 
 @pytest.mark.contract("D6")
-def test_the_next_leader_refuses_it_too():
+def test_next_leader_also_rejects_the_member_that_lost_entries():
     member = acknowledged()
     member.hear(AppendRejected("b", 2, 4, 2, 2, beat(member)))
     log = [member.node.log.entry(index) for index in range(1, 6)]

@@ -4,7 +4,7 @@ from raft.errors import InvalidConfig
 from raft.membership import MAX_ID_LENGTH, MAX_MEMBERS, Configuration
 
 
-def test_a_single_configuration_has_one_half():
+def test_simple_configuration_has_one_voter_set():
     configuration = Configuration(("c", "a", "b"), learners=("l",))
 
     assert configuration.members == ("a", "b", "c", "l")
@@ -13,7 +13,7 @@ def test_a_single_configuration_has_one_half():
     assert [member for member in configuration.members if configuration.votes(member)] == ["a", "b", "c"]
 
 
-def test_a_joint_configuration_has_two_halves():
+def test_joint_configuration_has_two_voter_sets():
     configuration = Configuration(("a", "b"), outgoing=("b", "c"))
 
     assert configuration.members == ("a", "b", "c")
@@ -40,7 +40,7 @@ def test_a_witness_votes_and_never_leads():
     assert configuration.full_voters(configuration.voters) == ["a", "b"]
 
 
-def test_what_is_said_of_who_leaves_is_forgotten():
+def test_attributes_of_a_removed_member_are_dropped():
     configuration = Configuration(
         ("a", "b", "w"),
         witnesses=("w",),
@@ -56,17 +56,17 @@ def test_what_is_said_of_who_leaves_is_forgotten():
     assert configuration.replaced() == configuration
 
 
-def test_who_has_heard_of_nobody_has_a_configuration_without_members():
+def test_unknown_configuration_has_no_members():
     nobody = Configuration.unknown()
 
     assert (nobody.members, nobody.voters, nobody.joint, nobody.votes("a")) == ((), (), False, False)
 
 
-def test_who_is_no_member_does_not_vote():
+def test_non_member_does_not_vote():
     assert not Configuration(("a",)).votes("b")
 
 
-def test_the_order_in_which_members_are_listed_means_nothing():
+def test_member_order_is_irrelevant():
     assert Configuration(("a", "b"), ("c", "d"), ("e", "f")) == Configuration(["b", "a"], ["d", "c"], ["f", "e"])
     assert hash(Configuration(("a", "b"))) == hash(Configuration(("b", "a")))
 
@@ -86,11 +86,11 @@ def test_the_order_in_which_members_are_listed_means_nothing():
         None,
     ],
 )
-def test_different_parts_make_different_configurations(other):
+def test_configurations_differ_if_any_field_differs(other):
     assert Configuration(("a", "b")) != other
 
 
-def test_a_configuration_shows_its_parts():
+def test_configuration_repr_shows_its_fields():
     assert repr(Configuration(("a",), ("b",), ("c",))) == (
         "Configuration(voters=('a',), outgoing=('b',), learners=('c',))"
     )
@@ -147,7 +147,7 @@ def test_a_configuration_shows_its_parts():
         ({"voters": ("a",), "cluster": None}, "cluster", "an integer from 0 to 2**64 - 1"),
     ],
 )
-def test_a_bad_configuration_is_refused_by_name_and_bound(parts, field, bound):
+def test_invalid_configuration_error_names_the_field_and_bound(parts, field, bound):
     with pytest.raises(InvalidConfig) as refusal:
         Configuration(**parts)
 
@@ -156,7 +156,7 @@ def test_a_bad_configuration_is_refused_by_name_and_bound(parts, field, bound):
     assert bound in str(refusal.value)
 
 
-def test_the_limits_themselves_are_allowed():
+def test_boundary_values_are_accepted():
     configuration = Configuration(tuple(f"v{i}".ljust(MAX_ID_LENGTH, "x") for i in range(MAX_MEMBERS)))
 
     assert len(configuration.members) == MAX_MEMBERS

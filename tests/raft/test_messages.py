@@ -106,7 +106,7 @@ def show(value):
 
 
 @pytest.mark.parametrize("message", WELL_FORMED, ids=repr)
-def test_a_well_formed_message_has_no_problem(message):
+def test_well_formed_message_passes_validation(message):
     assert message.problem() is None
 
 
@@ -140,7 +140,7 @@ def test_messages_of_two_kinds_are_never_equal():
     assert len(set(SAMPLES)) == len(SAMPLES)
 
 
-def test_a_message_shows_all_its_fields():
+def test_message_repr_shows_all_fields():
     assert (
         repr(VoteRequest("b", 4, 9, 3)) == "VoteRequest(sender='b', term=4, last_index=9, last_term=3, transfer=False)"
     )
@@ -155,7 +155,7 @@ def test_every_message_has_a_handler_of_its_own(message):
     assert len({kind.handler for kind in MESSAGES}) == len(MESSAGES)
 
 
-def test_only_pre_votes_and_refusals_of_a_member_are_not_bound_to_a_term():
+def test_only_pre_votes_and_membership_rejections_are_not_bound_to_a_term():
     assert [kind for kind in MESSAGES if not kind.binds_term] == [
         PreVoteRequest,
         PreVoteReply,
@@ -165,7 +165,7 @@ def test_only_pre_votes_and_refusals_of_a_member_are_not_bound_to_a_term():
 
 
 @pytest.mark.contract("M5")
-def test_a_member_that_is_not_known_yet_may_lead_and_campaign_but_not_answer():
+def test_unknown_member_may_send_requests_but_not_replies():
     assert [kind for kind in MESSAGES if kind.from_anyone] == [
         PreVoteRequest,
         VoteRequest,
@@ -181,7 +181,7 @@ def test_a_member_that_is_not_known_yet_may_lead_and_campaign_but_not_answer():
 @pytest.mark.contract("M6")
 @pytest.mark.parametrize("message", SAMPLES, ids=show)
 @pytest.mark.parametrize("field", ["incarnation", "cluster"])
-def test_every_message_says_which_incarnation_of_which_cluster_speaks(message, field):
+def test_every_message_carries_its_senders_incarnation_and_cluster(message, field):
     other = changed(message, "sender", "b")
     assert getattr(other, field) == 0
     setattr(other, field, (1 << 64) - 1)
@@ -230,7 +230,7 @@ def test_a_non_integer_or_out_of_range_field_is_rejected():
 
 @pytest.mark.parametrize("message", [VoteReply("b", 4, True), PreVoteReply("b", 4, 7, True)], ids=show)
 @pytest.mark.parametrize("granted", [None, 0, 1, "yes", []], ids=show)
-def test_an_answer_that_is_neither_yes_nor_no_is_a_problem(message, granted):
+def test_non_boolean_flag_is_rejected(message, granted):
     assert changed(message, "granted", granted).problem() == "granted must be a boolean"
 
 
@@ -287,7 +287,7 @@ def test_an_answer_that_is_neither_yes_nor_no_is_a_problem(message, granted):
     ],
     ids=repr,
 )
-def test_fields_that_contradict_each_other_are_a_problem(message, problem):
+def test_contradictory_fields_are_rejected(message, problem):
     assert message.problem() == problem
 
 
@@ -317,11 +317,11 @@ def test_fields_that_contradict_each_other_are_a_problem(message, problem):
     ],
     ids=repr,
 )
-def test_a_malformed_batch_of_entries_is_a_problem(batch, problem):
+def test_malformed_entry_batch_is_rejected(batch, problem):
     assert Append("b", 4, 9, 3, 8, batch).problem() == problem
 
 
-def test_a_first_entry_of_term_0_is_a_problem():
+def test_first_entry_with_term_0_is_rejected():
     assert Append("b", 4, 0, 0, 0, (Entry(1, 0, COMMAND, b""),)).problem() == "terms of entries must be at least 1"
 
 
@@ -336,7 +336,7 @@ def test_a_first_entry_of_term_0_is_a_problem():
     ],
     ids=repr,
 )
-def test_an_entry_of_numbers_that_only_look_like_integers_is_a_problem(entry):
+def test_entry_with_integer_lookalike_fields_is_rejected(entry):
     assert Append("b", 4, 9, 3, 8, (entry,)).problem() is not None
 
 
@@ -372,7 +372,7 @@ def messages_full_of_garbage(draw):
 
 
 @given(messages_full_of_garbage())
-def test_no_garbage_makes_the_check_raise(message):
+def test_validation_never_raises_on_garbage(message):
     problem = message.problem()
 
     assert problem is None or type(problem) is str
@@ -380,7 +380,7 @@ def test_no_garbage_makes_the_check_raise(message):
 
 @pytest.mark.parametrize("field", ["incarnation", "cluster"])
 @pytest.mark.parametrize("garbage", [None, 1.5, "1", b"1", [1], -1, True], ids=show)
-def test_a_message_of_a_speaker_that_is_none_can_be_shown(field, garbage):
+def test_repr_works_with_invalid_sender_fields(field, garbage):
     message = HigherTerm("b", 4)
     message.incarnation = 1
     setattr(message, field, garbage)
@@ -390,7 +390,7 @@ def test_a_message_of_a_speaker_that_is_none_can_be_shown(field, garbage):
 
 @given(messages_full_of_garbage())
 @pytest.mark.long
-def test_what_passes_the_check_has_the_types_that_a_codec_needs(message):
+def test_validated_messages_have_encodable_field_types(message):
     if message.problem() is not None:
         return
 

@@ -15,7 +15,7 @@ ABC = Configuration(("a", "b", "c"))
 # Start
 
 
-def test_who_is_no_member_is_refused_by_name():
+def test_non_member_id_raises_a_specific_error():
     with pytest.raises(InvalidConfig) as refusal:
         Node("z", ABC)
 
@@ -23,7 +23,7 @@ def test_who_is_no_member_is_refused_by_name():
     assert "a, b, c" in str(refusal.value)
 
 
-def test_a_node_goes_on_from_its_restored_state():
+def test_node_resumes_from_its_restored_state():
     node = Node("a", ABC, restored=Restored(7, "b", entries(1, 1, 6)))
 
     status = node.status()
@@ -64,7 +64,7 @@ def test_equal_seeds_make_equal_nodes():
 # Effects
 
 
-def test_effects_are_handed_out_once():
+def test_effects_are_returned_only_once():
     node = Node("a", ABC)
     node.step(Append("b", 1, 0, 0, 0, entries(1)), 0)
 
@@ -72,7 +72,7 @@ def test_effects_are_handed_out_once():
     assert node.ready() is None
 
 
-def test_all_that_arrived_since_the_last_turn_makes_one_write():
+def test_all_input_in_one_batch_makes_one_write():
     node = Node("a", ABC)
     node.step(VoteRequest("b", 1, 0, 0), 0)
     node.step(Append("b", 1, 0, 0, 0, entries(1)), 0)
@@ -93,7 +93,7 @@ def test_a_write_names_term_and_vote_only_when_they_changed():
 
 
 @pytest.mark.contract("R9")
-def test_answers_wait_for_every_write_up_to_theirs():
+def test_replies_wait_for_all_preceding_writes():
     member = Member("a", term=1, stalled=True)
     for index in (1, 2, 3):
         member.hear(Append("b", 1, index - 1, min(index - 1, 1), 0, entries(1, first=index)))
@@ -107,7 +107,7 @@ def test_answers_wait_for_every_write_up_to_theirs():
 
 @pytest.mark.parametrize("number", [0, -1, 2, 10**9])
 @pytest.mark.contract("R9")
-def test_completions_of_writes_never_begun_are_ignored(number):
+def test_completions_of_unknown_writes_are_ignored(number):
     member = Member("a", term=1, stalled=True)
     member.hear(Append("b", 1, 0, 0, 0, entries(1)))
 
@@ -117,7 +117,7 @@ def test_completions_of_writes_never_begun_are_ignored(number):
     assert member.node.log.durable_index == 0
 
 
-def test_a_long_backlog_is_handed_out_in_portions():
+def test_long_backlog_is_delivered_in_batches():
     member = Member("a", term=1, log=[1] * 10, max_apply_entries=4)
     node = member.node
     node.step(Append("b", 1, 10, 1, 10, ()), 0)
@@ -130,7 +130,7 @@ def test_a_long_backlog_is_handed_out_in_portions():
     assert not node.has_work
 
 
-def test_a_backlog_of_large_entries_is_handed_out_in_smaller_portions():
+def test_backlog_of_large_entries_is_delivered_in_smaller_batches():
     large = [Entry(index, 1, COMMAND, bytes(100_000)) for index in range(1, 9)]
     node = Node("a", ABC, restored=Restored(1, None, large))
     node.step(Append("b", 1, 8, 1, 8, ()), 0)
@@ -145,7 +145,7 @@ def test_a_backlog_of_large_entries_is_handed_out_in_smaller_portions():
 
 
 @pytest.mark.contract("S5")
-def test_committed_entries_are_handed_out_in_order_without_gap_or_repeat():
+def test_committed_entries_are_delivered_in_order_without_gaps_or_repeats():
     member = Member("a", term=1)
     for index in range(1, 8):
         append = Append("b", 1, index - 1, min(index - 1, 1), index - 1, entries(1, first=index))
@@ -173,7 +173,7 @@ def test_time_that_runs_backwards_changes_nothing():
 
 
 @pytest.mark.contract("E9")
-def test_an_input_from_the_past_counts_as_of_now():
+def test_input_with_a_past_timestamp_uses_the_current_time():
     member = Member("a", term=1, log=(1,))
     member.now = 5000
     member.hear(Heartbeat("b", 1, 1))
@@ -199,7 +199,7 @@ def test_time_passes_with_every_input_not_only_with_ticks():
 
 
 @pytest.mark.contract("E9")
-def test_stickiness_is_judged_by_the_time_of_the_request_itself():
+def test_leader_stickiness_uses_the_requests_timestamp():
     for waited, answers in ((ELECTION_TIMEOUT_MS - 1, 0), (ELECTION_TIMEOUT_MS, 1)):
         member = Member("a", term=1, log=(1,))
         member.hear(Heartbeat("c", 1, 1))
@@ -209,7 +209,7 @@ def test_stickiness_is_judged_by_the_time_of_the_request_itself():
 
 
 @pytest.mark.contract("E9")
-def test_check_quorum_is_judged_by_the_time_of_the_tick_itself():
+def test_check_quorum_uses_the_ticks_timestamp():
     member = Member("a", term=1, log=(1,))
     member.lead()
     member.hear(HeartbeatEcho("b", 2, 1, 0))
@@ -219,7 +219,7 @@ def test_check_quorum_is_judged_by_the_time_of_the_tick_itself():
     assert member.role == "follower"
 
 
-def test_a_node_takes_no_notice_of_a_tick_before_its_deadline():
+def test_tick_before_the_deadline_is_ignored():
     member = Member("a")
     before = picture(member.node)
 
@@ -231,7 +231,7 @@ def test_a_node_takes_no_notice_of_a_tick_before_its_deadline():
 # Watching
 
 
-def test_changes_of_role_are_told():
+def test_role_changes_are_reported():
     member = Member("a", term=1, log=(1,))
 
     member.lead()
@@ -248,7 +248,7 @@ def test_changes_of_role_are_told():
     ]
 
 
-def test_refused_messages_are_counted_and_told():
+def test_rejected_messages_are_counted_and_reported():
     member = Member("a")
 
     member.hear(HigherTerm("z", 1), Heartbeat("b", 1, 0), HigherTerm("z", 1))
@@ -258,7 +258,7 @@ def test_refused_messages_are_counted_and_told():
     assert told == [("stranger", "z"), ("malformed", "round must be a positive number"), ("stranger", "z")]
 
 
-def test_events_and_values_show_what_they_hold():
+def test_event_and_value_reprs_show_their_fields():
     assert repr(RoleChanged("a", 2, "leader", "a")) == "RoleChanged('a', 2, 'leader', 'a')"
     assert repr(MessageDropped("a", "stranger", "z")) == "MessageDropped('a', 'stranger', 'z')"
     assert repr(FollowerHealth("a", "b", True)) == "FollowerHealth('a', 'b', True)"
@@ -285,7 +285,7 @@ def test_entries_are_equal_when_all_their_fields_are():
 
 
 @pytest.mark.parametrize("broken", ["log ahead of term", "applied ahead", "durable ahead", "leaking bytes"])
-def test_check_notices_a_broken_node(broken):
+def test_check_detects_a_corrupted_node(broken):
     member = Member("a", term=1, log=(1,))
     member.node.check()
     if broken == "log ahead of term":

@@ -298,7 +298,7 @@ def test_each_level_shows_exactly_its_events_in_the_same_order(script, level):
     assert told == [repr(event) for event in events(TRACE, script) if event.level <= (level or 0)]
 
 
-def test_nothing_is_made_until_somebody_listens(monkeypatch):
+def test_no_events_are_created_without_an_observer(monkeypatch):
     def refuse(event, *_):
         raise AssertionError(f"{type(event).__name__} was made although nobody listens")
 
@@ -312,7 +312,7 @@ def test_nothing_is_made_until_somebody_listens(monkeypatch):
 
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("script", SCRIPTS[:-1], ids=lambda script: script.__name__)
-def test_watching_changes_nothing(script, level):
+def test_observing_does_not_change_behaviour(script, level):
     for watched, unwatched in zip(script(level), script(None), strict=True):
         assert watched.sent == unwatched.sent
         assert repr(watched.node.status()) == repr(unwatched.node.status())
@@ -321,7 +321,7 @@ def test_watching_changes_nothing(script, level):
 
 
 @pytest.mark.parametrize("level", [0, 5, True, "debug", 1.0])
-def test_a_level_that_is_none_is_refused(level):
+def test_invalid_event_level_is_rejected(level):
     with pytest.raises(InvalidConfig, match="level is"):
         Member().node.tracer.listen(level)
 
@@ -335,7 +335,7 @@ def test_an_actor_reads_the_level_of_its_observer_once():
     assert (alone.actor.node.role.name, alone.events) == ("leader", [])
 
 
-def test_an_actor_tells_what_a_turn_has_brought_in_the_same_turn():
+def test_actor_emits_events_in_the_batch_that_caused_them():
     alone = Alone(DEBUG)
     alone.now = alone.alarm
     alone.run(Tick())
@@ -344,7 +344,7 @@ def test_an_actor_tells_what_a_turn_has_brought_in_the_same_turn():
     assert alone.actor.node.tracer.events == []
 
 
-def test_the_storage_fault_is_told_before_the_actor_stops_and_after_what_was_before_it():
+def test_storage_fault_event_follows_earlier_events_and_precedes_the_stop():
     told = events(ESSENTIAL, break_the_disk)
 
     assert [type(event) for event in told[-2:]] == [RoleChanged, StorageFault]
@@ -354,7 +354,7 @@ def test_the_storage_fault_is_told_before_the_actor_stops_and_after_what_was_bef
 # What they say
 
 
-def test_what_a_follower_tells():
+def test_follower_emits_the_expected_events():
     told = events(DEBUG, follow_and_vote)
 
     assert shown(told, MessageDropped) == [
@@ -389,7 +389,7 @@ def test_what_a_follower_tells():
         ({"term": 1}, [PreVoteRequest("c", 2, 7, 9, 9)], "'c', 2, True, True, ''"),
     ],
 )
-def test_a_refused_vote_says_why(arguments, messages, answer):
+def test_vote_rejection_event_gives_the_reason(arguments, messages, answer):
     member = Member(**arguments)
     member.hear(*messages)
 
@@ -397,7 +397,7 @@ def test_a_refused_vote_says_why(arguments, messages, answer):
     assert told.endswith(answer + ")")
 
 
-def test_what_a_campaign_tells():
+def test_campaign_emits_the_expected_events():
     assert shown(events(INFO, campaign_in_vain), CampaignBegun, CampaignWon, CampaignLost) == [
         "CampaignBegun('a', 1, 'pre-vote')",
         "CampaignLost('a', 1, 'no majority answered in time')",
@@ -417,7 +417,7 @@ def test_what_a_campaign_tells():
         (PreVoteReply("b", 4, 0, False), None),
     ],
 )
-def test_a_candidate_that_gives_way_says_to_what(message, reason):
+def test_candidate_that_yields_reports_the_reason(message, reason):
     member = Member()
     member.campaign()
     member.hear(message)
@@ -426,7 +426,7 @@ def test_a_candidate_that_gives_way_says_to_what(message, reason):
     assert shown(member.events, CampaignLost) == lost
 
 
-def test_a_pre_candidate_that_votes_for_another_says_so():
+def test_pre_candidate_that_votes_for_another_reports_it():
     member = Member(term=1)
     member.time_out()
     member.hear(VoteRequest("b", 1, 0, 0))
@@ -434,7 +434,7 @@ def test_a_pre_candidate_that_votes_for_another_says_so():
     assert shown(member.events, CampaignLost) == ["CampaignLost('a', 2, 'voted for another')"]
 
 
-def test_a_campaign_of_a_transfer_is_told_as_one():
+def test_transfer_campaign_is_reported_as_a_transfer():
     member = Member(term=1)
     member.hear(Heartbeat("b", 1, 1))
     member.node.become_candidate(member.now, transfer=True)
@@ -442,7 +442,7 @@ def test_a_campaign_of_a_transfer_is_told_as_one():
     assert shown(member.events + member.node.tracer.events, CampaignBegun) == ["CampaignBegun('a', 2, 'transfer')"]
 
 
-def test_what_a_leader_tells():
+def test_leader_emits_the_expected_events():
     told = events(DEBUG, lead)
 
     assert shown(told, CampaignWon, LeadershipLost) == [
@@ -464,7 +464,7 @@ def test_what_a_leader_tells():
     assert shown(told, FollowerHealth) == ["FollowerHealth('a', 'c', True)"]
 
 
-def test_a_change_that_fails_says_why():
+def test_failed_membership_change_reports_the_reason():
     member = Member(term=1, log=(1,))
     member.lead()
     member.acknowledge("bc")
@@ -476,7 +476,7 @@ def test_a_change_that_fails_says_why():
 
 
 @pytest.mark.parametrize(("stalled", "reason"), [(False, "no quorum is heard"), (True, "the own disk stands still")])
-def test_a_leader_that_steps_down_by_itself_says_why(stalled, reason):
+def test_leader_that_steps_down_voluntarily_reports_the_reason(stalled, reason):
     member = Member(term=1, log=(1,))
     member.lead()
     member.acknowledge("bc")
@@ -492,7 +492,7 @@ def test_a_leader_that_steps_down_by_itself_says_why(stalled, reason):
     assert shown(member.events, LeadershipLost) == [f"LeadershipLost('a', 2, {reason!r})"]
 
 
-def test_a_removed_leader_says_that_it_is_no_voter_any_more():
+def test_removed_leader_reports_that_it_is_no_longer_a_voter():
     member = Member(term=1, log=(1,))
     member.lead()
     member.acknowledge("bc")
@@ -507,7 +507,7 @@ def test_a_removed_leader_says_that_it_is_no_voter_any_more():
     assert shown(member.events, LeadershipLost) == ["LeadershipLost('a', 2, 'it is no voter any more')"]
 
 
-def test_a_read_by_lease_says_so():
+def test_lease_read_is_reported_as_a_lease_read():
     member = Member(term=1, log=(1,), lease_promise_ms=900)
     member.wait(900)
     member.lead()
@@ -518,7 +518,7 @@ def test_a_read_by_lease_says_so():
     assert shown(member.events, ReadServed) == ["ReadServed('a', 1, 2, True)"]
 
 
-def test_what_is_told_of_snapshots():
+def test_snapshots_emit_the_expected_events():
     assert shown(events(INFO, send_a_snapshot), SnapshotTaken, SnapshotOffered) == [
         "SnapshotTaken('a', 4, 2)",
         "SnapshotOffered('a', 'c', 4)",

@@ -46,12 +46,12 @@ def timeouts(priorities, id="a", voters="abc"):
         ({"a": 5, "b": 5, "c": 6}, 333),
     ],
 )
-def test_who_is_wanted_less_waits_longer_by_less_than_an_election_timeout(priorities, shift_ms):
+def test_lower_priority_delays_a_campaign_by_less_than_an_election_timeout(priorities, shift_ms):
     assert set(timeouts(priorities)) == {shift_ms}
 
 
 @pytest.mark.contract("E12")
-def test_the_shift_stays_below_an_election_timeout_however_many_are_wanted_more():
+def test_priority_delay_stays_below_an_election_timeout_at_any_rank():
     voters = [f"v{number:02}" for number in range(64)]
     priorities = {voter: number for number, voter in enumerate(voters)}
 
@@ -72,7 +72,7 @@ def test_a_priority_is_never_a_reason_to_refuse_a_vote():
 
 
 @pytest.mark.contract("E12")
-def test_a_candidate_that_is_wanted_more_gives_way_like_any():
+def test_higher_priority_candidate_yields_like_any_other():
     member = Member("c", term=2, log=(1, 2), parts=WANTED)
     member.campaign()
 
@@ -83,7 +83,7 @@ def test_a_candidate_that_is_wanted_more_gives_way_like_any():
 
 
 @pytest.mark.contract("E12")
-def test_a_leader_hands_over_to_who_is_wanted_more():
+def test_leader_transfers_to_a_higher_priority_member():
     member = leading(parts=WANTED)
 
     beat(member, 900)
@@ -96,7 +96,7 @@ def test_a_leader_hands_over_to_who_is_wanted_more():
 
 @pytest.mark.contract("E12")
 @pytest.mark.parametrize("priorities", [{}, {"a": 9}, {"a": 9, "b": 9, "c": 9}, {"a": 9, "b": 3, "c": 8}])
-def test_a_leader_hands_over_to_nobody_who_is_wanted_no_more(priorities):
+def test_leader_does_not_transfer_to_equal_or_lower_priority(priorities):
     member = leading(parts={"priorities": priorities})
 
     beat(member, 20 * ELECTION_TIMEOUT_MS)
@@ -106,7 +106,7 @@ def test_a_leader_hands_over_to_nobody_who_is_wanted_no_more(priorities):
 
 
 @pytest.mark.contract("E12")
-def test_a_leader_hands_over_to_nobody_who_lags_behind():
+def test_leader_does_not_transfer_to_a_lagging_member():
     member = leading(parts=WANTED)
     member.propose(b"x")
     member.acknowledge("b")
@@ -127,7 +127,7 @@ def test_a_leader_hands_over_to_nobody_who_lags_behind():
 
 @pytest.mark.contract("E12")
 @pytest.mark.long
-def test_leadership_does_not_go_to_and_fro_because_of_a_member_that_fails_again_and_again():
+def test_repeatedly_crashing_preferred_member_does_not_make_leadership_flap():
     cluster = Cluster(parts={"priorities": {"c": 9}})
     cluster.run_until_leader()
     cluster.run(10 * ELECTION_TIMEOUT_MS)
@@ -145,7 +145,7 @@ def test_leadership_does_not_go_to_and_fro_because_of_a_member_that_fails_again_
 
 
 @pytest.mark.contract("E12")
-def test_a_leader_hands_over_to_nobody_whom_it_does_not_hear():
+def test_leader_does_not_transfer_to_an_unresponsive_member():
     member = leading(parts=WANTED)
 
     beat(member, 5 * ELECTION_TIMEOUT_MS, echoing="b")
@@ -154,7 +154,7 @@ def test_a_leader_hands_over_to_nobody_whom_it_does_not_hear():
 
 
 @pytest.mark.contract("E12", "M8")
-def test_a_leader_hands_over_to_no_witness_and_no_learner():
+def test_leader_does_not_transfer_to_a_witness_or_learner():
     parts = {"priorities": {"l": 9, "w": 9}, "witnesses": ("w",)}
     member = leading("abw", learners="l", parts=parts)
 
@@ -164,7 +164,7 @@ def test_a_leader_hands_over_to_no_witness_and_no_learner():
 
 
 @pytest.mark.contract("E12")
-def test_attempts_that_fail_are_repeated_ever_more_rarely():
+def test_failed_priority_transfers_back_off():
     member = leading(parts=WANTED)
     began = []
 
@@ -185,7 +185,7 @@ def test_attempts_that_fail_are_repeated_ever_more_rarely():
 
 @pytest.mark.contract("E12")
 @pytest.mark.long
-def test_who_is_wanted_most_leads_in_the_end_and_stays():
+def test_highest_priority_member_becomes_and_stays_leader():
     for seed in range(10):
         cluster = Cluster("abcde", seed=seed, parts={"priorities": {"b": 1, "d": 3, "e": 2}})
         cluster.run_until_leader()
@@ -197,7 +197,7 @@ def test_who_is_wanted_most_leads_in_the_end_and_stays():
 
 
 @pytest.mark.contract("E12")
-def test_who_is_wanted_most_and_has_gone_is_not_missed():
+def test_cluster_elects_a_leader_promptly_while_the_preferred_member_is_down():
     cluster = Cluster(parts=WANTED)
     cluster.run_until_leader()
     cluster.run(10 * ELECTION_TIMEOUT_MS)

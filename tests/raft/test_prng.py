@@ -41,11 +41,11 @@ IDENTITY = [1 << bit for bit in range(BITS)]
 
 
 @given(st.integers(1, MASK))
-def test_a_step_is_the_matrix_that_the_proof_is_about(state):
+def test_step_matches_the_matrix_used_in_the_period_proof(state):
     assert step(state) == apply(STEP, state)
 
 
-def test_every_state_but_zero_is_visited_before_any_returns():
+def test_period_covers_every_nonzero_state():
     assert PERIOD == 9 * 7 * 11 * 31 * 151 * 331
 
     assert power(STEP, PERIOD) == IDENTITY

@@ -34,7 +34,7 @@ def test_a_follower_is_probed_first_with_one_append_at_a_time():
     assert progress.next_index == 11
 
 
-def test_an_accepted_probe_begins_replication_behind_what_matches():
+def test_accepted_probe_starts_replication_after_the_match_index():
     progress = probing()
     progress.sent(14, 50, 0, 0, 0)
 
@@ -43,7 +43,7 @@ def test_an_accepted_probe_begins_replication_behind_what_matches():
     assert (progress.state, progress.match_index, progress.next_index, progress.advanced_ms) == (REPLICATE, 14, 15, 30)
 
 
-def test_a_rejected_probe_goes_back_to_where_the_leader_chose():
+def test_rejected_probe_moves_back_to_the_index_the_leader_chose():
     progress = probing(11)
     progress.sent(10, 0, 0, 0, 0)
 
@@ -115,7 +115,7 @@ def test_an_append_larger_than_the_window_goes_alone():
     assert not progress.may_send(WINDOW)
 
 
-def test_one_answer_may_settle_several_appends():
+def test_one_reply_can_acknowledge_several_appends():
     progress = replicating(10)
     for last in (11, 12, 13):
         progress.sent(last, 30, 0, 0, 0)
@@ -129,7 +129,7 @@ def test_one_answer_may_settle_several_appends():
     progress.check()
 
 
-def test_the_news_of_a_commit_takes_no_place_in_the_window():
+def test_commit_notice_uses_no_window_slot():
     progress = replicating(10)
 
     for commit in range(10):
@@ -143,7 +143,7 @@ def test_the_news_of_a_commit_takes_no_place_in_the_window():
 
 
 @pytest.mark.contract("R5")
-def test_a_rejection_in_the_pipeline_drops_the_follower_to_probing_behind_what_matches():
+def test_rejection_while_replicating_resumes_probing_after_the_match_index():
     progress = replicating(10)
     progress.sent(11, 60, 0, 0, 0)
     progress.sent(12, 60, 0, 0, 0)
@@ -155,7 +155,7 @@ def test_a_rejection_in_the_pipeline_drops_the_follower_to_probing_behind_what_m
     progress.check()
 
 
-def test_a_rejection_below_what_matches_comes_too_late():
+def test_rejection_below_the_match_index_is_ignored_as_stale():
     progress = replicating(10)
     progress.sent(11, 60, 0, 0, 0)
 
@@ -179,7 +179,7 @@ def test_silence_drops_the_follower_to_probing():
     assert progress.may_send(WINDOW)
 
 
-def test_a_follower_that_answers_late_is_not_taken_for_one_that_lost_something():
+def test_late_reply_is_not_treated_as_a_lost_append():
     # Arrange: its disk takes 300 ms for each append.
     progress = replicating()
     progress.sent(progress.next_index, 10, 0, 1000, 0)
@@ -195,7 +195,7 @@ def test_a_follower_that_answers_late_is_not_taken_for_one_that_lost_something()
     assert progress.state == PROBE
 
 
-def test_silence_without_anything_on_the_way_means_nothing():
+def test_silence_with_nothing_in_flight_is_ignored():
     progress = replicating(10)
 
     progress.retry_lost(10**6, RETRY_MS, MAX_MS)
@@ -214,7 +214,7 @@ def test_a_lost_probe_is_sent_again():
     assert progress.may_send(WINDOW)
 
 
-def test_a_late_answer_to_the_pipeline_does_not_end_probing_below_what_matches():
+def test_late_pipeline_reply_below_the_match_index_does_not_end_probing():
     progress = replicating(10)
     progress.sent(11, 60, 0, 0, 0)
     progress.retry_lost(RETRY_MS, RETRY_MS, MAX_MS)
@@ -226,7 +226,7 @@ def test_a_late_answer_to_the_pipeline_does_not_end_probing_below_what_matches()
 
 
 @pytest.mark.contract("R2")
-def test_what_matches_never_goes_back():
+def test_match_index_never_decreases():
     progress = replicating(10)
 
     assert not progress.accepted(4, 9, 0)
@@ -235,7 +235,7 @@ def test_what_matches_never_goes_back():
     assert (progress.match_index, progress.next_index, progress.advanced_ms) == (10, 11, 0)
 
 
-def test_an_answer_may_outrun_what_was_noted_as_sent():
+def test_reply_may_acknowledge_more_than_was_recorded_as_sent():
     progress = replicating(10)
     progress.sent(11, 60, 0, 0, 0)
     progress.retry_lost(RETRY_MS, RETRY_MS, MAX_MS)
@@ -248,7 +248,7 @@ def test_an_answer_may_outrun_what_was_noted_as_sent():
 # Echoes, health
 
 
-def test_only_the_newest_echo_counts():
+def test_only_the_newest_heartbeat_response_counts():
     progress = probing(now=50)
     assert progress.heard_ms == 50
 
@@ -259,7 +259,7 @@ def test_only_the_newest_echo_counts():
     assert (progress.echoed_round, progress.heard_ms) == (2, 200)
 
 
-def test_a_follower_that_knows_less_than_it_was_told_is_told_again():
+def test_commit_index_is_resent_to_a_follower_that_missed_it():
     progress = replicating(10)
     progress.sent(10, 0, 8, 0, 5)
 
@@ -269,7 +269,7 @@ def test_a_follower_that_knows_less_than_it_was_told_is_told_again():
     assert progress.sent_commit == 3
 
 
-def test_what_a_follower_knew_before_it_was_told_does_not_count():
+def test_commit_index_reported_before_the_notice_triggers_no_resend():
     progress = replicating(10)
     progress.sent(10, 0, 8, 0, 5)
     progress.sent(10, 0, 8, 0, 6)
@@ -295,7 +295,7 @@ def test_a_follower_is_stuck_when_it_lacks_entries_and_none_arrives():
 
 
 @pytest.mark.contract("R8", "M4")
-def test_a_snapshot_that_is_sent_again_and_again_gets_nobody_further():
+def test_resending_a_snapshot_does_not_count_as_progress():
     progress = Progress(1, 0)
     progress.begin_snapshot(Snapshot(9, 1, 0, Configuration(("a",))))
     for now in range(0, 10_000, 1_000):

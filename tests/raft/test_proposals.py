@@ -1,4 +1,4 @@
-"""Commands that are proposed together: as if each came by itself, up to the first that is refused."""
+"""A batch of proposals behaves like individual proposals, up to the first rejection."""
 
 import pytest
 from hypothesis import given
@@ -39,14 +39,14 @@ def test_commands_enter_the_log_in_their_order():
     assert [member.node.log.entry(index).term for index in (3, 4, 5)] == [2, 2, 2]
 
 
-def test_nothing_proposed_changes_nothing():
+def test_empty_proposal_batch_changes_nothing():
     assert propose_all(leading()) == (3, 0, None)
 
 
 @pytest.mark.parametrize(
     "bad, refusal", [("text", InvalidCommand), (b"x" * (MAXIMUM + 1), EntryTooLarge)], ids=["no bytes", "too long"]
 )
-def test_the_first_refusal_ends_the_run(bad, refusal):
+def test_first_rejection_ends_the_proposal_batch(bad, refusal):
     member = leading(max_entry_bytes=MAXIMUM)
 
     assert propose_all(member, b"a", b"b", bad, b"d") == (3, 2, refusal)
@@ -55,21 +55,21 @@ def test_the_first_refusal_ends_the_run(bad, refusal):
 
 
 @pytest.mark.contract("R7")
-def test_the_limit_of_pending_bytes_holds_within_a_run():
+def test_pending_bytes_limit_applies_within_a_batch():
     member = leading(max_uncommitted_bytes=3 * (OVERHEAD_BYTES + 1))
 
     assert propose_all(member, *[b"x"] * 5) == (3, 3, Overloaded)
 
 
 @pytest.mark.contract("D2")
-def test_the_space_on_disk_holds_within_a_run():
+def test_disk_space_limit_applies_within_a_batch():
     member = leading()
     member.node.disk_space.note(member.node.log.taken_bytes + 2 * (OVERHEAD_BYTES + 1), True)
 
     assert propose_all(member, *[b"x"] * 5) == (3, 2, NoSpace)
 
 
-def test_who_does_not_lead_or_hands_over_takes_none():
+def test_non_leader_or_transferring_leader_accepts_no_proposals():
     follower, former = Member("a"), leading()
     former.transfer("b")
 
@@ -82,7 +82,7 @@ def test_who_does_not_lead_or_hands_over_takes_none():
     st.integers(1, 400),
     st.none() | st.integers(0, 400),
 )
-def test_a_run_has_the_same_outcome_as_its_commands_one_by_one(commands, most, room):
+def test_batch_has_the_same_outcome_as_individual_proposals(commands, most, room):
     together, alone = (leading(max_entry_bytes=MAXIMUM, max_uncommitted_bytes=most) for _ in range(2))
     for member in (together, alone):
         if room is not None:

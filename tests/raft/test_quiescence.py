@@ -1,4 +1,4 @@
-"""Quiescence: idle clusters that are silent, and how they wake (contract L4)."""
+"""Quiescence: how idle clusters suspend heartbeats, and how they wake (contract L4)."""
 
 import pytest
 
@@ -42,7 +42,7 @@ def quiescent_follower(**arguments):
 
 
 @pytest.mark.contract("L4")
-def test_an_idle_leader_that_everybody_follows_beats_every_k_election_timeouts():
+def test_quiescent_leader_sends_a_heartbeat_every_k_election_timeouts():
     member = quiescent_leader()
 
     for _ in range(5):
@@ -56,7 +56,7 @@ def test_an_idle_leader_that_everybody_follows_beats_every_k_election_timeouts()
 
 
 @pytest.mark.contract("L4", "E5")
-def test_no_silence_begins_before_everybody_has_heard_of_it():
+def test_quiescence_starts_only_after_every_follower_acknowledges_it():
     member = leading(**QUIET)
     member.echo("bc")
     member.wait(BEAT_MS)
@@ -70,7 +70,7 @@ def test_no_silence_begins_before_everybody_has_heard_of_it():
 
 
 @pytest.mark.contract("L4")
-def test_it_is_off_by_default():
+def test_quiescence_is_off_by_default():
     member = leading()
     for _ in range(30):
         member.echo("bc")
@@ -92,7 +92,7 @@ def test_it_is_off_by_default():
         "a transfer",
     ],
 )
-def test_a_leader_that_has_something_to_do_does_not_fall_silent(busy):
+def test_busy_leader_does_not_quiesce(busy):
     member = leading(learners="l", **QUIET)
     echoing = "bcl"
     if busy == "a follower lacks an entry":
@@ -151,7 +151,7 @@ def test_a_quiescent_leader_wakes_when_there_is_something_to_do(why):
 
 
 @pytest.mark.contract("L4")
-def test_a_quiescent_leader_wakes_when_it_must_repeat_the_news_of_a_commit():
+def test_quiescent_leader_wakes_to_resend_a_commit_notice():
     """Whoever gets it waits for the next heartbeat as usual."""
     member = quiescent_leader()
 
@@ -163,7 +163,7 @@ def test_a_quiescent_leader_wakes_when_it_must_repeat_the_news_of_a_commit():
 
 
 @pytest.mark.contract("L4", "E5")
-def test_a_leader_that_somebody_has_missed_does_not_help_to_depose_itself():
+def test_quiescent_leader_rejects_a_pre_vote():
     member = quiescent_leader()
     member.echo("bc")
     member.now += 2000
@@ -174,7 +174,7 @@ def test_a_leader_that_somebody_has_missed_does_not_help_to_depose_itself():
 
 
 @pytest.mark.contract("L4")
-def test_a_leader_that_wakes_has_an_election_timeout_to_be_heard():
+def test_woken_leader_gets_an_election_timeout_to_reach_a_quorum():
     member = quiescent_leader()
     member.echo("bc")
     member.now += PAUSE_MS - 1
@@ -189,7 +189,7 @@ def test_a_leader_that_wakes_has_an_election_timeout_to_be_heard():
 
 
 @pytest.mark.contract("L4", "E5")
-def test_check_quorum_is_counted_in_beats():
+def test_check_quorum_counts_quiescent_heartbeat_intervals():
     member = quiescent_leader()
 
     member.echo("bc")
@@ -203,7 +203,7 @@ def test_check_quorum_is_counted_in_beats():
 
 
 @pytest.mark.contract("L2", "L4")
-def test_leases_end_while_a_leader_is_silent():
+def test_leases_expire_during_quiescence():
     member = quiescent_leader(lease_promise_ms=ELECTION_TIMEOUT_MS)
     member.echo("bc", ELECTION_TIMEOUT_MS)
     assert member.node.role.lease_holds(member.now)
@@ -217,7 +217,7 @@ def test_leases_end_while_a_leader_is_silent():
 
 
 @pytest.mark.contract("L4")
-def test_a_follower_of_a_silent_leader_waits_for_two_pauses():
+def test_follower_of_a_quiescent_leader_waits_two_pauses():
     member = quiescent_follower()
 
     assert member.node.deadline == member.now + member.node.role.timeout_ms + 2 * PAUSE_MS
@@ -225,7 +225,7 @@ def test_a_follower_of_a_silent_leader_waits_for_two_pauses():
 
 @pytest.mark.contract("L4")
 @pytest.mark.parametrize("message", [Heartbeat("b", 2, 2), Append("b", 2, 3, 2, 0, ())], ids=repr)
-def test_a_follower_whose_leader_speaks_again_waits_no_longer_than_usual(message):
+def test_follower_returns_to_the_normal_timeout_when_its_leader_wakes(message):
     member = quiescent_follower()
     member.now += 3000
 
@@ -235,7 +235,7 @@ def test_a_follower_whose_leader_speaks_again_waits_no_longer_than_usual(message
 
 
 @pytest.mark.contract("L4")
-def test_a_late_heartbeat_of_an_older_round_does_not_put_a_follower_to_sleep():
+def test_stale_heartbeat_does_not_quiesce_a_follower():
     member = quiescent_follower()
     member.hear(Heartbeat("b", 2, 3))
 
@@ -245,7 +245,7 @@ def test_a_late_heartbeat_of_an_older_round_does_not_put_a_follower_to_sleep():
 
 
 @pytest.mark.contract("L4")
-def test_a_quiescent_follower_counts_as_hearing_its_leader_once_and_wakes():
+def test_quiescent_follower_rejects_the_first_pre_vote_and_wakes():
     member = quiescent_follower()
     member.now += 3000
 
@@ -262,7 +262,7 @@ def test_a_quiescent_follower_counts_as_hearing_its_leader_once_and_wakes():
 
 @pytest.mark.contract("L4")
 @pytest.mark.parametrize("why", ["a read", "a proposal", "a change", "a transfer"])
-def test_a_quiescent_follower_that_is_asked_for_something_waits_no_longer_than_usual(why):
+def test_request_returns_a_quiescent_follower_to_the_normal_timeout(why):
     member = quiescent_follower()
     member.now += 3000
 
@@ -302,7 +302,7 @@ def test_an_idle_cluster_is_silent_and_keeps_its_leader():
 
 
 @pytest.mark.contract("L4")
-def test_an_idle_cluster_serves_at_once():
+def test_quiescent_cluster_serves_requests_immediately():
     cluster = idle_cluster()
     cluster.run(1234)
 
@@ -317,7 +317,7 @@ def test_an_idle_cluster_serves_at_once():
 
 @pytest.mark.contract("L4")
 @pytest.mark.parametrize("asked", ["a read", "a proposal", "nothing"])
-def test_a_dead_leader_is_noticed_by_whoever_needs_it_and_in_the_end_anyway(asked):
+def test_dead_quiescent_leader_is_detected_on_demand_or_eventually(asked):
     cluster = idle_cluster()
     cluster.crash("a")
     if asked == "a read":
@@ -334,7 +334,7 @@ def test_a_dead_leader_is_noticed_by_whoever_needs_it_and_in_the_end_anyway(aske
 
 
 @pytest.mark.contract("L4", "E3")
-def test_a_member_that_restarts_into_a_silent_cluster_finds_its_leader():
+def test_member_restarted_in_a_quiescent_cluster_finds_its_leader():
     cluster = idle_cluster()
     cluster.restart("c")
 
@@ -345,7 +345,7 @@ def test_a_member_that_restarts_into_a_silent_cluster_finds_its_leader():
 
 
 @pytest.mark.contract("E12", "L4")
-def test_a_quiescent_leader_that_tries_how_quick_a_member_is_wakes():
+def test_quiescent_leader_wakes_to_measure_a_preferred_members_latency():
     member = leading(parts={"priorities": {"c": 9}}, **QUIET)
     member.propose(b"x")
     member.acknowledge("b")

@@ -29,7 +29,7 @@ REACHED = [
 
 
 @pytest.mark.parametrize(("voters", "outgoing", "values", "expected"), REACHED)
-def test_what_a_majority_of_each_half_has_reached(voters, outgoing, values, expected):
+def test_reached_is_the_value_reached_by_a_majority_of_each_voter_set(voters, outgoing, values, expected):
     assert reached(values, voter_sets(voters, outgoing)) == expected
 
 
@@ -60,7 +60,7 @@ TALLY = [
 
 
 @pytest.mark.parametrize(("voters", "outgoing", "granted", "refused", "expected"), TALLY)
-def test_the_outcome_of_an_election(voters, outgoing, granted, refused, expected):
+def test_tally_gives_the_election_outcome(voters, outgoing, granted, refused, expected):
     votes = {**dict.fromkeys(granted, True), **dict.fromkeys(refused, False)}
 
     assert tally(votes, voter_sets(voters, outgoing)) == expected
@@ -84,14 +84,14 @@ def majorities(half):
 
 
 @given(VALUES, HALVES)
-def test_reached_agrees_with_trying_every_majority(values, voter_sets):
+def test_reached_matches_brute_force(values, voter_sets):
     best = min(max(min(values[voter] for voter in group) for group in majorities(half)) for half in voter_sets)
 
     assert reached(values, voter_sets) == best
 
 
 @given(VOTES, HALVES)
-def test_tally_agrees_with_trying_every_way_to_go_on(votes, voter_sets):
+def test_tally_matches_brute_force(votes, voter_sets):
     def wins(votes):
         return all(any(all(votes.get(voter) for voter in group) for group in majorities(half)) for half in voter_sets)
 
@@ -102,25 +102,25 @@ def test_tally_agrees_with_trying_every_way_to_go_on(votes, voter_sets):
 
 
 @given(VALUES, VOTES, VOTERS)
-def test_joint_with_itself_is_the_same_as_single(values, votes, half):
+def test_joint_quorum_of_identical_sets_equals_the_simple_quorum(values, votes, half):
     assert reached(values, (half, half)) == reached(values, (half,))
     assert tally(votes, (half, half)) == tally(votes, (half,))
 
 
 @given(VALUES, VOTES, VOTERS, VOTERS)
-def test_swapping_the_halves_changes_nothing(values, votes, one, other):
+def test_joint_quorum_is_symmetric(values, votes, one, other):
     assert reached(values, (one, other)) == reached(values, (other, one))
     assert tally(votes, (one, other)) == tally(votes, (other, one))
 
 
 @given(VALUES, VOTES, VOTERS, VOTERS)
-def test_a_joint_decision_needs_each_half(values, votes, one, other):
+def test_joint_decision_needs_both_voter_sets(values, votes, one, other):
     assert reached(values, (one, other)) == min(reached(values, (one,)), reached(values, (other,)))
     assert tally(votes, (one, other)) == min(tally(votes, (one,)), tally(votes, (other,)))
 
 
 @given(VALUES, HALVES, st.sampled_from("abcdefg"))
-def test_a_voter_that_gets_further_never_sets_the_others_back(values, voter_sets, voter):
+def test_reached_is_monotonic_in_each_voters_progress(values, voter_sets, voter):
     further = {**values, voter: values[voter] + 1}
 
     assert reached(further, voter_sets) >= reached(values, voter_sets)

@@ -1,4 +1,4 @@
-"""Linearizable reads: when they may be served, and how those end that nobody can confirm."""
+"""Linearizable reads: when they may be served, and how they fail when no quorum confirms them."""
 
 import pytest
 
@@ -60,7 +60,7 @@ def test_a_read_waits_for_a_quorum_of_voters(echoing):
 
 @pytest.mark.contract("L1", "M3")
 @pytest.mark.parametrize(("echoing", "served"), [("bc", False), ("de", False), ("bd", True), ("ce", True)])
-def test_a_read_waits_for_a_quorum_of_both_halves(echoing, served):
+def test_read_waits_for_a_quorum_of_both_voter_sets(echoing, served):
     joint = Entry(2, 1, CONFIGURATION, Configuration(("a", "d", "e"), ("a", "b", "c")).encode())
     member = Member("a", term=1, log=(1,))
     member.hear(Append("b", 1, 1, 1, 0, (joint,)))
@@ -111,7 +111,7 @@ def test_a_read_is_served_only_when_its_index_is_applied():
 
 
 @pytest.mark.contract("L1")
-def test_reads_that_arrive_while_a_round_is_under_way_share_the_next():
+def test_reads_arriving_during_a_round_share_the_next_round():
     member = leading()
 
     first = member.read()
@@ -127,7 +127,7 @@ def test_reads_that_arrive_while_a_round_is_under_way_share_the_next():
 
 
 @pytest.mark.contract("L1")
-def test_all_reads_of_one_turn_share_one_round():
+def test_reads_in_one_batch_share_one_round():
     member = leading()
 
     tickets = [member.node.read(member.now) for _ in range(100)]
@@ -139,7 +139,7 @@ def test_all_reads_of_one_turn_share_one_round():
 
 
 @pytest.mark.contract("L1")
-def test_a_round_that_is_lost_holds_up_nobody():
+def test_lost_round_does_not_block_reads():
     member = leading()
 
     first = member.read()
@@ -151,7 +151,7 @@ def test_a_round_that_is_lost_holds_up_nobody():
 
 
 @pytest.mark.contract("L1")
-def test_a_lone_voter_confirms_itself():
+def test_single_voter_confirms_its_own_reads():
     member = leading("a", learners="l")
 
     assert member.answered(member.read()) == [2]
@@ -272,7 +272,7 @@ def test_nonces_rarely_repeat():
         pytest.param("b", 2, 1, id="a batch never asked for"),
     ],
 )
-def test_a_reply_from_anybody_else_or_to_anything_else_answers_nothing(sender, term, ahead):
+def test_read_reply_with_the_wrong_sender_or_request_is_ignored(sender, term, ahead):
     member = follower()
     ticket = member.read()
     request = last_request(member)
@@ -299,7 +299,7 @@ def test_a_request_that_seems_lost_is_sent_again():
 
 
 @pytest.mark.contract("L1")
-def test_a_new_leader_is_asked_anew_and_the_old_ones_reply_counts_no_more():
+def test_read_is_resent_to_a_new_leader_and_the_old_reply_is_ignored():
     member = follower()
     ticket = member.read()
     old = last_request(member)
@@ -326,7 +326,7 @@ def test_reads_wait_until_a_leader_is_known():
 
 
 @pytest.mark.contract("E1", "L1")
-def test_a_request_states_a_term_only_when_that_term_is_durable():
+def test_read_request_waits_until_its_term_is_durable():
     member = follower()
     member.stalled = True
     member.read()
@@ -364,7 +364,7 @@ def test_reads_are_bounded(begin):
 
 
 @pytest.mark.contract("L1")
-def test_a_read_that_nobody_confirms_is_given_up_and_not_dropped():
+def test_unconfirmed_read_fails_instead_of_being_dropped():
     member = follower()
     ticket = member.read()
 
@@ -378,7 +378,7 @@ def test_a_read_that_nobody_confirms_is_given_up_and_not_dropped():
 
 
 @pytest.mark.contract("L1")
-def test_who_is_behind_does_not_blame_the_leader_for_a_read_that_is_given_up():
+def test_read_timeout_on_a_lagging_member_blames_apply_lag_not_the_leader():
     member = follower()
     ticket = member.read()
     member.hear(ReadReply("b", 2, last_request(member).nonce, 1, 9))
@@ -390,7 +390,7 @@ def test_who_is_behind_does_not_blame_the_leader_for_a_read_that_is_given_up():
 
 
 @pytest.mark.contract("L1")
-def test_the_runtime_is_told_when_the_oldest_read_is_due():
+def test_node_deadline_includes_the_oldest_pending_read():
     member = Member("l", learners="l", term=2, log=(1,))
     assert member.node.deadline is None
 
@@ -405,7 +405,7 @@ def test_the_runtime_is_told_when_the_oldest_read_is_due():
 
 
 @pytest.mark.contract("L1")
-def test_no_read_waits_longer_because_a_newer_one_was_asked_otherwise():
+def test_newer_lease_read_does_not_extend_an_older_reads_deadline():
     # Arrange: an older read waits for a round, a newer one for its index, by a lease.
     member = leading(lease_promise_ms=ELECTION_TIMEOUT_MS)
     member.wait(BEAT_MS)
@@ -456,7 +456,7 @@ def test_every_member_serves_reads_of_all_that_was_acknowledged(id):
 
 
 @pytest.mark.contract("L1")
-def test_a_deposed_leader_that_does_not_know_it_serves_no_stale_read():
+def test_leader_unaware_of_being_deposed_serves_no_stale_read():
     cluster = Cluster("abc")
     cluster.elect("a")
     cluster.run(500)
@@ -488,7 +488,7 @@ def test_a_read_that_follows_a_change_of_leader_is_served_by_the_new_one():
 
 
 @pytest.mark.contract("R5", "R8")
-def test_a_slow_follower_is_heard_however_quickly_reads_make_the_rounds_follow_each_other():
+def test_slow_followers_responses_count_despite_rapid_read_rounds():
     # Arrange: b answers within a millisecond, c within 50, and clients read all the time.
     member = leading()
     lost = member.propose(b"lost on its way to c")

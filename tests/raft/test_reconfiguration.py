@@ -80,7 +80,7 @@ def crash_after(steps, **arguments):
 @pytest.mark.contract("M1", "M3")
 @pytest.mark.parametrize("steps", range(0, 60, 2))
 @pytest.mark.long
-def test_when_the_leader_crashes_at_any_step_a_successor_finishes_the_change_or_it_never_was(steps):
+def test_change_is_completed_or_rolled_back_after_a_leader_crash_at_any_step(steps):
     cluster, last_seen = crash_after(steps)
 
     cluster.run(20 * ELECTION_TIMEOUT_MS)
@@ -103,7 +103,7 @@ def test_when_the_leader_crashes_at_any_step_a_successor_finishes_the_change_or_
 
 @pytest.mark.contract("M1")
 @pytest.mark.long
-def test_the_crashes_above_meet_every_step_of_the_way():
+def test_leader_crashes_cover_every_step_of_the_change():
     seen = {crash_after(steps)[1] for steps in range(0, 60, 2)}
 
     assert seen == {"abc//de", "ade/abc/", "ade//"}
@@ -164,7 +164,7 @@ def test_a_leader_changes_nothing_before_it_has_committed_in_its_own_term():
 
 
 @pytest.mark.contract("M2", "S4")
-def test_two_leaders_that_change_one_server_each_lose_nothing():
+def test_single_server_changes_by_two_leaders_lose_no_entries():
     # Arrange: a enters {abcde}, and e and itself hold it; b enters {abc} and commits it by b and c.
     cluster = Cluster("abcd", learners="e")
     cluster.elect("a")
@@ -213,7 +213,7 @@ def test_a_removed_leader_hands_over_and_steps_down():
 
 
 @pytest.mark.contract("M5")
-def test_a_removed_leader_whose_successor_does_not_listen_leads_until_it_has_left():
+def test_removed_leader_with_an_unresponsive_successor_leads_until_removal_completes():
     cluster = cluster_of()
     cluster.run(200)
 
@@ -270,7 +270,7 @@ def test_a_removed_member_with_a_higher_term_never_deposes_a_healthy_leader():
 # Joining (contract M4)
 
 
-def test_a_member_that_joins_does_nothing_before_it_is_taken_in():
+def test_joining_member_is_passive_until_added():
     cluster = cluster_of(joining="d")
 
     cluster.run(10 * ELECTION_TIMEOUT_MS)
@@ -300,7 +300,7 @@ def test_a_learner_follows_and_is_promoted_later():
 
 
 @pytest.mark.contract("M4")
-def test_a_member_that_joins_with_a_restart_in_between_goes_by_what_its_log_says():
+def test_member_restarted_while_joining_uses_the_configuration_in_its_log():
     cluster = cluster_of(joining="d")
     cluster.change("a", Change("d", VOTER))
     cluster.run(ELECTION_TIMEOUT_MS)
@@ -312,7 +312,7 @@ def test_a_member_that_joins_with_a_restart_in_between_goes_by_what_its_log_says
 
 
 @pytest.mark.contract("M5")
-def test_a_promoted_learner_that_has_not_heard_of_it_still_votes():
+def test_learner_unaware_of_its_promotion_still_votes():
     # abc and d: d is promoted, and only b hears of it. Then a and c are lost; b and d and one more would be enough.
     cluster = Cluster("abc", learners="d")
     cluster.elect("a")
@@ -334,7 +334,7 @@ def test_a_promoted_learner_that_has_not_heard_of_it_still_votes():
 
 
 @pytest.mark.contract("M4")
-def test_an_append_that_joins_a_member_is_refused_by_nobody():
+def test_joining_member_drops_no_appends():
     cluster = cluster_of(joining="d")
     cluster.change("a", Change("d", LEARNER))
     cluster.run(ELECTION_TIMEOUT_MS)
@@ -344,7 +344,7 @@ def test_an_append_that_joins_a_member_is_refused_by_nobody():
 
 
 @pytest.mark.contract("M1")
-def test_a_change_that_is_done_is_answered_though_the_next_one_begins_at_once():
+def test_completed_change_is_answered_even_if_the_next_starts_immediately():
     member = leading()
     first = member.change(Change("b", LEARNER))
     member.node.step(AppendAccepted("c", member.node.term, member.node.log.last_index), member.now)  # commits it

@@ -70,7 +70,7 @@ def test_the_survivor_elects_itself_and_commits_its_whole_log():
 
 
 @pytest.mark.contract("M9")
-def test_what_was_done_stands_in_the_log():
+def test_recovery_appends_the_new_configuration_to_the_log():
     entry = recovered().entries[-1]
 
     assert (entry.index, entry.term, entry.kind) == (4, 5, CONFIGURATION)
@@ -136,7 +136,7 @@ def test_members_of_the_old_cluster_are_refused_after_restarts_on_either_side(me
 
 
 @pytest.mark.contract("M9")
-def test_what_the_new_cluster_acknowledges_outlives_the_return_of_the_old_one():
+def test_new_clusters_writes_survive_the_return_of_the_old_cluster():
     cluster = Cluster(bound=True, checked=False)
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -176,7 +176,7 @@ def test_a_survivor_restored_from_a_copy_leads_as_its_new_incarnation():
 
 
 @pytest.mark.contract("C1", "M9")
-def test_log_time_goes_on_where_it_was():
+def test_log_time_continues_after_recovery():
     write = found_new_cluster_and_lose_what_others_held(
         "a", CONFIGURATION_BEFORE, Restored(1, None, (Entry(1, 1, NOOP, b"", 500),), incarnation=11), NEW
     )
@@ -201,7 +201,7 @@ def test_an_empty_member_takes_part_in_the_new_cluster():
 
 @pytest.mark.contract("M9")
 @pytest.mark.parametrize("knows_commit", [True, False])
-def test_an_empty_member_is_not_misled_by_the_past_that_it_is_sent_first(knows_commit):
+def test_empty_member_is_not_misled_by_pre_recovery_entries(knows_commit):
     """The old id stands there, and binds another incarnation than the survivor's, which is a copy with a new one."""
     past = (Entry(1, 1, NOOP, b""), Entry(2, 1, CONFIGURATION, CONFIGURATION_BEFORE.encode()), *entries(1, 1, 1)[2:])
     write = found_new_cluster_and_lose_what_others_held(
@@ -223,7 +223,7 @@ def test_an_empty_member_is_not_misled_by_the_past_that_it_is_sent_first(knows_c
 
 
 @pytest.mark.contract("M9")
-def test_nor_by_a_snapshot_of_the_past():
+def test_empty_member_is_not_misled_by_a_pre_recovery_snapshot():
     joiner = Node("b", None, Config(), Restored(incarnation=99), seed=3)
     chunk = SnapshotChunk("a", 6, Snapshot(3, 1, 0, CONFIGURATION_BEFORE), 5, 0, b"x", False)
     chunk.incarnation, chunk.cluster = 11, NEW
@@ -262,14 +262,14 @@ def test_two_empty_members_that_have_read_only_the_first_configuration_do_not_el
         ("a", "7", "cluster"),
     ],
 )
-def test_a_recovery_that_cannot_be_is_refused(survivor, cluster, field):
+def test_impossible_recovery_is_rejected(survivor, cluster, field):
     with pytest.raises(InvalidConfig) as refusal:
         found_new_cluster_and_lose_what_others_held(survivor, CONFIGURATION_BEFORE, Restored(4, None, LOG), cluster)
 
     assert refusal.value.field == field
 
 
-def test_a_witness_cannot_survive_alone():
+def test_witness_cannot_be_the_sole_survivor():
     configuration = Configuration(("a", "b", "w"), witnesses=("w",))
 
     with pytest.raises(InvalidConfig, match="not a witness"):

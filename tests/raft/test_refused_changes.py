@@ -105,7 +105,7 @@ REFUSALS = {
 
 @pytest.mark.contract("A4", "M2", "M6", "M8")
 @pytest.mark.parametrize("why", REFUSALS)
-def test_what_cannot_be_is_refused_by_a_name_of_its_own_and_changes_nothing(why):
+def test_invalid_change_raises_a_specific_error_and_has_no_effect(why):
     begin, changes, kind = REFUSALS[why]
     member = begin()
     before = picture(member.node, without=("_tickets", "node"))
@@ -132,7 +132,7 @@ def test_what_cannot_be_is_refused_by_a_name_of_its_own_and_changes_nothing(why)
     ],
     ids=["swapped", "taken over", "none", "none twice", "as it was", "another change"],
 )
-def test_addresses_that_differ_in_the_end_may_be_changed_and_stored_ones_are_left_alone(changes, addresses):
+def test_change_with_distinct_final_addresses_is_accepted_and_keeps_stored_ones(changes, addresses):
     configuration = leader_that_knows_addresses().node.configuration
 
     target = changed(configuration, changes)
@@ -140,13 +140,13 @@ def test_addresses_that_differ_in_the_end_may_be_changed_and_stored_ones_are_lef
     assert ",".join(target.addresses.get(member, "") for member in "abcd") == addresses
 
 
-def test_who_is_given_the_address_of_another_member_is_told_whose_it_is():
+def test_duplicate_address_error_names_the_member_that_has_it():
     with pytest.raises(InvalidChange, match="^cannot change e: at b is the address of b; .* remove b"):
         leader_that_knows_addresses().change(Change("e", LEARNER, "at b"))
 
 
 @pytest.mark.contract("M2", "L3")
-def test_no_change_begins_while_leadership_is_handed_over():
+def test_change_is_rejected_during_a_leadership_transfer():
     member = leading()
     member.transfer("b")
     before = picture(member.node, without=("_tickets", "node"))
@@ -159,7 +159,7 @@ def test_no_change_begins_while_leadership_is_handed_over():
 
 
 @pytest.mark.contract("M2")
-def test_a_refusal_says_what_it_waits_for():
+def test_rejection_names_the_condition_to_wait_for():
     for begin, index in [
         (leader_with_a_change_not_committed, 3),
         (leader_in_a_joint_configuration, 3),
@@ -174,7 +174,7 @@ def test_a_refusal_says_what_it_waits_for():
         unsettled_leader().change(Change("c", REMOVED))
 
 
-def test_who_does_not_lead_changes_nobody():
+def test_non_leader_rejects_membership_changes():
     member = Member("a", term=1, log=(1,))
 
     with pytest.raises(NotLeader):
@@ -183,7 +183,7 @@ def test_who_does_not_lead_changes_nobody():
 
 @pytest.mark.contract("M6")
 @pytest.mark.parametrize("count", [MAX_MEMBERS - 3, MAX_MEMBERS])
-def test_a_change_that_would_need_too_many_members_on_the_way_is_refused(count):
+def test_change_that_temporarily_exceeds_the_member_limit_is_rejected(count):
     voters = tuple(f"v{i:02}" for i in range(40))
     member = Member("v00", voters, term=1, log=(1,))
     member.lead()
@@ -202,7 +202,7 @@ def test_a_change_that_would_need_too_many_members_on_the_way_is_refused(count):
 @pytest.mark.parametrize(
     "change", [Change("b", VOTER), Change("z", REMOVED), Change("a", VOTER), Change("l", LEARNER)], ids=repr
 )
-def test_adding_and_removing_again_is_harmless(change):
+def test_repeating_an_add_or_remove_is_harmless(change):
     member = leading(learners="l")
     last_index = member.node.log.last_index
 
@@ -214,7 +214,7 @@ def test_adding_and_removing_again_is_harmless(change):
 
 
 @pytest.mark.contract("M6")
-def test_a_change_that_was_made_already_is_answered_with_the_entry_that_made_it():
+def test_repeated_change_returns_the_original_entry():
     member = leading()
     member.change(Change("c", REMOVED))
     member.acknowledge("b")
@@ -226,7 +226,7 @@ def test_a_change_that_was_made_already_is_answered_with_the_entry_that_made_it(
 
 
 @pytest.mark.contract("A4")
-def test_ids_and_addresses_that_an_earlier_program_has_let_in_can_be_changed_and_removed():
+def test_ids_and_addresses_accepted_by_an_earlier_version_can_be_changed_and_removed():
     stored = Configuration(("a", "b\x1b"), learners=("c\n",), addresses={"b\x1b": "at b\n"})
 
     promoted = changed(stored, [Change("c\n", VOTER, "at c")])
@@ -238,7 +238,7 @@ def test_ids_and_addresses_that_an_earlier_program_has_let_in_can_be_changed_and
 
 @pytest.mark.contract("A4")
 @pytest.mark.long
-def test_what_a_new_id_must_not_hold_is_what_cannot_be_printed():
+def test_new_id_must_be_printable():
     refused = [letter for letter in map(chr, range(sys.maxunicode + 1)) if not is_plain(letter)]
 
     assert not any(letter.isprintable() for letter in refused)

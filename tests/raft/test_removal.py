@@ -34,7 +34,7 @@ def sent_by(cluster, id):
 
 
 @pytest.mark.contract("M13")
-def test_a_member_that_was_removed_while_it_was_down_is_told_and_falls_silent():
+def test_member_removed_while_down_is_notified_and_goes_silent():
     cluster = cluster_without("d")
     cluster.start("d")
     cluster.nodes["d"].watch.listen(1)
@@ -58,7 +58,7 @@ def test_a_member_that_was_removed_while_it_was_down_is_told_and_falls_silent():
 @pytest.mark.parametrize("away", ["down", "cut off"])
 @pytest.mark.parametrize("part", ["learner", "witness"])
 @pytest.mark.long
-def test_who_never_campaigns_asks_when_it_hears_no_leader(part, away):
+def test_non_campaigning_member_checks_its_membership_when_it_has_no_leader(part, away):
     cluster = Cluster("abc", bound=True, programs=dict.fromkeys("abcd", 2))
     cluster.join("d", witnesses="d" if part == "witness" else "")
     cluster.elect("a")
@@ -80,7 +80,7 @@ def test_who_never_campaigns_asks_when_it_hears_no_leader(part, away):
 
 
 @pytest.mark.contract("M13")
-def test_who_never_campaigns_asks_later_and_later_and_nobody_grants_anything():
+def test_membership_checks_back_off_and_are_never_granted():
     learner = Member("c", configuration=ALL.replaced(("a", "b"), learners=("c",)), incarnation=9, term=4, log=(3, 3, 4))
     asked = []
     for _ in range(1000):
@@ -95,7 +95,7 @@ def test_who_never_campaigns_asks_later_and_later_and_nobody_grants_anything():
 
 
 @pytest.mark.contract("M13")
-def test_after_a_restart_it_asks_once_more_and_added_again_it_goes_on():
+def test_removed_member_checks_again_after_a_restart_and_resumes_if_re_added():
     cluster = cluster_without("d")
     for _ in range(2):
         cluster.restart("d") if "d" in cluster.nodes else cluster.start("d")
@@ -116,7 +116,7 @@ def test_after_a_restart_it_asks_once_more_and_added_again_it_goes_on():
 
 
 @pytest.mark.contract("M13")
-def test_older_programs_are_sent_nothing_that_they_do_not_know():
+def test_removal_notice_is_not_sent_to_older_versions():
     cluster = cluster_without("d", level=1)
     cluster.start("d")
 
@@ -155,7 +155,7 @@ def told(commit_term, commit_index, cluster=CLUSTER, bound=0):
 
 @pytest.mark.contract("M13")
 @pytest.mark.parametrize("message", [told(4, 9, cluster=78), told(4, 9, cluster=0)], ids=["another", "none"])
-def test_only_the_own_cluster_is_believed_and_only_when_it_is_committed(message):
+def test_removal_notice_from_another_or_uncommitted_cluster_is_ignored(message):
     node = member()
 
     node.hear(message)
@@ -164,7 +164,7 @@ def test_only_the_own_cluster_is_believed_and_only_when_it_is_committed(message)
 
 
 @pytest.mark.contract("M13")
-def test_the_answer_to_a_removed_storage_silences_no_member_that_has_its_id():
+def test_removal_notice_for_another_incarnation_is_ignored():
     """A copy of the old data directory may still run, and the answers to it go where the id is at home."""
     node = member()
 
@@ -176,7 +176,7 @@ def test_the_answer_to_a_removed_storage_silences_no_member_that_has_its_id():
 
 
 @pytest.mark.contract("M13")
-def test_what_is_older_than_the_newest_configuration_in_the_log_silences_nobody():
+def test_removal_notice_older_than_the_latest_configuration_is_ignored():
     """The member was added again, and the answer to its last question comes late."""
     cluster = cluster_without("d")
     cluster.start("d")
@@ -192,7 +192,7 @@ def test_what_is_older_than_the_newest_configuration_in_the_log_silences_nobody(
 
 
 @pytest.mark.contract("M13")
-def test_an_entry_of_a_later_term_is_newer_however_long_the_own_log_is():
+def test_removal_notice_from_a_later_term_wins_regardless_of_log_length():
     """What a cut off leader has appended was replaced by what is committed since."""
     node = member()
     node.lead()
@@ -223,7 +223,7 @@ def answerer(**arguments):
 @pytest.mark.parametrize(
     "request_of_z", [PreVoteRequest("z", 9, 7, 2, 3), VoteRequest("z", 9, 2, 3), ReadRequest("z", 4, 7, 1)], ids=repr
 )
-def test_whoever_asks_and_is_no_member_is_told_as_of_which_entry(request_of_z):
+def test_removal_notice_to_a_non_member_names_the_configuration_entry(request_of_z):
     node = answerer()
 
     sent = node.hear(signed(request_of_z, cluster=CLUSTER, incarnation=9))
@@ -235,21 +235,21 @@ def test_whoever_asks_and_is_no_member_is_told_as_of_which_entry(request_of_z):
 
 
 @pytest.mark.contract("M13", "M5")
-def test_who_may_know_of_a_later_configuration_is_answered_as_ever():
+def test_non_member_with_a_newer_log_gets_a_normal_pre_vote_reply():
     sent = answerer().hear(signed(PreVoteRequest("z", 9, 7, 4, 4), cluster=CLUSTER, incarnation=9))
 
     assert [(to, answer.granted) for to, answer in sent] == [("z", True)]
 
 
 @pytest.mark.contract("M13")
-def test_the_old_directory_of_an_id_that_was_added_again_is_told_whose_it_is():
+def test_old_incarnation_of_a_re_added_id_is_sent_the_current_binding():
     sent = answerer().hear(signed(PreVoteRequest("a", 9, 7, 2, 3), cluster=CLUSTER, incarnation=9))
 
     assert [(to, type(answer), answer.bound) for to, answer in sent] == [("a", NotMember, OWN)]
 
 
 @pytest.mark.contract("M13")
-def test_a_configuration_that_is_not_committed_removes_nobody():
+def test_uncommitted_configuration_triggers_no_removal_notice():
     cluster = Cluster("abcd", bound=True, programs=dict.fromkeys("abcd", 2))
     cluster.elect("a")
     cluster.commit("a", b"x")

@@ -1,4 +1,4 @@
-"""The promises about replication, on whole clusters; R3 and the Figures of the paper are in `test_figures.py`."""
+"""Replication guarantees, on whole clusters; R3 and the paper's figures are in `test_figures.py`."""
 
 import pytest
 from hypothesis import given, settings
@@ -15,7 +15,7 @@ from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, terms
 
 
 @pytest.mark.contract("R1")
-def test_a_delayed_append_cuts_nothing_off():
+def test_delayed_append_truncates_nothing():
     cluster = Cluster(max_append_entries=1)
     cluster.elect("a")
     cluster.propose("a", b"x", b"y", b"z")
@@ -149,7 +149,7 @@ def test_any_two_logs_converge(leader, follower, shared):
 
 @pytest.mark.contract("R5")
 @pytest.mark.parametrize("position", [0, 1, 4])
-def test_a_lost_append_is_made_good(position):
+def test_lost_append_is_recovered(position):
     cluster = Cluster(max_append_entries=1, window_messages=8)
     cluster.elect("a")
     cluster.propose("a", *[b"%d" % number for number in range(5)])
@@ -164,7 +164,7 @@ def test_a_lost_append_is_made_good(position):
 
 
 @pytest.mark.contract("R5")
-def test_everything_lost_for_a_while_is_made_good():
+def test_replication_recovers_after_a_period_of_total_loss():
     cluster = Cluster(max_append_entries=2, window_messages=3)
     cluster.elect("a")
     cluster.cut_link("a", "b")
@@ -179,7 +179,7 @@ def test_everything_lost_for_a_while_is_made_good():
 
 
 @pytest.mark.contract("R5")
-def test_no_more_than_the_window_is_ever_on_its_way():
+def test_in_flight_appends_never_exceed_the_window():
     cluster = Cluster(max_append_entries=1, window_messages=4, window_bytes=3 * (OVERHEAD_BYTES + 10))
     cluster.elect("a")
 
@@ -197,7 +197,7 @@ def test_no_more_than_the_window_is_ever_on_its_way():
 
 
 @pytest.mark.contract("R5")
-def test_appends_that_overtake_each_other_all_arrive():
+def test_reordered_appends_all_arrive():
     cluster = Cluster(max_append_entries=1)
     cluster.elect("a")
     cluster.propose("a", *[b"%d" % number for number in range(10)])
@@ -215,7 +215,7 @@ def test_appends_that_overtake_each_other_all_arrive():
 @pytest.mark.contract("R6")
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.integers(0, 300), max_size=30), st.integers(1, 200), st.integers(1, 5), st.integers(1, 3))
-def test_whatever_the_sizes_every_entry_arrives_once_and_in_order(sizes, max_bytes, max_entries, window):
+def test_entries_of_any_size_arrive_once_and_in_order(sizes, max_bytes, max_entries, window):
     cluster = Cluster(
         checked=False,
         max_append_bytes=max_bytes,
@@ -330,7 +330,7 @@ def observe_events_of(cluster, id, reports):
 
 
 @pytest.mark.contract("R9")
-def test_an_entry_that_returns_after_it_was_overwritten_is_acknowledged_only_by_its_last_write():
+def test_re_appended_entry_is_acknowledged_only_after_its_last_write():
     # Terms rise, and yet (index 2, term 2) comes back: a leader of term 4 has it from before.
     cluster = with_logs({"a": (1,), "b": (1,), "c": (1,)}, term=1)
     cluster.disks["a"].instant = False
@@ -351,7 +351,7 @@ def test_an_entry_that_returns_after_it_was_overwritten_is_acknowledged_only_by_
 
 
 @pytest.mark.contract("R9", "R10", "S8")
-def test_a_completion_that_overtook_an_earlier_one_commits_nothing():
+def test_out_of_order_write_completion_commits_nothing():
     cluster = Cluster("ab")
     cluster.elect("a")
     cluster.disks["b"].instant = False
@@ -394,7 +394,7 @@ def test_a_leader_with_a_stalled_disk_commits_by_the_others_and_applies_nothing_
 
 
 @pytest.mark.contract("S4", "S5")
-def test_what_was_committed_survives_the_loss_of_any_minority():
+def test_committed_entries_survive_the_loss_of_any_minority():
     for lost in ("ab", "ac", "bd", "de", "ae"):
         cluster = Cluster("abcde")
         cluster.elect("a")

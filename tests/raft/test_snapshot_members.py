@@ -49,7 +49,7 @@ def test_a_snapshot_holds_the_configuration_as_of_its_last_entry(applied, voters
 
 @pytest.mark.contract("N4")
 @pytest.mark.parametrize("applied", range(1, 5))
-def test_the_configuration_as_of_an_entry_is_known_also_when_the_log_was_cut_off(applied):
+def test_configuration_at_an_entry_is_known_after_compaction(applied):
     member = follower(by_hand=True, snapshot_tail_entries=0)
     log = (brings(2, 2, "abd"), *entries(2, first=3), brings(4, 2, "abde"), *entries(2, first=5))
     member.hear(Append("b", 2, 1, 1, applied, log))
@@ -63,7 +63,7 @@ def test_the_configuration_as_of_an_entry_is_known_also_when_the_log_was_cut_off
 
 
 @pytest.mark.contract("N4")
-def test_a_member_that_joins_makes_no_snapshot_without_members():
+def test_joining_member_takes_no_snapshot_without_a_configuration():
     # The first configuration of a cluster is in nobody's log: who joins hears of members only with the first change.
     member = Keeper("d", configuration=None, snapshot_entries=1, by_hand=True)
     member.hear(Append("b", 1, 0, 0, 2, (*entries(1, 1), brings(3, 1, "abc", "", "d"))))
@@ -82,7 +82,7 @@ def test_a_member_that_joins_makes_no_snapshot_without_members():
 
 
 @pytest.mark.contract("N5")
-def test_an_installed_snapshot_brings_its_configuration_at_once():
+def test_installed_snapshots_configuration_takes_effect_immediately():
     member = follower()
 
     member.hear(SnapshotChunk("b", 2, snapshot("abde"), 5, 0, b"abc", True))
@@ -91,7 +91,7 @@ def test_an_installed_snapshot_brings_its_configuration_at_once():
 
 
 @pytest.mark.contract("N5")
-def test_a_newer_configuration_behind_a_snapshot_that_is_here_already_stays_in_force():
+def test_configuration_newer_than_an_already_held_snapshot_stays_in_effect():
     member = follower()
     member.hear(Append("b", 2, 3, 1, 3, (*entries(2, first=4), brings(5, 2, "abd"))))
 
@@ -111,7 +111,7 @@ def test_a_newer_configuration_behind_a_snapshot_that_is_here_already_stays_in_f
         pytest.param((*entries(1, 1, first=8), brings(10, 1, "ae")), (7, 1), "abde//", id="another log"),
     ],
 )
-def test_after_a_restart_the_newest_configuration_in_the_log_counts_or_else_the_snapshots(log, base, expected):
+def test_restart_uses_the_latest_configuration_in_the_log_or_else_the_snapshot(log, base, expected):
     member = Keeper("a", restored=Restored(2, None, tuple(log), base, snapshot("abde")))
 
     assert shown(member.node) == expected
@@ -132,7 +132,7 @@ def test_a_joint_configuration_found_in_a_snapshot_is_left_by_the_next_leader():
 
 @pytest.mark.contract("N5", "M4")
 @pytest.mark.parametrize("parts", [("bc", "", "a"), ("bc",)], ids=["a learner now", "removed"])
-def test_a_member_that_learns_from_a_snapshot_that_it_votes_no_more_stops_campaigning(parts):
+def test_member_demoted_by_a_snapshot_stops_campaigning(parts):
     # Arrange: its time runs out while the snapshot is being installed.
     member = follower(by_hand=True)
     member.hear(SnapshotChunk("b", 2, snapshot(*parts), 5, 0, b"abc", True))
@@ -153,7 +153,7 @@ def test_a_member_that_learns_from_a_snapshot_that_it_votes_no_more_stops_campai
 
 
 @pytest.mark.contract("N5")
-def test_a_member_that_learns_from_a_snapshot_that_it_votes_waits_for_its_leader_like_any_voter():
+def test_member_promoted_by_a_snapshot_starts_its_election_timer():
     member = Keeper("d", configuration=None)
     member.hear(Heartbeat("b", 2, 1))
     assert member.node.deadline is None
@@ -181,7 +181,7 @@ def leader_that_sends_a_snapshot_to_a_learner():
 
 
 @pytest.mark.contract("N2", "M6")
-def test_a_member_that_is_removed_while_it_is_sent_a_snapshot_is_no_harm():
+def test_removing_a_member_during_a_snapshot_transfer_is_safe():
     member, request = leader_that_sends_a_snapshot_to_a_learner()
     member.change(Change("l", REMOVED))
     member.acknowledge("bc")
@@ -196,7 +196,7 @@ def test_a_member_that_is_removed_while_it_is_sent_a_snapshot_is_no_harm():
 
 
 @pytest.mark.contract("N2", "M6")
-def test_a_member_that_is_removed_and_added_again_is_sent_a_snapshot_from_its_beginning():
+def test_re_added_member_is_sent_the_snapshot_from_the_start():
     member, request = leader_that_sends_a_snapshot_to_a_learner()
     member.change(Change("l", REMOVED))
     member.acknowledge("bc")

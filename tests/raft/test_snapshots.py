@@ -52,14 +52,14 @@ def progress(member, follower="c"):
 # When a snapshot is due, and what it is of (contract N1, N4)
 
 
-def test_a_snapshot_is_due_after_so_many_entries():
+def test_snapshot_is_due_at_the_entry_threshold():
     member = Keeper(by_hand=True, term=1, log=[1] * 9, snapshot_entries=4)
     for commit, due in ((3, False), (4, True)):
         member.hear(Append("b", 1, 9, 1, commit, ()))
         assert member.node.snapshots.is_due is due
 
 
-def test_a_snapshot_is_due_after_so_many_bytes():
+def test_snapshot_is_due_at_the_byte_threshold():
     size = entries(1)[0].size_bytes
     member = Keeper(by_hand=True, term=1, log=[1] * 9, snapshot_bytes=3 * size)
     for commit, due in ((2, False), (3, True)):
@@ -81,7 +81,7 @@ def write_while_c_receives(member, count):
 
 
 @pytest.mark.contract("N6")
-def test_while_a_follower_receives_one_the_next_is_due_later_but_not_never():
+def test_snapshot_transfer_postpones_the_next_snapshot_for_a_bounded_time():
     member = leader(snapshot_entries=4)
 
     write_while_c_receives(member, 4 * PATIENCE - 1)
@@ -92,7 +92,7 @@ def test_while_a_follower_receives_one_the_next_is_due_later_but_not_never():
 
 
 @pytest.mark.contract("N6")
-def test_no_snapshot_waits_for_a_follower_that_gets_no_further():
+def test_stalled_transfer_does_not_postpone_the_next_snapshot():
     member = leader(snapshot_entries=4)
     write_while_c_receives(member, 4)
     assert not member.node.snapshots.is_due
@@ -107,7 +107,7 @@ def test_no_snapshot_is_due_before_anything_is_applied():
     assert not Keeper(term=1, log=[1] * 9, snapshot_entries=1, snapshot_bytes=1).node.snapshots.is_due
 
 
-def test_a_snapshot_is_of_the_applied_entry_its_log_time_and_the_configuration():
+def test_snapshot_records_the_applied_entry_log_time_and_configuration():
     member = Keeper(by_hand=True, voters="a", learners="d")
     member.lead()
     member.now += 70
@@ -121,7 +121,7 @@ def test_a_snapshot_is_of_the_applied_entry_its_log_time_and_the_configuration()
     assert snapshot.configuration == member.node.configuration
 
 
-def test_a_saved_snapshot_cuts_off_the_log_but_for_the_tail():
+def test_saved_snapshot_compacts_the_log_except_for_the_tail():
     member = Keeper(by_hand=True, term=1, log=[1] * 9, snapshot_tail_entries=3)
     member.hear(Append("b", 1, 9, 1, 8, ()))
 
@@ -144,7 +144,7 @@ def test_an_older_snapshot_saved_later_changes_nothing():
 
 @pytest.mark.contract("N1")
 @pytest.mark.parametrize("settings", [{"snapshot_entries": 10}, {"snapshot_bytes": 10 * 40}])
-def test_snapshots_repeat_for_ever_and_the_log_stays_bounded(settings):
+def test_repeated_snapshots_keep_the_log_bounded(settings):
     member = Keeper(voters="a", snapshot_tail_entries=5, **settings)
     member.lead()
     bases = []
@@ -205,7 +205,7 @@ def test_a_snapshot_that_contradicts_a_committed_entry_is_fatal(index):
 
 
 @pytest.mark.contract("N2")
-def test_a_follower_that_needs_what_was_cut_off_is_sent_the_snapshot():
+def test_follower_that_needs_compacted_entries_is_sent_the_snapshot():
     member = leader()
 
     assert (progress(member).state, progress(member, "b").state) == (SNAPSHOT, REPLICATE)
@@ -216,7 +216,7 @@ def test_a_follower_that_needs_what_was_cut_off_is_sent_the_snapshot():
 
 
 @pytest.mark.contract("N2")
-def test_the_first_chunk_is_small_since_much_may_be_there_already():
+def test_first_chunk_is_small_in_case_the_download_can_resume():
     member = leader()
     asked_first = member.requests[0].limit_bytes
     asked(member)
@@ -230,7 +230,7 @@ def test_the_first_chunk_is_small_since_much_may_be_there_already():
 
 
 @pytest.mark.contract("N2")
-def test_each_chunk_is_answered_before_the_next_goes():
+def test_each_chunk_is_acknowledged_before_the_next_is_sent():
     member = leader()
     assert asked(member) == [("c", 4, 0)]
 
@@ -256,7 +256,7 @@ def test_an_answer_that_comes_twice_does_not_send_a_chunk_twice():
 
 
 @pytest.mark.contract("N2")
-def test_heartbeats_and_the_others_go_on_while_a_snapshot_is_sent():
+def test_heartbeats_and_replication_continue_during_a_snapshot_transfer():
     member = leader()
 
     sent = member.propose(b"x")
@@ -284,7 +284,7 @@ def test_a_lost_chunk_is_sent_again_after_a_while():
 
 
 @pytest.mark.contract("N2")
-def test_chunks_that_are_answered_late_are_not_taken_for_lost():
+def test_late_chunk_reply_is_not_treated_as_a_loss():
     member = leader()
     asked(member)
     for _ in range(4):  # the first chunk takes 400 ms there and back
@@ -303,7 +303,7 @@ def test_chunks_that_are_answered_late_are_not_taken_for_lost():
 
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("size", [0, 7, 30])
-def test_it_goes_on_from_what_the_follower_says_it_has(size):
+def test_transfer_resumes_from_the_followers_offset(size):
     member = leader()
     member.hear(SnapshotReceived("c", 2, 4, 0, 10))
     asked(member)
@@ -323,7 +323,7 @@ def test_an_answer_about_another_snapshot_is_ignored():
 
 
 @pytest.mark.contract("N2")
-def test_a_snapshot_that_is_gone_is_begun_anew_with_the_newest():
+def test_transfer_restarts_with_the_newest_snapshot_if_its_own_is_deleted():
     member = leader()
     member.hear(SnapshotReceived("c", 2, 4, 0, 10))
     member.propose(b"x")
@@ -346,7 +346,7 @@ def test_a_snapshot_that_is_gone_is_begun_anew_with_the_newest():
 
 
 @pytest.mark.contract("N2")
-def test_a_newer_snapshot_does_not_disturb_the_one_on_its_way():
+def test_newer_snapshot_does_not_interrupt_a_transfer():
     member = leader()
     member.propose(b"x")
     member.hear(AppendAccepted("b", 2, 5))
@@ -361,7 +361,7 @@ def test_a_newer_snapshot_does_not_disturb_the_one_on_its_way():
 
 
 @pytest.mark.contract("N2", "N6")
-def test_after_the_snapshot_replication_goes_on_behind_it():
+def test_replication_resumes_after_the_installed_snapshot():
     member = leader()
     member.propose(b"x")
 
@@ -374,7 +374,7 @@ def test_after_the_snapshot_replication_goes_on_behind_it():
     assert progress(member).snapshot is None
 
 
-def test_a_leader_takes_no_chunks_of_its_own_term():
+def test_leader_ignores_chunks_from_its_own_term():
     member = leader()
 
     assert member.hear(SnapshotChunk("b", 2, Snapshot(9, 2, 0, ABC), 5, 0, b"x", True)) == []
@@ -409,7 +409,7 @@ def test_chunks_are_stored_in_order_and_each_is_answered():
 
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("offset", [0, 1, 4, 100])
-def test_a_chunk_with_the_wrong_offset_is_answered_with_the_right_one(offset):
+def test_chunk_with_a_wrong_offset_is_answered_with_the_expected_offset(offset):
     member = follower()
     member.hear(chunk(0, b"abc"))
 
@@ -419,13 +419,13 @@ def test_a_chunk_with_the_wrong_offset_is_answered_with_the_right_one(offset):
 
 
 @pytest.mark.contract("N2")
-def test_a_follower_that_was_restarted_and_has_nothing_asks_for_the_beginning():
+def test_restarted_follower_without_a_partial_download_asks_for_offset_zero():
     assert follower().hear(chunk(3, b"de", last=True)) == [("b", SnapshotReceived("a", 2, 9, 3, 0))]
 
 
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("sender", ["b", "c"])
-def test_a_follower_that_was_restarted_goes_on_from_what_its_storage_has(sender):
+def test_restarted_follower_resumes_its_stored_download(sender):
     member = Keeper("a", restored=Restored(2, None, download=Download(NINE, 5, 3)))
     member.received = b"abc"
 
@@ -435,7 +435,7 @@ def test_a_follower_that_was_restarted_goes_on_from_what_its_storage_has(sender)
 
 
 @pytest.mark.contract("N2")
-def test_nothing_but_the_end_may_be_missing_after_a_restart():
+def test_fully_downloaded_snapshot_needs_only_the_final_chunk_after_a_restart():
     member = Keeper("a", restored=Restored(2, None, download=Download(NINE, 5, 3)))
     member.received = b"abc"
     member.hear(chunk(0, b"a"))
@@ -445,7 +445,7 @@ def test_nothing_but_the_end_may_be_missing_after_a_restart():
 
 
 @pytest.mark.contract("N2", "N3")
-def test_what_has_another_content_than_was_sent_is_not_installed_but_sent_anew():
+def test_corrupt_download_is_not_installed_but_resent():
     member = follower()
     member.fits = False
     member.hear(chunk(0, b"abc"))
@@ -462,7 +462,7 @@ def test_what_has_another_content_than_was_sent_is_not_installed_but_sent_anew()
 
 
 @pytest.mark.contract("N2", "D2")
-def test_a_download_without_space_is_dropped_and_begins_anew_later():
+def test_download_without_space_is_dropped_and_restarted_later():
     member = follower()
     member.hear(chunk(0, b"abc"))
     member.node.snapshots.checked(Snapshot(12, 2, 33, ABC), False)
@@ -480,7 +480,7 @@ def test_a_download_without_space_is_dropped_and_begins_anew_later():
 
 
 @pytest.mark.contract("N2", "N3")
-def test_nothing_is_installed_before_its_content_was_looked_at():
+def test_snapshot_is_not_installed_before_it_is_verified():
     member = follower()
     member.fits = None
     member.hear(chunk(0, b"abc", last=True))
@@ -496,7 +496,7 @@ def test_nothing_is_installed_before_its_content_was_looked_at():
 
 
 @pytest.mark.contract("N2")
-def test_the_download_goes_on_after_a_term_without_another_leader():
+def test_download_continues_in_a_new_term_with_the_same_leader():
     member = follower()
     member.hear(chunk(0, b"abc"))
 
@@ -504,7 +504,7 @@ def test_the_download_goes_on_after_a_term_without_another_leader():
 
 
 @pytest.mark.contract("N2")
-def test_the_download_goes_on_with_another_leader_that_has_the_same_bytes():
+def test_download_continues_with_a_new_leader_that_has_the_same_bytes():
     member = follower()
     member.hear(chunk(0, b"abc"))
 
@@ -528,7 +528,7 @@ def test_the_download_goes_on_with_another_leader_that_has_the_same_bytes():
     ],
     ids=["other bytes of another leader", "other bytes", "a newer snapshot", "another of the same entry"],
 )
-def test_chunks_of_other_bytes_or_another_snapshot_start_over(other):
+def test_chunks_of_a_different_snapshot_restart_the_download(other):
     member = follower()
     member.hear(chunk(0, b"abc"))
 
@@ -563,7 +563,7 @@ def test_a_snapshot_is_acknowledged_only_when_installed_durable_and_restored():
     assert member.installs == [NINE]
 
 
-def test_appends_and_chunks_during_installation_are_not_taken():
+def test_appends_and_chunks_are_not_accepted_during_installation():
     member = follower(by_hand=True, stalled=True)
     member.hear(chunk(0, b"abc", last=True))
 
@@ -578,7 +578,7 @@ def test_appends_and_chunks_during_installation_are_not_taken():
     assert not member.node.snapshots.is_due
 
 
-def test_heartbeats_are_echoed_during_installation():
+def test_heartbeats_are_answered_during_installation():
     member = follower(by_hand=True, stalled=True)
     member.hear(chunk(0, b"abc", last=True))
 
@@ -597,7 +597,7 @@ def test_installing_over_a_conflicting_suffix_discards_it():
 
 
 @pytest.mark.contract("N3")
-def test_an_entry_with_the_same_index_and_term_keeps_the_log_behind_it():
+def test_snapshot_that_matches_an_entry_keeps_the_log_after_it():
     member = follower(log=[1] * 8 + [2, 2, 2])
 
     answer = member.hear(chunk(0, b"abc"))
@@ -632,7 +632,7 @@ def test_a_snapshot_that_was_installed_is_not_downloaded_again():
 
 
 @pytest.mark.contract("N3")
-def test_entries_committed_before_are_not_applied_again_and_later_ones_follow_the_snapshot():
+def test_apply_resumes_after_the_snapshot_without_repeating_entries():
     member = follower()
     member.hear(chunk(0, b"abc", last=True))
 
@@ -642,7 +642,7 @@ def test_entries_committed_before_are_not_applied_again_and_later_ones_follow_th
     assert member.state == [b"abc", b"10.2"]
 
 
-def test_the_leader_of_another_term_is_told_of_the_installation():
+def test_leader_of_a_new_term_is_notified_of_the_installation():
     member = follower(by_hand=True)
     member.hear(chunk(0, b"abc", last=True))
     member.hear(Heartbeat("c", 5, 1))
@@ -652,7 +652,7 @@ def test_the_leader_of_another_term_is_told_of_the_installation():
     assert member.effects() == [("c", AppendAccepted("a", 5, 9, 1))]
 
 
-def test_a_campaign_during_installation_is_no_harm():
+def test_campaign_during_installation_is_safe():
     member = follower(by_hand=True)
     member.hear(chunk(0, b"abc", last=True))
     member.time_out()
@@ -663,7 +663,7 @@ def test_a_campaign_during_installation_is_no_harm():
     assert member.node.log.last_index == 9
 
 
-def test_entries_and_installation_in_one_turn():
+def test_entries_and_an_installation_can_share_a_batch():
     member = follower(by_hand=True, stalled=True)
 
     sent = member.hear(Append("b", 2, 3, 1, 2, entries(2, first=4)), chunk(0, b"abc", last=True))
@@ -690,7 +690,7 @@ def test_entries_and_installation_in_one_turn():
         pytest.param((), (9, 2), 9, id="cut"),
     ],
 )
-def test_a_node_goes_on_from_its_snapshot(stored, base, kept):
+def test_node_restarts_from_its_snapshot(stored, base, kept):
     member = Keeper(restored=Restored(2, None, stored, base, NINE))
 
     status = member.node.status()
@@ -746,7 +746,7 @@ class Fleet:
 @pytest.mark.contract("N1", "N6")
 @pytest.mark.parametrize("loss", [0, 5], ids=["no loss", "every fifth chunk or answer is lost"])
 @pytest.mark.long
-def test_a_slow_follower_catches_up_by_snapshot_while_writes_go_on(loss):
+def test_slow_follower_catches_up_by_snapshot_while_writes_continue(loss):
     settings = {"snapshot_entries": 20, "snapshot_tail_entries": 5, "snapshot_chunk_bytes": 150}
     fleet = Fleet(**settings)
     fleet.run(400)

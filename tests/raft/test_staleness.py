@@ -9,7 +9,7 @@ def test_a_node_that_never_heard_from_a_leader_does_not_know_how_stale_it_is():
     assert Member("a").node.staleness_ms(5) is None
 
 
-def test_a_follower_is_as_stale_as_the_last_heartbeat_that_told_of_nothing_new():
+def test_follower_staleness_dates_from_the_last_heartbeat_with_no_new_commits():
     member = Member("a", term=2, log=(1, 2, 2))
     member.hear(Append("b", 2, 3, 2, 2, ()))
     member.now = 40
@@ -26,7 +26,7 @@ def test_a_follower_is_as_stale_as_the_last_heartbeat_that_told_of_nothing_new()
     assert member.node.staleness_ms(300) == 60
 
 
-def test_what_a_heartbeat_told_counts_from_then_on_once_it_is_applied():
+def test_heartbeat_resets_staleness_once_its_commit_index_is_applied():
     member = Member("a", term=2, log=(1, 2, 2))
     member.now = 40
     member.hear(Heartbeat("b", 2, 1, commit=3))
@@ -82,7 +82,7 @@ def test_a_new_leader_does_not_know_how_stale_it_is():
     assert member.node.staleness_ms(member.now) is None, "it starts with nothing committed, whatever was before"
 
 
-def test_a_leader_that_was_deposed_knows_how_stale_it_is_though_nobody_asked_while_it_led():
+def test_deposed_leader_knows_its_staleness_without_prior_reads():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -95,7 +95,7 @@ def test_a_leader_that_was_deposed_knows_how_stale_it_is_though_nobody_asked_whi
     assert 4000 <= cluster.nodes["a"].staleness_ms(cluster.now) <= cluster.now - heard + 300
 
 
-def test_who_begins_to_be_silent_speaks_of_the_round_before():
+def test_quiescent_heartbeat_dates_staleness_from_the_previous_round():
     member = Member("a", term=2, log=(1, 2, 2))
     member.hear(Append("b", 2, 3, 2, 3, ()))
     member.now = 100
@@ -109,7 +109,7 @@ def test_who_begins_to_be_silent_speaks_of_the_round_before():
     assert member.node.staleness_ms(20_150) == 20_050, "it did not hear the round before"
 
 
-def test_a_leader_that_no_quorum_echoes_tells_its_followers_no_age():
+def test_leader_without_a_quorum_sends_followers_no_age():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -122,7 +122,7 @@ def test_a_leader_that_no_quorum_echoes_tells_its_followers_no_age():
     assert cluster.nodes["b"].staleness_ms(cluster.now) >= cluster.now - heard - 1000
 
 
-def test_what_a_deposed_leader_expected_is_not_taken_for_its_successors_entry():
+def test_commit_index_of_a_deposed_leader_is_not_matched_to_its_successors_entry():
     member = Member("a", term=2, log=(1, 2, 2))
     member.now = 40
     member.hear(Heartbeat("b", 2, 1, commit=4))

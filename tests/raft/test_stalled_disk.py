@@ -24,7 +24,7 @@ def keep_beating(member, ms, echoing="bc"):
 
 
 @pytest.mark.contract("D4")
-def test_a_leader_whose_write_is_older_than_an_election_timeout_gives_way_to_one_that_has_done_it():
+def test_leader_with_a_write_stalled_for_an_election_timeout_yields_to_a_member_that_has_it():
     member = leading()
     member.stalled = True
     member.propose(b"x")
@@ -38,7 +38,7 @@ def test_a_leader_whose_write_is_older_than_an_election_timeout_gives_way_to_one
 
 @pytest.mark.contract("D4")
 @pytest.mark.parametrize("voters", ["a", "abc"])
-def test_a_leader_whose_disk_stands_still_stays_where_no_other_disk_does_better(voters):
+def test_stalled_leader_stays_if_no_other_disk_does_better(voters):
     member = leading(voters)
     member.stalled = True
     member.propose(b"x")
@@ -47,7 +47,7 @@ def test_a_leader_whose_disk_stands_still_stays_where_no_other_disk_does_better(
 
 
 @pytest.mark.contract("D4")
-def test_a_witness_does_not_take_over_for_a_disk_that_stands_still():
+def test_witness_does_not_take_over_from_a_stalled_leader():
     member = leading("abw", parts={"witnesses": ("w",)})
     member.stalled = True
     member.propose(b"x")
@@ -58,7 +58,7 @@ def test_a_witness_does_not_take_over_for_a_disk_that_stands_still():
 
 @pytest.mark.contract("D4")
 @pytest.mark.parametrize("took", [2, 5, 50])
-def test_a_leader_whose_writes_are_slow_waits_twice_as_long_as_they_took(took):
+def test_stall_threshold_is_twice_the_recent_write_latency(took):
     # All disks may be slow, and one of them is always quicker than the leader's.
     member = leading()
     member.stalled = True
@@ -74,7 +74,7 @@ def test_a_leader_whose_writes_are_slow_waits_twice_as_long_as_they_took(took):
 
 
 @pytest.mark.contract("D4")
-def test_steady_reads_do_not_keep_a_leader_from_looking_at_its_disk():
+def test_steady_reads_do_not_hide_a_stalled_disk():
     # Reads bring rounds of heartbeats of their own, more often than the interval.
     member = leading()
     member.stalled = True
@@ -92,7 +92,7 @@ def test_steady_reads_do_not_keep_a_leader_from_looking_at_its_disk():
 
 
 @pytest.mark.contract("D4", "L3")
-def test_it_has_its_best_successor_campaign_at_once():
+def test_stalled_leader_has_its_best_successor_campaign_immediately():
     member = leading("abcd")
     member.stalled = True
     member.propose(b"x")
@@ -105,7 +105,7 @@ def test_it_has_its_best_successor_campaign_at_once():
 
 
 @pytest.mark.contract("D4")
-def test_a_leader_whose_disk_is_slow_but_goes_on_stays():
+def test_leader_with_a_slow_but_progressing_disk_stays():
     member = leading()
     member.stalled = True
     for _ in range(20):
@@ -119,14 +119,14 @@ def test_a_leader_whose_disk_is_slow_but_goes_on_stays():
 
 
 @pytest.mark.contract("D4")
-def test_an_idle_leader_stays_however_long_it_has_written_nothing():
+def test_idle_leader_is_never_considered_stalled():
     member = leading()
 
     assert keep_beating(member, 20 * ELECTION_TIMEOUT_MS) is None
 
 
 @pytest.mark.contract("D4")
-def test_a_leader_beats_until_it_gives_way():
+def test_stalled_leader_sends_heartbeats_until_it_steps_down():
     member = leading()
     member.stalled = True
     member.propose(b"x")
@@ -149,7 +149,7 @@ def stalled_follower():
 
 
 @pytest.mark.contract("D4")
-def test_a_member_whose_disk_stands_still_does_not_campaign_until_a_write_is_done():
+def test_stalled_member_does_not_campaign_until_a_write_completes():
     member = stalled_follower()
     for _ in range(10):
         member.time_out()
@@ -163,7 +163,7 @@ def test_a_member_whose_disk_stands_still_does_not_campaign_until_a_write_is_don
 
 
 @pytest.mark.contract("D4")
-def test_it_asks_again_within_an_election_timeout_once_the_disk_works():
+def test_member_campaigns_within_an_election_timeout_after_its_disk_recovers():
     member = stalled_follower()
     member.time_out()
 
@@ -173,7 +173,7 @@ def test_it_asks_again_within_an_election_timeout_once_the_disk_works():
 
 
 @pytest.mark.contract("D4", "E1")
-def test_a_candidate_asks_nobody_before_its_disk_has_stored_its_vote():
+def test_candidate_sends_no_requests_before_its_vote_is_durable():
     member = Member("a", term=2, log=(1, 1, 2))
     member.stalled = True
     member.campaign()
@@ -187,7 +187,7 @@ def test_a_candidate_asks_nobody_before_its_disk_has_stored_its_vote():
 
 
 @pytest.mark.contract("D4", "L3")
-def test_a_member_whose_disk_stands_still_does_not_take_over():
+def test_stalled_member_does_not_take_over():
     member = stalled_follower()
     for round in range(1, 13):
         member.wait(BEAT_MS)
@@ -202,7 +202,7 @@ def test_a_member_whose_disk_stands_still_does_not_take_over():
 
 
 @pytest.mark.contract("D4", "E11")
-def test_a_follower_whose_disk_stands_still_echoes_all_the_same():
+def test_stalled_follower_still_answers_heartbeats():
     member = stalled_follower()
     member.now += 3 * ELECTION_TIMEOUT_MS
 
@@ -213,7 +213,7 @@ def test_a_follower_whose_disk_stands_still_echoes_all_the_same():
 
 
 @pytest.mark.contract("D4")
-def test_the_clock_runs_from_the_oldest_write_and_anew_from_each_that_is_done():
+def test_stall_timer_starts_at_the_oldest_write_and_resets_on_each_completion():
     writes = Writes()
     assert writes.waiting_since_ms is None
 
@@ -264,7 +264,7 @@ def test_leadership_moves_to_a_member_whose_disk_works():
 
 @pytest.mark.contract("D4")
 @pytest.mark.parametrize("stalled", ["ab", "ac", "bc"])
-def test_with_two_of_three_disks_that_stand_still_the_third_leads_or_nobody_does(stalled):
+def test_with_two_of_three_disks_stalled_only_the_third_member_can_lead(stalled):
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")

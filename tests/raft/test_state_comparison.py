@@ -1,4 +1,4 @@
-"""Whose digests a leader compares."""
+"""Which members' state digests a leader compares."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from tests.raft.member import leading
 
 
 @pytest.mark.contract("M16", "M5")
-def test_a_leader_that_is_no_member_any_more_compares_the_others():
+def test_removed_leader_still_compares_the_other_members():
     leader = leading("abcd")
     node = leader.node
     leader.acknowledge("bcd")

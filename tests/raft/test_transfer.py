@@ -60,7 +60,7 @@ def resumes(member, ms=ELECTION_TIMEOUT_MS, echoing="bc"):
         ([], "not a voter with a state machine"),
     ],
 )
-def test_who_cannot_lead_is_refused(target, reason):
+def test_transfer_to_an_ineligible_target_is_rejected(target, reason):
     member = leading("abw", learners="l", parts={"witnesses": ("w",)})
 
     with pytest.raises(TransferRefused, match=reason) as refusal:
@@ -82,7 +82,7 @@ def test_only_one_transfer_at_a_time():
     assert member.node.transfer.target == "b"
 
 
-def test_who_does_not_lead_hands_nothing_over():
+def test_non_leader_rejects_a_transfer():
     with pytest.raises(NotLeader) as refusal:
         follower().transfer("c")
 
@@ -90,7 +90,7 @@ def test_who_does_not_lead_hands_nothing_over():
 
 
 @pytest.mark.contract("L3")
-def test_the_leader_chooses_who_holds_most_of_the_log_among_those_it_hears():
+def test_default_target_is_the_responsive_member_with_the_longest_log():
     member = leading("abcd")
     member.propose(b"x")
     member.acknowledge("cd")
@@ -102,7 +102,7 @@ def test_the_leader_chooses_who_holds_most_of_the_log_among_those_it_hears():
 
 
 @pytest.mark.contract("L3")
-def test_a_leader_that_hears_nobody_has_no_successor():
+def test_leader_without_responsive_followers_has_no_successor():
     member = leading()
 
     with pytest.raises(TransferRefused, match="no other full voter is reachable"):
@@ -113,7 +113,7 @@ def test_a_leader_that_hears_nobody_has_no_successor():
 
 
 @pytest.mark.contract("L3")
-def test_proposals_are_refused_meanwhile_and_say_so():
+def test_proposals_are_rejected_during_a_transfer_with_the_reason():
     member = leading()
     last_index = member.node.log.last_index
     member.transfer("b")
@@ -126,7 +126,7 @@ def test_proposals_are_refused_meanwhile_and_say_so():
 
 
 @pytest.mark.contract("L3")
-def test_the_target_is_told_only_once_it_holds_the_whole_log():
+def test_timeout_now_is_sent_only_once_the_target_has_the_whole_log():
     member = leading()
     member.propose(b"x", b"y")
     member.acknowledge("c")
@@ -142,7 +142,7 @@ def test_the_target_is_told_only_once_it_holds_the_whole_log():
 
 
 @pytest.mark.contract("L3")
-def test_the_order_is_repeated_with_each_round_since_it_may_be_lost():
+def test_timeout_now_is_repeated_every_heartbeat_round():
     member = leading()
     member.transfer("b")
     assert told(member) == ["b"]
@@ -155,7 +155,7 @@ def test_the_order_is_repeated_with_each_round_since_it_may_be_lost():
 
 
 @pytest.mark.contract("L3")
-def test_reads_are_served_meanwhile():
+def test_reads_are_served_during_a_transfer():
     member = leading()
     member.transfer("b")
 
@@ -210,7 +210,7 @@ def test_a_transfer_has_succeeded_when_the_target_leads():
 
 
 @pytest.mark.contract("E6", "L3")
-def test_the_mark_of_who_is_no_voter_passes_nobody_by():
+def test_transfer_vote_request_from_a_non_voter_does_not_bypass_stickiness():
     """An order to campaign may reach a member after its removal."""
     for removed in "dl":
         member = leading(learners="l")
@@ -234,7 +234,7 @@ def test_a_transfer_has_failed_when_somebody_else_leads():
 
 
 @pytest.mark.contract("L3")
-def test_a_transfer_of_who_lost_its_leadership_is_answered_in_time_all_the_same():
+def test_transfer_is_answered_in_time_even_if_leadership_is_lost():
     member = leading()
     ticket = member.transfer("b")
 
@@ -247,7 +247,7 @@ def test_a_transfer_of_who_lost_its_leadership_is_answered_in_time_all_the_same(
 
 
 @pytest.mark.contract("L3")
-def test_the_next_transfer_may_follow():
+def test_new_transfer_can_start_after_the_previous_one_ends():
     member = leading()
     first = member.transfer("b")
     resumes(member)
@@ -300,7 +300,7 @@ def test_target_ignores_a_reply_that_is_late_or_from_a_higher_term(delay_ms, ter
 
 
 @pytest.mark.contract("E1", "L3")
-def test_marked_requests_wait_for_the_disk_like_any():
+def test_transfer_vote_requests_wait_for_the_disk():
     member = follower()
     member.stalled = True
 
@@ -310,7 +310,7 @@ def test_marked_requests_wait_for_the_disk_like_any():
 
 
 @pytest.mark.contract("L3")
-def test_an_order_is_obeyed_once():
+def test_timeout_now_is_obeyed_only_once():
     member = follower()
     order = TimeoutNow("b", 2, 3)
     member.take_over(order)
@@ -323,7 +323,7 @@ def test_an_order_is_obeyed_once():
 
 
 @pytest.mark.contract("L3")
-def test_a_campaign_that_was_ordered_and_failed_is_not_repeated_with_the_mark():
+def test_failed_transfer_campaign_is_retried_without_the_transfer_flag():
     member = follower()
     member.take_over(TimeoutNow("b", 2, 3))
     member.hear(VoteReply("b", 3, False))
@@ -378,7 +378,7 @@ def candidate():
         pytest.param(leading, TimeoutNow("b", 2, 2), id="to a leader"),
     ],
 )
-def test_no_other_order_is_obeyed(begin, order):
+def test_invalid_timeout_now_is_ignored(begin, order):
     member = begin()
     member.sent.clear()
     role = member.role
@@ -395,7 +395,7 @@ def test_no_other_order_is_obeyed(begin, order):
 
 @pytest.mark.contract("L3")
 @pytest.mark.parametrize("marked", [True, False])
-def test_only_a_marked_request_passes_stickiness(marked):
+def test_only_a_transfer_vote_request_bypasses_stickiness(marked):
     member = follower()
 
     answer = member.hear(VoteRequest("c", 3, 3, 2, transfer=marked))
@@ -405,7 +405,7 @@ def test_only_a_marked_request_passes_stickiness(marked):
 
 
 @pytest.mark.contract("L3")
-def test_a_mark_makes_up_for_no_other_reason_to_refuse():
+def test_transfer_flag_does_not_override_the_log_and_single_vote_checks():
     shorter = follower().hear(VoteRequest("c", 3, 2, 2, transfer=True))
     spent = Member("a", term=3, vote="b", log=(1, 1, 2)).hear(VoteRequest("c", 3, 9, 2, transfer=True))
 
@@ -417,7 +417,7 @@ def test_a_mark_makes_up_for_no_other_reason_to_refuse():
 
 @pytest.mark.contract("L3")
 @pytest.mark.parametrize("target", ["b", "c", None])
-def test_leadership_moves_without_anybodys_time_running_out(target):
+def test_transfer_completes_without_an_election_timeout(target):
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -453,7 +453,7 @@ def test_a_transfer_to_a_member_that_is_far_behind_waits_for_it():
 
 @pytest.mark.contract("L3")
 @pytest.mark.parametrize("how", ["crashed", "cannot be heard", "hears nothing"])
-def test_a_transfer_to_who_cannot_take_over_costs_at_most_an_election_timeout(how):
+def test_transfer_to_a_failed_target_costs_at_most_an_election_timeout(how):
     cluster = Cluster()
     cluster.elect("a")
     cluster.run(500)
@@ -481,7 +481,7 @@ def test_a_transfer_to_who_cannot_take_over_costs_at_most_an_election_timeout(ho
 
 
 @pytest.mark.contract("L3")
-def test_an_order_that_arrives_after_the_leader_has_resumed_is_obeyed_and_nothing_is_lost():
+def test_late_timeout_now_is_obeyed_and_loses_nothing():
     cluster = Cluster()
     cluster.elect("a")
     cluster.run(500)
@@ -501,7 +501,7 @@ def test_an_order_that_arrives_after_the_leader_has_resumed_is_obeyed_and_nothin
 
 
 @pytest.mark.contract("L3")
-def test_what_was_proposed_before_a_transfer_is_not_lost():
+def test_proposals_made_before_a_transfer_are_not_lost():
     for hops in range(12):
         cluster = Cluster(seed=hops)
         cluster.elect("a")
@@ -515,6 +515,6 @@ def test_what_was_proposed_before_a_transfer_is_not_lost():
         assert cluster.commands("c") == [b"x", b"y"]
 
 
-def test_what_a_refusal_says():
+def test_transfer_rejections_have_the_expected_messages():
     assert "leadership is not transferred to anybody: nobody is there" in str(TransferRefused(None, "nobody is there"))
     assert "leadership is being transferred to b" in str(TransferInProgress("b"))

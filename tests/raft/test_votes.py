@@ -27,7 +27,7 @@ def voter(term, vote, log, leader):
 
 @pytest.mark.contract("E1", "E2", "E3")
 @pytest.mark.parametrize("case", CASES, ids=" ".join)
-def test_a_voter_answers_as_the_table_says(case):
+def test_voter_replies_match_the_votes_table(case):
     # Arrange
     term, vote, log, leader, what, asked_term, asked_log, answer, term_after, vote_after = case
     member = voter(term, vote, log, leader)

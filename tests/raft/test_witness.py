@@ -63,7 +63,7 @@ def test_a_witness_is_sent_no_payloads():
 
 
 @pytest.mark.contract("M8")
-def test_of_an_entry_a_witness_is_sent_everything_but_the_command():
+def test_witness_is_sent_entry_metadata_without_the_command():
     configuration = Configuration(("a",)).encode()
 
     assert Entry(3, 2, COMMAND, b"x", 9).without_payload() == Entry(3, 2, COMMAND, b"", 9)
@@ -84,7 +84,7 @@ def test_in_normal_mode_a_witness_is_sent_only_what_full_voters_have_committed()
 
 
 @pytest.mark.contract("M8")
-def test_in_normal_mode_a_majority_without_witnesses_is_what_counts():
+def test_normal_mode_commits_with_a_majority_that_excludes_witnesses():
     # Of four voters one is a witness: a majority without it are three.
     member = normal_leader("abcw")
 
@@ -100,7 +100,7 @@ def test_in_normal_mode_a_majority_without_witnesses_is_what_counts():
 
 
 @pytest.mark.contract("M8")
-def test_a_leader_is_in_degraded_mode_until_the_full_voters_that_it_needs_have_echoed_since_the_election():
+def test_new_leader_is_degraded_until_enough_full_voters_respond():
     member = Member("a", "abw", term=1, log=(1,), parts=ABW)
     member.lead()
     assert member.node.role.witness_mode.degraded
@@ -116,7 +116,7 @@ def test_a_leader_is_in_degraded_mode_until_the_full_voters_that_it_needs_have_e
 
 
 @pytest.mark.contract("M8")
-def test_a_leader_that_does_not_hear_a_full_voter_it_needs_sends_the_witness_everything_and_counts_it():
+def test_leader_missing_a_required_full_voter_replicates_to_the_witness_and_counts_it():
     member = normal_leader()
     member.propose(b"x")
     pass_time(member, ELECTION_TIMEOUT_MS, echoing="w")
@@ -130,7 +130,7 @@ def test_a_leader_that_does_not_hear_a_full_voter_it_needs_sends_the_witness_eve
 
 
 @pytest.mark.contract("M8")
-def test_a_leader_that_does_not_hear_a_full_voter_it_can_do_without_stays_in_normal_mode():
+def test_leader_missing_a_spare_full_voter_stays_in_normal_mode():
     member = normal_leader("abcdw")
 
     pass_time(member, 3 * ELECTION_TIMEOUT_MS, echoing="bcw")
@@ -159,7 +159,7 @@ def test_a_leader_goes_back_to_normal_mode_when_the_full_voters_can_commit_alone
 
 
 @pytest.mark.contract("M8", "M3")
-def test_in_a_joint_configuration_each_half_needs_its_full_voters():
+def test_each_joint_voter_set_needs_its_own_full_voters():
     # From abw to acw: b is heard, and c is not.
     member = normal_leader(learners="c")
     member.echo("bcw")
@@ -211,7 +211,7 @@ def test_whatever_the_mode_a_witness_alone_commits_nothing():
 
 
 @pytest.mark.contract("M8", "R8")
-def test_a_witness_that_has_all_that_it_is_sent_is_healthy():
+def test_witness_that_has_everything_sent_to_it_is_healthy():
     member = normal_leader("abcw")
     member.propose(b"x")
     member.hear(AppendAccepted("b", 2, 3))
@@ -256,7 +256,7 @@ def test_a_witness_acknowledges_only_what_is_durable():
 
 
 @pytest.mark.contract("M8", "N2")
-def test_a_witness_that_needs_what_was_cut_off_is_sent_where_the_snapshot_goes_and_nothing_of_it():
+def test_witness_that_needs_compacted_entries_is_sent_only_snapshot_metadata():
     member = Member("a", "abw", term=1, log=(1,), parts=ABW, snapshot_tail_entries=0)
     member.lead()
     member.acknowledge("b")
@@ -273,7 +273,7 @@ def test_a_witness_that_needs_what_was_cut_off_is_sent_where_the_snapshot_goes_a
 
 
 @pytest.mark.contract("M8", "N3")
-def test_a_witness_takes_up_the_place_of_a_snapshot_and_its_configuration():
+def test_witness_adopts_a_snapshots_index_and_configuration():
     there = Snapshot(9, 2, 55, Configuration(("a", "c", "w"), witnesses=("w",)))
     member = witness(term=2, log=(1,))
     member.hear(SnapshotChunk("a", 2, there, 0, 0, b"", True))
@@ -285,7 +285,7 @@ def test_a_witness_takes_up_the_place_of_a_snapshot_and_its_configuration():
     assert member.node.log.configurations.newest == there.configuration
 
 
-def test_the_machine_of_a_witness_takes_everything_and_has_nothing():
+def test_witness_machine_accepts_everything_and_stores_nothing():
     machine = WitnessMachine()
 
     assert machine.apply(entries(1)[0]) is None
@@ -370,7 +370,7 @@ def test_in_normal_mode_any_one_of_two_full_voters_and_a_witness_may_be_lost_for
 
 
 @pytest.mark.contract("M8")
-def test_in_degraded_mode_a_crash_of_the_one_full_node_means_waiting_for_it():
+def test_degraded_cluster_waits_for_its_only_current_full_voter_after_a_crash():
     cluster = two_full_voters_and_a_witness()
     cluster.partition("aw", "b")
     cluster.run(2 * ELECTION_TIMEOUT_MS)
@@ -425,7 +425,7 @@ def test_a_witness_joins_and_makes_two_voters_safe_against_the_loss_of_one():
 
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize("is_witness", [True, False])
-def test_a_storage_serves_only_the_kind_of_member_that_it_was_made_for(is_witness):
+def test_storage_is_tied_to_its_member_kind(is_witness):
     # The log of a witness equals everybody's by index and term, and holds no commands: as a full voter it would lead
     # with empty ones.
     as_witness, as_full = Configuration(tuple("abw"), witnesses=("w",)), Configuration(tuple("abw"))
@@ -464,7 +464,7 @@ def test_an_id_may_come_back_as_another_kind_with_a_new_storage(bound):
     assert node.configuration == after
 
 
-def test_nothing_of_all_that_makes_a_leader_of_a_witness():
+def test_witness_never_becomes_leader():
     cluster = two_full_voters_and_a_witness()
     with pytest.raises(ProposalRefused):
         cluster.propose("w", b"y")
@@ -479,7 +479,7 @@ def test_nothing_of_all_that_makes_a_leader_of_a_witness():
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize("trouble", ["is full", "hangs"])
 @pytest.mark.parametrize(("voters", "witnesses"), [("abw", "w"), ("abcvw", "vw")])
-def test_a_full_member_whose_disk_is_of_no_use_does_not_stop_all_writes(voters, witnesses, trouble):
+def test_full_voter_with_an_unusable_disk_does_not_block_writes(voters, witnesses, trouble):
     cluster = Cluster(voters, parts={"witnesses": tuple(witnesses)})
     cluster.elect("a")
     cluster.run(2 * ELECTION_TIMEOUT_MS)

@@ -55,7 +55,7 @@ def test_a_completion_repeated_while_it_waits_is_harmless():
     assert writes.done == 2
 
 
-def test_the_lowest_index_on_its_way_to_disk():
+def test_lowest_in_flight_index_is_tracked():
     writes = issued(5, 0, 3, 7)
     assert writes.first_touched == 3
 
@@ -70,12 +70,12 @@ def test_the_lowest_index_on_its_way_to_disk():
     assert writes.first_touched == 0
 
 
-def test_a_write_that_leaves_the_log_alone_touches_nothing():
+def test_write_without_log_changes_affects_no_index():
     assert issued(0, 0).first_touched == 0
 
 
 @given(st.permutations(range(1, 9)))
-def test_any_order_of_completions_ends_with_all_done(order):
+def test_completions_in_any_order_finish_all_writes(order):
     writes = issued(*range(1, 9))
     seen = set()
 
