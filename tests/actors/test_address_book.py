@@ -1,4 +1,4 @@
-"""Where a member looks for the others, of all that it was told (contract M11)."""
+"""How a member chooses among configured, committed and reported peer addresses (contract M11)."""
 
 import pytest
 from hypothesis import given
@@ -49,7 +49,7 @@ def places(book):
     return {id: book.addresses(id) for id in "bc"}
 
 
-def test_only_an_entry_that_has_changed_counts_and_replaces_what_is_stored():
+def test_only_a_changed_peer_entry_overrides_the_stored_address():
     """As it was when the cluster was founded, which is all that the released program has left behind."""
     moved_since = OLD | {"b": "moved b"}
 
@@ -59,7 +59,7 @@ def test_only_an_entry_that_has_changed_counts_and_replaces_what_is_stored():
     assert places(book(NEW, log=[{}])) == {"b": ["new b"], "c": ["new c"]}, "restored without addresses"
 
 
-def test_a_changed_entry_goes_on_counting_until_the_cluster_knows_as_well():
+def test_changed_peer_entry_applies_until_the_cluster_commits_it():
     first = book(NEW, founding=OLD)
     second = again(first, NEW)
     silent = again(second, None)
@@ -73,7 +73,7 @@ def test_a_changed_entry_goes_on_counting_until_the_cluster_knows_as_well():
     assert places(again(second, NEW | {"b": "other b"}, [OLD])) == {"b": ["other b"], "c": ["old c"]}
 
 
-def test_an_old_entry_is_used_for_a_member_of_which_the_log_has_no_address():
+def test_old_peer_entry_is_used_when_the_log_has_no_address():
     # Seed 26000490: a power loss had taken the entries of the log that had the addresses.
     remembered = {id: Entry(address) for id, address in (OLD | {"d": "old d"}).items()}
     found = book(OLD | {"d": "old d"}, remembered, log=[{"b": "other b"}])
@@ -82,7 +82,7 @@ def test_an_old_entry_is_used_for_a_member_of_which_the_log_has_no_address():
     assert found.addresses("d") == [], "it is no member"
 
 
-def test_another_address_in_the_log_is_newer_only_if_the_member_says_the_same():
+def test_different_address_in_the_log_wins_only_if_the_member_confirms_it():
     found = book(NEW, founding=OLD)
     found.follow(configuration(OLD | {"b": "other b"}))
     assert not found.settle(2, configuration(OLD | {"b": "other b"}))
@@ -94,7 +94,7 @@ def test_another_address_in_the_log_is_newer_only_if_the_member_says_the_same():
     assert found.addresses("b") == ["other b"]
 
 
-def test_an_old_list_misleads_nobody_who_joins_with_it():
+def test_outdated_peer_list_does_not_mislead_a_joining_member():
     joining = AddressBook("a", OLD)
     joining.begin(Configuration.unknown(), 0)
     assert joining.own == "old a", "whoever adds it asks it"
@@ -105,7 +105,7 @@ def test_an_old_list_misleads_nobody_who_joins_with_it():
     assert places(again(joining, OLD | {"b": "other b"}, [NEW])) == {"b": ["other b"], "c": ["new c"]}
 
 
-def test_a_member_that_moves_before_it_has_heard_of_the_cluster_says_where_it_is():
+def test_member_that_moves_before_first_contact_advertises_its_new_address():
     """It was added at one address, and starts at another one with a log that is still empty."""
     first = AddressBook("c", {"c": "old c"})
     first.begin(Configuration.unknown(), 0)
@@ -124,7 +124,7 @@ def test_a_member_that_moves_before_it_has_heard_of_the_cluster_says_where_it_is
     assert second.own == "new c"
 
 
-def test_a_member_that_has_returned_to_where_it_once_was_is_not_misled_by_what_was_agreed_on_meanwhile():
+def test_member_back_at_its_old_address_ignores_the_interim_committed_address():
     """Its log is behind, so that it receives only now where it was in between."""
     away = book({"a": "new a"}, founding=OLD)
     back = again(away, {"a": "old a"})
@@ -140,7 +140,7 @@ def test_a_member_that_has_returned_to_where_it_once_was_is_not_misled_by_what_w
     assert not back.entries["a"].counts
 
 
-def test_messages_go_to_all_hints_until_one_is_proven():
+def test_messages_go_to_all_hinted_addresses_until_one_is_verified():
     found = book()
     hear(found, b="reported")
     found.passed_on["c"] = {"b": (BOUND["b"], "passed on")}
@@ -173,7 +173,7 @@ def vote_for(incarnation):
     return vote
 
 
-def test_a_replaced_node_that_still_runs_gets_refusals_and_nothing_of_its_successor():
+def test_replaced_node_gets_rejections_but_not_its_successors_messages():
     found = book()
     found.hear("b", "replaced", 99, CLUSTER, leads=True)
     assert (found.addresses("b"), found.has_heard("b"), found.is_replaced("b")) == (["old b"], False, True)
@@ -185,7 +185,7 @@ def test_a_replaced_node_that_still_runs_gets_refusals_and_nothing_of_its_succes
     assert found.namesake("b", REFUSAL) == "", "it is answered where the member is"
 
 
-def test_a_vote_goes_to_the_incarnation_that_has_asked_although_the_log_binds_an_earlier_one():
+def test_vote_goes_to_the_requesting_incarnation_despite_an_older_binding():
     found = book()
     hear(found, b="old b")
     found.hear("b", "successor", 99, CLUSTER)
@@ -225,7 +225,7 @@ def test_the_leader_is_answered_although_the_log_binds_an_earlier_incarnation_th
     assert found.addresses("b") == ["old b"]
 
 
-def test_reports_of_unknown_nodes_are_limited_and_forgotten():
+def test_address_reports_from_unknown_nodes_are_bounded_and_expire():
     found = book()
     assert sum(found.hear(f"n{number}", "somewhere", 1, CLUSTER) for number in range(1000)) == MAX_PEERS
 
@@ -233,7 +233,7 @@ def test_reports_of_unknown_nodes_are_limited_and_forgotten():
     assert not found.has_heard("n0")
 
 
-def test_a_copy_that_lags_behind_does_not_look_for_a_later_member_where_the_original_is():
+def test_lagging_clone_does_not_use_the_original_clusters_address_for_a_later_member():
     before_c = Configuration(("a", "b"), addresses={"a": "old a", "b": "old b"}, cluster=CLUSTER)
     copy = AddressBook("a", NEW, founding=before_c.addresses)
     copy.begin(before_c, 1)
@@ -246,7 +246,7 @@ def test_a_copy_that_lags_behind_does_not_look_for_a_later_member_where_the_orig
     assert not copy.entries["c"].counts, "c is not a member of the copy"
 
 
-def test_a_copy_of_a_joining_member_does_not_take_the_addresses_of_the_original_from_the_log():
+def test_clone_of_a_joining_member_ignores_the_originals_addresses_in_the_log():
     original = AddressBook("a", OLD)
     original.begin(Configuration.unknown(), 0)
     copy = AddressBook("a", NEW, original.entries)
@@ -257,7 +257,7 @@ def test_a_copy_of_a_joining_member_does_not_take_the_addresses_of_the_original_
     assert places(copy) == {"b": ["new b"], "c": ["new c"]}
 
 
-def test_what_a_member_says_of_itself():
+def test_own_address_is_chosen_by_precedence():
     assert book(founding=OLD).own == "old a"
     assert book(OLD, founding=OLD, log=[NEW]).own == "new a"
     assert book(NEW, founding=OLD).own == "new a"
@@ -277,7 +277,7 @@ def changes(book, reached=None):
     return {change.member: (change.part, change.address) for change in moved.changes}
 
 
-def test_a_leader_writes_down_all_at_once_where_members_are():
+def test_leader_records_all_moved_addresses_in_one_change():
     found = book(NEW, founding=OLD)
     found.follow(configuration(OLD, learners=("c",)))
     assert changes(found) == {"a": (VOTER, "new a")}, "the others have said nothing"
@@ -287,7 +287,7 @@ def test_a_leader_writes_down_all_at_once_where_members_are():
     assert changes(found, lambda id: "old " + id) == {}, "nobody is reached there, nor does it reach itself"
 
 
-def test_where_a_member_was_founded_replaces_nothing_if_its_program_may_only_repeat_it():
+def test_unverified_bootstrap_address_does_not_replace_the_committed_one():
     """It is down for a moment, and somebody else answers at its first address."""
     found = book(founding=OLD, log=[NEW])
     hear(found, b="old b")
@@ -304,7 +304,7 @@ def test_a_report_from_another_cluster_is_not_committed():
     assert changes(found, lambda id: "elsewhere") == {}
 
 
-def test_nobody_is_written_down_in_the_place_of_another():
+def test_address_of_another_member_is_never_recorded():
     found = book()
     hear(found, b="old c")
     assert found.moved(lambda id: "old c") == ([], [("b", "old c", "c")])
@@ -328,7 +328,7 @@ EVENTS = st.lists(
 
 
 @given(st.lists(ORIGINAL, min_size=1, max_size=4), st.integers(1, 4), ORIGINAL, EVENTS)
-def test_a_copy_that_is_told_other_addresses_never_looks_where_the_original_is(logged, length, told, events):
+def test_clone_with_new_addresses_never_contacts_the_original_cluster(logged, length, told, events):
     """Whatever its log has, and those of the others that were copied with it, and however often it starts."""
     copied = {id: f"copy of {id}" for id in BOUND}
     log = logged[:length]
@@ -363,7 +363,7 @@ TEXTS = st.text(max_size=20)
 
 
 @given(st.dictionaries(TEXTS, st.builds(Entry, TEXTS, st.booleans()), max_size=5))
-def test_what_is_remembered_is_read_as_it_was_written(remembered):
+def test_stored_address_book_round_trips(remembered):
     data = address_file.encode(remembered)
 
     assert address_file.decode(data) == remembered

@@ -47,7 +47,7 @@ def caller(request):
     return request.param
 
 
-def test_all_callers_share_one_thread_that_is_none_of_theirs(caller):
+def test_all_callers_share_one_separate_background_thread(caller):
     inside = caller(lambda: background.call(threading.get_ident))
     assert inside not in (threading.get_ident(), caller(threading.get_ident))
     assert background.call(lambda: background.call(threading.get_ident)) == inside
@@ -64,7 +64,7 @@ def test_errors_reach_the_caller(caller):
     assert (type(error), str(error)) == (LookupError, "nothing")
 
 
-def test_a_function_that_takes_too_long_ends_where_it_waits(caller):
+def test_timed_out_function_is_cancelled_where_it_waits(caller):
     ended = background.call(gevent.event.Event)
 
     def wait():
@@ -97,7 +97,7 @@ def test_ctrl_c_frees_the_caller(interruptible):
     assert background.call(lambda: ended.wait(LONG_S))
 
 
-def test_what_was_started_runs_until_it_is_stopped():
+def test_started_task_runs_until_stopped():
     begun, ended = background.call(lambda: (gevent.event.Event(), gevent.event.Event()))
 
     def work():
@@ -121,12 +121,12 @@ def test_a_fork_has_a_thread_of_its_own():
     assert background.call(os.getpid) == os.getpid()
 
 
-def test_it_is_a_real_thread_in_a_patched_program():
+def test_background_thread_is_native_under_monkey_patching():
     ended = subprocess.run([sys.executable, "-c", PATCHED], capture_output=True, text=True)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("True\n", "", 0)
 
 
-def test_what_the_end_of_a_program_asks_for_is_done():
+def test_background_call_works_from_an_atexit_handler():
     program = """
 import atexit
 from actors.runtime import loop

@@ -24,7 +24,7 @@ def cluster():
         yield cluster
 
 
-def test_it_lives_on_while_the_program_works():
+def test_background_cluster_runs_while_the_main_thread_is_busy():
     with LocalCluster(3, background=True) as cluster:
         leader = cluster.wait_for_leader(T)
         cluster.kill(leader)
@@ -34,7 +34,7 @@ def test_it_lives_on_while_the_program_works():
             assert not patience.is_over
 
 
-def test_any_thread_may_call_it(cluster):
+def test_background_cluster_can_be_called_from_any_thread(cluster):
     def use(number):
         key = f"key {number}"
         lease = cluster.grant(60, T)
@@ -49,7 +49,7 @@ def test_any_thread_may_call_it(cluster):
     assert repr(in_a_thread(lambda: cluster)).startswith("LocalCluster(1 node, ")
 
 
-def test_a_watch_ends_in_any_thread(cluster):
+def test_watch_can_be_ended_from_any_thread(cluster):
     with cluster.watch("watched") as watch:
         cluster.put("watched", "1", T)
         assert in_a_thread(lambda: watch.next(T)).value == b"1"
@@ -95,7 +95,7 @@ def test_calls_keep_their_timeouts_while_a_state_machine_hangs(monkeypatch):
         assert applied == [b"", b"hang"]
 
 
-def test_a_fork_leaves_it_alone(cluster):
+def test_forked_child_cannot_use_or_close_the_parents_cluster(cluster):
     told = in_a_fork(lambda: cluster.get("key", T))
     assert told.startswith("WrongThread: a cluster can only be used in the process that made it")
     assert in_a_fork(cluster.close) == "None"

@@ -1,4 +1,4 @@
-"""Backups of clusters that run, clusters made of backups, and members that begin with a snapshot."""
+"""Backups of running clusters, clusters restored from backups, and members seeded from a snapshot."""
 
 import shutil
 import threading
@@ -47,7 +47,7 @@ def writer(cluster, acknowledged, name):
 
 @pytest.mark.contract("L1")
 @pytest.mark.long
-def test_what_was_acknowledged_before_a_backup_is_in_it_whatever_is_written_meanwhile(tmp_path):
+def test_backup_contains_all_acknowledged_writes_despite_concurrent_writes(tmp_path):
     acknowledged = {}
     with LocalCluster(3, directory=tmp_path / "old", config=SOON_SNAPSHOTS) as cluster:
         writers = [gevent.spawn(writer, cluster, acknowledged, f"w{number}") for number in range(4)]
@@ -75,7 +75,7 @@ def test_what_was_acknowledged_before_a_backup_is_in_it_whatever_is_written_mean
 
 
 @pytest.mark.contract("L1")
-def test_a_member_that_is_cut_off_cannot_give_a_backup_of_its_own(tmp_path):
+def test_partitioned_member_cannot_serve_a_backup(tmp_path):
     with LocalCluster(3) as cluster:
         cluster.put("key", "old", T)
         cut_off = cluster.wait_for_leader(T)
@@ -94,7 +94,7 @@ def test_a_member_that_is_cut_off_cannot_give_a_backup_of_its_own(tmp_path):
 
 
 @pytest.mark.contract("C1")
-def test_a_command_that_is_sent_again_over_a_restore_is_applied_once(tmp_path):
+def test_command_retried_across_a_restore_is_applied_once(tmp_path):
     with LocalCluster(1) as cluster:
         session = cluster._core.requester.call(partial(Propose, register()), T).value
         command = in_session(session, 1, 1, kv_commands.cas(b"key", None, b"first"))
@@ -114,7 +114,7 @@ def test_a_command_that_is_sent_again_over_a_restore_is_applied_once(tmp_path):
 
 
 @pytest.mark.contract("M9")
-def test_index_and_term_go_on_and_never_back(tmp_path):
+def test_index_and_term_never_decrease_across_a_restore(tmp_path):
     with LocalCluster(3, directory=tmp_path / "old") as cluster:
         cluster.put("key", "value", T)
         written = cluster.backup(tmp_path / "backup")
@@ -176,7 +176,7 @@ def test_a_restored_cluster_grows_and_is_backed_up_again(tmp_path):
         assert cluster.get("key", T) == b"value"
 
 
-def test_the_loop_goes_on_while_a_large_state_is_written(tmp_path):
+def test_event_loop_keeps_running_during_a_large_backup(tmp_path):
     with LocalCluster(3) as cluster:
         for number in range(64):
             cluster.put(f"key {number}", bytes(500_000), T)
@@ -196,7 +196,7 @@ def test_the_loop_goes_on_while_a_large_state_is_written(tmp_path):
         assert turns >= pieces // 8  # a value of the machine's is several pieces, which are written together
 
 
-def test_a_backup_is_whole_or_not_there(tmp_path):
+def test_backup_file_is_written_atomically(tmp_path):
     class Machine:
         fails = False
 
@@ -244,7 +244,7 @@ def test_a_machine_without_snapshots_cannot_be_backed_up(tmp_path):
         cluster.backup(tmp_path / "backup")
 
 
-def test_a_member_begins_with_a_snapshot_and_is_sent_the_rest(tmp_path):
+def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
     events = []
     with LocalCluster(3, directory=tmp_path / "data", watch=events.append) as cluster:
         for number in range(50):
@@ -278,7 +278,7 @@ def test_a_snapshot_never_brings_back_a_member(tmp_path):
 
 
 @pytest.mark.contract("M9")
-def test_a_member_that_began_with_a_snapshot_of_another_cluster_is_refused(tmp_path, monkeypatch):
+def test_member_seeded_from_another_clusters_snapshot_is_rejected(tmp_path, monkeypatch):
     for name in ("one", "other"):
         with LocalCluster(1, directory=tmp_path / name) as cluster:
             cluster.put("key", name, T)
@@ -295,7 +295,7 @@ def test_a_member_that_began_with_a_snapshot_of_another_cluster_is_refused(tmp_p
 
 
 @pytest.mark.contract("M6")
-def test_a_copy_of_a_data_directory_is_not_taken_for_a_member(tmp_path):
+def test_copied_data_directory_is_not_accepted_as_a_member(tmp_path):
     with LocalCluster(2, directory=tmp_path):
         pass
     shutil.copytree(tmp_path / "n1", tmp_path / ".n1.abc.part")  # what a crash in the middle of an import leaves
@@ -306,7 +306,7 @@ def test_a_copy_of_a_data_directory_is_not_taken_for_a_member(tmp_path):
         LocalCluster(directory=tmp_path)
 
 
-def test_a_backup_is_for_the_thread_of_the_cluster(tmp_path):
+def test_backup_must_be_called_from_the_clusters_thread(tmp_path):
     from actors import WrongThread
 
     raised = []
@@ -325,7 +325,7 @@ def test_a_backup_is_for_the_thread_of_the_cluster(tmp_path):
     assert not Path(tmp_path / "backup").exists()
 
 
-def test_what_a_backup_says_of_itself(tmp_path):
+def test_backup_reports_its_metadata(tmp_path):
     with LocalCluster(2) as cluster:
         cluster.put("key", "value", T)
         written = cluster.backup(str(tmp_path / "backup"), T)

@@ -1,4 +1,4 @@
-"""The client against members that answer as the test says; the real ones are in test_cluster.py."""
+"""The client against scripted members; test_cluster.py uses real ones."""
 
 import time
 
@@ -60,7 +60,7 @@ def leadership():
     return Leadership()
 
 
-def test_the_leader_answers(leadership):
+def test_client_returns_the_leaders_reply(leadership):
     members = Members(n1=["done"])
 
     assert Requester(lambda: MEMBERS, members.submit, leadership).call(b"", 10) == "done"
@@ -68,7 +68,7 @@ def test_the_leader_answers(leadership):
 
 
 @pytest.mark.contract("D2")
-def test_a_leader_without_space_is_named_and_nobody_is_sent_to_look_at_the_network(leadership):
+def test_full_leader_error_names_the_leader_and_does_not_blame_the_network(leadership):
     members = Members(n1=[NoSpace(400, 30)])
 
     with pytest.raises(Unavailable) as caught:
@@ -80,7 +80,7 @@ def test_a_leader_without_space_is_named_and_nobody_is_sent_to_look_at_the_netwo
 @pytest.mark.parametrize(
     ("other", "is_lost"), [(NotLeader("n1"), True), (MemberRemoved(), True), (NodeStopped("n3"), False)]
 )
-def test_who_is_sent_to_a_leader_that_is_not_found_is_told_how_to_name_it(leadership, other, is_lost):
+def test_unresolvable_leader_hint_error_explains_how_to_configure_its_address(leadership, other, is_lost):
     members = Members(n2=[NotLeader("n1")], n3=[other])
 
     with pytest.raises(Unavailable) as caught:
@@ -88,7 +88,7 @@ def test_who_is_sent_to_a_leader_that_is_not_found_is_told_how_to_name_it(leader
     assert ("no member knows the client address of n1: add its endpoint" in str(caught.value)) == is_lost
 
 
-def test_a_member_that_has_said_who_it_is_is_told_once(leadership):
+def test_member_known_by_address_and_by_id_is_listed_once_in_the_error(leadership):
     names = iter([("db2:7201",)] * 3)  # known by address at first
     members = Members(**{"db2:7201": [TermNotCommitted(3)], "n2": [NotLeader("n1")]})
 
@@ -115,7 +115,7 @@ def test_without_a_hint_every_member_is_asked(leadership, refusal):
     assert members.asked == ["n1", "n2", "n3"]
 
 
-def test_members_that_point_at_each_other_are_asked_once_until_roles_change(leadership):
+def test_redirect_loop_asks_each_member_once_until_roles_change(leadership):
     members = Members(n1=[NotLeader("n2"), "done"], n2=[NotLeader("n1")], n3=[NotLeader("n1")])
     call = gevent.spawn(Requester(lambda: MEMBERS, members.submit, leadership).call, b"", 30)
 
@@ -139,7 +139,7 @@ def test_a_change_of_roles_during_the_round_is_not_missed(leadership):
     assert members.asked == ["n1", "n2", "n3", "n1"]
 
 
-def test_an_overloaded_leader_is_given_a_pause(leadership):
+def test_client_backs_off_from_an_overloaded_leader(leadership):
     members = Members(n1=[Overloaded(10, 5), Overloaded(10, 5), "done"])
     started = time.monotonic()
 
@@ -149,7 +149,7 @@ def test_an_overloaded_leader_is_given_a_pause(leadership):
 
 
 @pytest.mark.parametrize("refusal", [EntryTooLarge(9, 8), InvalidCommand("text")])
-def test_what_nobody_will_ever_take_is_not_tried_again(leadership, refusal):
+def test_permanently_rejected_command_is_not_retried(leadership, refusal):
     members = Members(n1=[refusal])
 
     with pytest.raises(type(refusal)):
@@ -158,7 +158,7 @@ def test_what_nobody_will_ever_take_is_not_tried_again(leadership, refusal):
 
 
 @pytest.mark.parametrize("timeout", [0, 0.05])
-def test_when_nobody_takes_it_in_time_the_error_says_who_was_asked(leadership, timeout):
+def test_timeout_error_lists_the_members_tried(leadership, timeout):
     members = Members(n1=[NodeStopped("n1")], n2=[NotLeader("n1")], n3=[NotLeader(None)])
 
     with pytest.raises(Unavailable) as caught:
@@ -171,7 +171,7 @@ def test_when_nobody_takes_it_in_time_the_error_says_who_was_asked(leadership, t
     )
 
 
-def test_when_no_node_runs_the_error_says_so_and_why(leadership):
+def test_error_gives_the_cause_when_no_node_is_running(leadership):
     members = Members(n1=[NodeStopped("n1", "ValueError: boom")], n2=[NodeStopped("n2")], n3=[NodeStopped("n3")])
 
     with pytest.raises(Unavailable) as caught:
@@ -191,7 +191,7 @@ def test_an_unknown_outcome_is_raised_and_not_retried(leadership):
     assert members.asked == ["n1"]
 
 
-def test_silence_is_an_unknown_outcome(leadership):
+def test_missing_reply_means_outcome_unknown(leadership):
     members = Members(n1=[SILENCE])
 
     with pytest.raises(OutcomeUnknown, match="n1 was sent the request and did not answer in time"):
@@ -212,14 +212,14 @@ def test_a_read_that_gets_no_answer_is_unavailable_and_not_unknown(leadership):
         Requester(lambda: MEMBERS, members.submit, leadership).call(b"", 0.05, read_only=True)
 
 
-def test_what_takes_effect_once_is_repeated_after_an_unknown_outcome(leadership):
+def test_exactly_once_command_is_retried_after_an_unknown_outcome(leadership):
     members = Members(n1=[OutcomeUnknown("leadership was lost"), NotLeader("n2")], n2=["value"])
 
     assert run(Requester(lambda: MEMBERS, members.submit, leadership).ask(b"", Deadline(10), once=True)) == "value"
     assert members.asked == ["n1", "n1", "n2"]
 
 
-def test_what_takes_effect_once_and_was_in_doubt_is_unknown_in_the_end_and_not_unavailable(leadership):
+def test_in_doubt_exactly_once_command_times_out_as_unknown_not_unavailable(leadership):
     members = Members(n1=[OutcomeUnknown("leadership was lost"), NotLeader(None)], n2=[NotLeader(None)])
     members.answers["n3"] = [NotLeader(None)]
 
@@ -229,7 +229,7 @@ def test_what_takes_effect_once_and_was_in_doubt_is_unknown_in_the_end_and_not_u
 
 
 @pytest.mark.contract("C2")
-def test_a_refusal_tells_nothing_of_an_attempt_before_that_is_in_doubt(leadership):
+def test_rejection_does_not_resolve_an_earlier_in_doubt_attempt(leadership):
     members = Members(n1=[OutcomeUnknown("it has lost the connection"), LastVoter()])
 
     with pytest.raises(OutcomeUnknown, match="it has lost the connection"):
@@ -239,12 +239,12 @@ def test_a_refusal_tells_nothing_of_an_attempt_before_that_is_in_doubt(leadershi
 
 
 @pytest.mark.parametrize("timeout", [-1, float("nan"), float("inf"), True, "5", None])
-def test_a_timeout_is_a_number_of_seconds(leadership, timeout):
+def test_timeout_must_be_a_number_of_seconds(leadership, timeout):
     with pytest.raises(InvalidConfig, match="timeout is .* a number of seconds, 0 or more"):
         Requester(lambda: MEMBERS, Members().submit, leadership).call(b"", timeout)
 
 
-def test_a_leader_that_hands_over_is_asked_again_in_a_moment(leadership):
+def test_transferring_leader_is_retried_after_a_short_delay(leadership):
     members = Members(n1=[TransferInProgress("n2"), ChangeInProgress(7), TermNotCommitted(3), "done"])
 
     assert Requester(lambda: MEMBERS, members.submit, leadership).call(b"", 30) == "done"
@@ -252,7 +252,7 @@ def test_a_leader_that_hands_over_is_asked_again_in_a_moment(leadership):
 
 
 @pytest.mark.parametrize("refusal", [LastVoter(), InvalidChange("n4", "no"), TransferRefused("n2", "no")])
-def test_what_asking_again_would_not_change_is_raised(leadership, refusal):
+def test_non_retryable_error_is_raised(leadership, refusal):
     members = Members(n1=[refusal])
 
     with pytest.raises(type(refusal)):
@@ -260,7 +260,7 @@ def test_what_asking_again_would_not_change_is_raised(leadership, refusal):
     assert members.asked == ["n1"]
 
 
-def test_members_that_come_and_go_are_followed(leadership):
+def test_client_follows_membership_changes(leadership):
     present = ["n1"]
     members = Members(n1=[NotLeader("n3")], n2=[NotLeader("n3")], n3=["done"])
     client = Requester(lambda: tuple(present), members.submit, leadership)
@@ -292,14 +292,14 @@ def test_a_read_goes_to_the_leader_first(leadership):
     assert members.asked == ["n2"]
 
 
-def test_a_member_that_does_not_answer_has_half_of_the_time(leadership):
+def test_unresponsive_member_gets_half_of_the_timeout(leadership):
     members = Members(n1=[SILENCE], n2=["value"])
 
     assert run(Requester(lambda: MEMBERS, members.submit, leadership).read(b"", Deadline(0.5))) == "value"
     assert members.asked == ["n1", "n2"]
 
 
-def test_a_read_that_nobody_serves_is_unavailable_and_says_who_was_asked(leadership):
+def test_unserved_read_raises_unavailable_and_lists_the_members_tried(leadership):
     members = Members(n1=[ReadFailed("no leader")])
 
     with pytest.raises(Unavailable, match=r"no node served the read within 0.05 s \(n1: the read failed: no leader"):
@@ -307,7 +307,7 @@ def test_a_read_that_nobody_serves_is_unavailable_and_says_who_was_asked(leaders
     assert set(members.asked) == {"n1"}
 
 
-def test_what_the_state_machine_raises_goes_to_the_reader(leadership):
+def test_state_machine_error_reaches_the_reader(leadership):
     members = Members(n1=[ValueError("no such query")])
 
     with pytest.raises(ValueError, match="no such query"):

@@ -32,7 +32,7 @@ def test_clusters_of_every_size_elect_and_replicate(nodes):
         assert contents(cluster) == [[(b"key", b"value")]] * nodes
 
 
-def test_the_store_does_what_it_says(cluster):
+def test_key_value_operations_work(cluster):
     assert cluster.get("key", T) is None
     cluster.put("key", b"1", T)
     assert cluster.get(b"key", T) == b"1"
@@ -45,13 +45,13 @@ def test_the_store_does_what_it_says(cluster):
 
 
 @pytest.mark.parametrize("kind", [bytes, bytearray, memoryview])
-def test_whatever_holds_bytes_may_be_stored(cluster, kind):
+def test_any_bytes_like_object_can_be_stored(cluster, kind):
     cluster.put(kind(b"key"), kind(b"value"), T)
 
     assert cluster.get("key", T) == b"value"
 
 
-def test_it_shows_itself(cluster):
+def test_cluster_has_a_readable_repr(cluster):
     cluster.partition(["n1"], ["n2"], ["n3"])
     assert repr(cluster) == "LocalCluster(3 nodes, no leader)"
     cluster.heal()
@@ -66,7 +66,7 @@ def test_it_shows_itself(cluster):
     assert repr(cluster) == "LocalCluster(3 nodes, closed)"
 
 
-def test_one_leader_and_followers_that_know_it(cluster):
+def test_all_followers_agree_on_one_leader(cluster):
     leader = cluster.wait_for_leader(T)
 
     assert cluster.leader() == leader
@@ -85,7 +85,7 @@ def test_many_greenlets_share_one_cluster(cluster):
     assert [len(content) for content in contents(cluster)] == [64] * 3
 
 
-def test_a_machine_of_ones_own():
+def test_cluster_runs_a_custom_machine():
     with LocalCluster(3, machine=Counter) as cluster:
         assert cluster.propose(b"5", T) == 5
         assert cluster.propose(b"-2", T) == 3
@@ -105,13 +105,13 @@ def test_a_cluster_has_1_to_9_nodes(nodes):
         LocalCluster(nodes)
 
 
-def test_a_seed_is_an_integer():
+def test_seed_must_be_an_integer():
     with pytest.raises(InvalidConfig, match="seed is 'x'; it must be an integer or None"):
         LocalCluster(seed="x")
 
 
 @pytest.mark.parametrize("node", ["n4", "", 3, -1, None, True, 1.0])
-def test_an_unknown_node_is_named(cluster, node):
+def test_unknown_node_error_names_the_node(cluster, node):
     for method in (cluster.kill, cluster.restart, cluster.machine, lambda node: cluster.partition([node])):
         with pytest.raises(UnknownNode) as caught:
             method(node)
@@ -187,7 +187,7 @@ class AsyncRestore(SavedOnly):
         (AsyncRestore, "a class whose snapshot and restore are not async: they are never awaited"),
     ],
 )
-def test_a_bad_machine_is_refused_with_what_is_wanted(machine, wanted):
+def test_invalid_machine_error_says_what_is_expected(machine, wanted):
     with pytest.raises(InvalidConfig) as caught:
         LocalCluster(3, machine=machine)
 
@@ -199,7 +199,7 @@ def test_a_bad_config_is_refused():
         LocalCluster(3, config={})
 
 
-def test_what_is_out_of_bounds_is_never_sent(cluster):
+def test_out_of_bounds_request_is_never_sent(cluster):
     with pytest.raises(OutOfBounds, match="the key is 0 bytes"):
         cluster.put("", "value")
     with pytest.raises(OutOfBounds, match="the value is int; it must be a str or bytes object"):
@@ -224,7 +224,7 @@ def test_a_command_beyond_the_limit_is_refused_at_once():
         cluster.put("key", bytes(32), T)
 
 
-def test_a_closed_cluster_says_so(cluster):
+def test_closed_cluster_raises_on_use(cluster):
     cluster.put("key", "1", T)
     waiting = gevent.spawn(lambda: cluster.wait_for_leader(T))
     cluster.close()
@@ -250,7 +250,7 @@ def test_a_closed_cluster_says_so(cluster):
     assert cluster.leader() is None
 
 
-def test_who_waits_when_the_cluster_closes_is_told():
+def test_pending_calls_fail_when_the_cluster_closes():
     with LocalCluster(3) as cluster:
         cluster.partition([0], [1], [2])
         waiting = gevent.spawn(caught, cluster.put, "key", "1", T)
@@ -278,7 +278,7 @@ def in_another_thread(*uses):
     return outcomes
 
 
-def test_in_another_thread_every_method_says_so_and_does_nothing(cluster):
+def test_every_method_raises_without_effect_in_another_thread(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
 

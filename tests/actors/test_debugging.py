@@ -1,4 +1,4 @@
-"""What a dump is made of: it never has what users have stored; and blocks of the event loop are found."""
+"""Debug dumps never contain user data, and a blocked event loop is detected."""
 
 import json
 import signal
@@ -26,7 +26,7 @@ APPEND = Append("n1", 2, 4, 2, 4, ENTRIES)
 CHUNK = SnapshotChunk("n1", 2, Snapshot(4, 2, 0, MEMBERS), 9, 0, SECRET, True)
 
 
-def test_events_are_kept_without_what_users_have_stored():
+def test_recorded_events_contain_no_user_data():
     recorder = FlightRecorder()
     for event in (
         ConfigurationChanged("n2", 3, MEMBERS),
@@ -53,7 +53,7 @@ def test_only_the_newest_events_are_kept():
     assert [event["index"] for event in recorder.events()] == list(range(5, MAX_EVENTS + 5))
 
 
-def test_figures_are_numbers_words_and_sizes():
+def test_figures_include_only_numbers_words_and_sizes():
     class Thing:
         def __init__(self):
             self.index = 7
@@ -72,13 +72,13 @@ def test_figures_are_numbers_words_and_sizes():
     }
 
 
-def test_other_secrets():
+def test_url_passwords_are_masked_and_long_strings_truncated():
     assert without_passwords("see http://ann:secret@host:1/x") == "see http://***@host:1/x"
     assert redacted("x" * 1000) == "x" * 300
 
 
 @pytest.mark.real_time
-def test_a_block_of_the_event_loop_is_reported_with_its_stack(logged, monkeypatch):
+def test_blocked_event_loop_is_reported_with_its_stack(logged, monkeypatch):
     monkeypatch.setattr("actors.debugging.loop_watch.MAX_PLACES", 1000)  # a busy machine may block it elsewhere, too
     monkeypatch.setattr("actors.debugging.loop_watch.WARNS_S", LIMIT_S)
     watch = LoopWatch()
@@ -103,7 +103,7 @@ def test_a_block_of_the_event_loop_is_reported_with_its_stack(logged, monkeypatc
 
 
 @pytest.mark.real_time
-def test_a_loop_that_waits_is_not_blocked():
+def test_idle_loop_is_not_reported_as_blocked():
     watch = LoopWatch()
     gevent.sleep(0.001)
     assert watch._since_s is not None, "this test runs in the loop"
@@ -119,7 +119,7 @@ def test_a_loop_that_waits_is_not_blocked():
 
 
 @pytest.mark.real_time
-def test_a_loop_is_seldom_looked_at_until_it_was_blocked():
+def test_loop_is_polled_rarely_until_it_has_blocked():
     watch = LoopWatch()
     assert watch.interval_s(time.monotonic()) == SELDOM_S
     gevent.sleep(0.001)
@@ -131,7 +131,7 @@ def test_a_loop_is_seldom_looked_at_until_it_was_blocked():
     assert watch.interval_s(time.monotonic() + 1.1 * AGAIN_S) == SELDOM_S
 
 
-def test_blocks_everywhere_do_not_fill_the_log(logged):
+def test_repeated_loop_blocking_does_not_flood_the_log(logged):
     watch = LoopWatch()
     for number in range(20):
         watch._report(0.06, f"function{number} a.py:3")
@@ -156,7 +156,7 @@ gevent.sleep(60)
 
 
 @pytest.mark.system
-def test_a_process_that_was_stopped_says_so():
+def test_suspended_process_is_reported_as_suspended():
     with subprocess.Popen([sys.executable, "-c", WATCHED], stdout=-1, stderr=-1, text=True) as watched:
         try:
             assert watched.stdout.readline() == "ready\n"

@@ -17,7 +17,7 @@ def show(**settings):
     return passed, console.file.getvalue()
 
 
-def test_it_shows_a_leader_lost_and_nothing_else():
+def test_demo_loses_a_leader_but_no_writes():
     passed, shown = show()
 
     assert passed is True
@@ -29,7 +29,7 @@ def test_it_shows_a_leader_lost_and_nothing_else():
         assert f"\n{step}. " in shown
 
 
-def test_an_interrupt_fails_no_write_that_was_under_way(monkeypatch):
+def test_interrupt_fails_no_in_flight_write(monkeypatch):
     console = Console(file=io.StringIO(), width=100)
     wait_for_leader = LocalCluster.wait_for_leader
     waited = []
@@ -57,7 +57,7 @@ class Forgetful(KeyValue):
         return super().apply(command)
 
 
-def test_a_lost_write_is_noticed():
+def test_demo_detects_a_lost_write():
     passed, shown = show(machine=Forgetful)
 
     assert passed is False
@@ -76,7 +76,7 @@ class Fickle(KeyValue):
         self.apply(put(b"own", b"%d" % Fickle.made))
 
 
-def test_nodes_that_differ_are_noticed():
+def test_demo_detects_diverged_nodes():
     passed, shown = show(machine=Fickle)
 
     assert passed is False
@@ -88,7 +88,7 @@ class Raising(KeyValue):
         raise RuntimeError("broken")
 
 
-def test_what_goes_wrong_is_shown_and_not_raised(monkeypatch, logged):
+def test_demo_prints_failures_instead_of_raising(monkeypatch, logged):
     monkeypatch.setattr(demo, "TIMEOUT_S", 2.0)
 
     passed, shown = show(machine=Raising)
@@ -99,14 +99,14 @@ def test_what_goes_wrong_is_shown_and_not_raised(monkeypatch, logged):
 
 
 @pytest.mark.parametrize("width", [40, 80, 200])
-def test_it_fits_narrow_terminals(width):
+def test_demo_fits_narrow_terminals(width):
     console = Console(file=io.StringIO(), width=width)
 
     assert demo.run(console, pace_s=0) is True
     assert max(len(line) for line in console.file.getvalue().splitlines()) <= width
 
 
-def test_it_can_be_shown_in_ascii():
+def test_demo_can_print_in_ascii():
     file = io.TextIOWrapper(io.BytesIO(), encoding="ascii")
 
     assert demo.run(Console(file=file, width=100), pace_s=0) is True

@@ -1,4 +1,4 @@
-"""Clusters whose nodes keep what they store in directories: they go on where they were, whatever has ended them."""
+"""Clusters with data directories resume where they stopped, however they were shut down."""
 
 import gevent
 import pytest
@@ -17,7 +17,7 @@ from tests.actors.clusters import T, leader_status, level, raft_status, voters, 
 
 
 @pytest.mark.long
-def test_a_cluster_goes_on_where_the_last_one_with_its_directory_was(tmp_path):
+def test_cluster_resumes_from_its_directory(tmp_path):
     with LocalCluster(3, directory=tmp_path) as cluster:
         cluster.put("key", "first")
     with LocalCluster(3, directory=tmp_path) as cluster:
@@ -46,7 +46,7 @@ def closed_in_good_order(directory):
 
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("sync", ["always", "interval(60000)"])
-def test_after_a_clean_end_no_start_writes_anything_again(sync, tmp_path):
+def test_start_after_a_clean_shutdown_rewrites_nothing(sync, tmp_path):
     with LocalCluster(3, directory=tmp_path, sync=sync) as cluster:
         cluster.put("key", "value")
         cluster.kill("n1")
@@ -55,7 +55,7 @@ def test_after_a_clean_end_no_start_writes_anything_again(sync, tmp_path):
 
 
 @pytest.mark.contract("D1")
-def test_who_interrupts_a_cluster_does_not_wait_for_a_clean_end(tmp_path):
+def test_interrupt_does_not_wait_for_a_clean_shutdown(tmp_path):
     with pytest.raises(KeyboardInterrupt), LocalCluster(3, directory=tmp_path) as cluster:
         cluster.put("key", "value")
         raise KeyboardInterrupt
@@ -64,7 +64,7 @@ def test_who_interrupts_a_cluster_does_not_wait_for_a_clean_end(tmp_path):
 
 
 @pytest.mark.contract("D1")
-def test_a_node_that_has_failed_leaves_no_note_of_a_clean_end(tmp_path):
+def test_failed_node_leaves_no_clean_shutdown_marker(tmp_path):
     with LocalCluster(3, directory=tmp_path) as cluster:
         cluster.put("key", "value")
         cluster._nodes["n1"].storage._unless_failed = fail
@@ -75,7 +75,7 @@ def test_a_node_that_has_failed_leaves_no_note_of_a_clean_end(tmp_path):
 
 
 @pytest.mark.contract("N5")
-def test_members_and_witnesses_are_found_again(tmp_path):
+def test_members_and_witnesses_survive_a_restart(tmp_path):
     with LocalCluster(3, witnesses=1, directory=tmp_path) as cluster:
         cluster.put("key", "value")
         added = cluster.add()
@@ -87,7 +87,7 @@ def test_members_and_witnesses_are_found_again(tmp_path):
 
 
 @pytest.mark.long
-def test_a_long_history_is_found_again_from_a_snapshot(tmp_path):
+def test_long_history_is_restored_from_a_snapshot(tmp_path):
     config = Config(election_timeout_ms=300, heartbeat_interval_ms=50, snapshot_entries=20, snapshot_tail_entries=2)
     for life in range(3):
         with LocalCluster(3, directory=tmp_path, config=config) as cluster:
@@ -99,7 +99,7 @@ def test_a_long_history_is_found_again_from_a_snapshot(tmp_path):
 
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("gone", [False, True])
-def test_where_every_snapshot_is_lost_the_whole_log_takes_their_place(gone, tmp_path):
+def test_full_log_is_replayed_if_every_snapshot_is_lost(gone, tmp_path):
     config = Config(election_timeout_ms=300, heartbeat_interval_ms=50, snapshot_entries=20, snapshot_tail_entries=2)
     with LocalCluster(1, directory=tmp_path, config=config) as cluster:
         for number in range(70):
@@ -139,7 +139,7 @@ def test_a_directory_belongs_to_one_node(tmp_path):
 
 
 @pytest.mark.contract("D1")
-def test_a_damaged_directory_stops_its_node_and_names_the_place(tmp_path):
+def test_damaged_directory_stops_its_node_and_reports_the_location(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
         for number in range(20):
             cluster.put("key", str(number) * 100)
@@ -187,7 +187,7 @@ def test_without_syncs_a_node_that_restarts_is_refused_until_it_was_removed_and_
 
 
 @pytest.mark.contract("D6")
-def test_without_syncs_the_only_member_loses_its_cluster_and_does_not_found_another(tmp_path):
+def test_without_syncs_a_restarted_sole_member_does_not_bootstrap_a_new_cluster(tmp_path):
     with LocalCluster(1, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", T)
         cluster.kill("n1")
@@ -199,7 +199,7 @@ def test_without_syncs_the_only_member_loses_its_cluster_and_does_not_found_anot
 
 
 @pytest.mark.contract("D6")
-def test_without_syncs_a_cluster_begins_anew_in_the_directory_of_an_earlier_one(tmp_path):
+def test_without_syncs_a_cluster_starts_fresh_in_an_existing_directory(tmp_path):
     with LocalCluster(2, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", T)
         cluster.add("n3", timeout=T)
@@ -240,7 +240,7 @@ def watching(losses):
 
 @pytest.mark.contract("D6")
 @pytest.mark.parametrize("own", [None, LOCAL_CONFIG])
-def test_at_intervals_a_node_that_has_lost_entries_is_caught_up(tmp_path, own):
+def test_with_interval_syncs_a_node_that_lost_entries_is_caught_up(tmp_path, own):
     losses = []
     with LocalCluster(3, directory=tmp_path, sync="interval(100)", watch=watching(losses)) as cluster:
         for node in cluster.members:
@@ -255,7 +255,7 @@ def test_at_intervals_a_node_that_has_lost_entries_is_caught_up(tmp_path, own):
 
 
 @pytest.mark.contract("D6")
-def test_a_node_that_has_lost_what_it_has_synced_must_be_replaced(tmp_path):
+def test_node_that_lost_synced_entries_must_be_replaced(tmp_path):
     losses = []
     with LocalCluster(3, directory=tmp_path, watch=watching(losses)) as cluster:
         lose_the_newest_entries(cluster, tmp_path, losses)
@@ -273,7 +273,7 @@ def test_a_node_that_has_lost_what_it_has_synced_must_be_replaced(tmp_path):
 @pytest.mark.parametrize(
     "text", ["", "sometimes", "interval", "interval()", "interval(0)", "interval(60001)", "interval(1", None, 100]
 )
-def test_what_is_no_policy_is_named(text, tmp_path):
+def test_invalid_sync_policy_is_rejected(text, tmp_path):
     with pytest.raises(InvalidPolicy, match="use always, never, or interval"):
         SyncPolicy.parse(text)
     with pytest.raises(InvalidPolicy):
@@ -288,12 +288,12 @@ class Measuring:
 
 
 @pytest.mark.contract("R6", "D2")
-def test_a_command_that_is_as_large_as_is_allowed_finds_room(tmp_path):
+def test_maximum_size_command_fits_on_disk(tmp_path):
     config = LOCAL_CONFIG.replaced(max_entry_bytes=33 << 20)
     with LocalCluster(1, machine=Measuring, directory=tmp_path, config=config) as cluster:
         assert cluster.propose(bytes(32 << 20), T) == 32 << 20
 
 
-def test_what_is_no_path_is_named():
+def test_invalid_path_is_rejected():
     with pytest.raises(InvalidConfig, match="directory is 5; it must be a path or None"):
         LocalCluster(1, directory=5)

@@ -1,4 +1,4 @@
-"""The storage in a directory, by itself: what it reports, and when the disk fails."""
+"""Directory storage in isolation: what it reports, and how it handles disk failures."""
 
 import errno
 import os
@@ -110,7 +110,7 @@ def test_writes_that_wait_share_a_sync(storage, monkeypatch):
 
 
 @pytest.mark.contract("D1")
-def test_an_idle_node_says_how_far_its_log_is_durable(storage, monkeypatch):
+def test_idle_node_records_its_durable_index(storage, monkeypatch):
     monkeypatch.setattr(background_sync, "IDLE_US", 50_000)
     storage, mailbox = storage
     storage.write(append(1, 1))
@@ -177,7 +177,7 @@ def chunk(offset, end, content=CONTENT, snapshot=NINE):
 
 
 @pytest.mark.contract("N2")
-def test_what_was_received_of_a_snapshot_is_found_again(storage):
+def test_partial_snapshot_download_survives_a_restart(storage):
     storage, mailbox = storage
     storage.receive_chunk(chunk(0, 1000))
     storage.receive_chunk(chunk(1000, 200_000))
@@ -200,7 +200,7 @@ def test_what_was_received_of_a_snapshot_is_found_again(storage):
 
 
 @pytest.mark.contract("N2")
-def test_what_is_damaged_of_it_is_received_again(storage):
+def test_damaged_part_of_a_download_is_received_again(storage):
     storage, mailbox = storage
     storage.receive_chunk(chunk(0, 200_000))
     storage.release()
@@ -213,7 +213,7 @@ def test_what_is_damaged_of_it_is_received_again(storage):
 
 
 @pytest.mark.contract("N8")
-def test_a_snapshot_whose_content_raises_leaves_everything_as_it_was(storage):
+def test_error_while_writing_a_snapshot_changes_nothing(storage):
     storage, mailbox = storage
     storage.write(append(1, 1, count=9))
     storage.save_snapshot(NINE, [b"its own"])
@@ -233,7 +233,7 @@ def test_a_snapshot_whose_content_raises_leaves_everything_as_it_was(storage):
 
 
 @pytest.mark.contract("N10")
-def test_no_write_waits_until_a_large_snapshot_is_synced_as_a_whole(storage, monkeypatch):
+def test_writes_do_not_wait_for_the_sync_of_a_whole_large_snapshot(storage, monkeypatch):
     storage, mailbox = storage
     monkeypatch.setattr(transfers, "SYNC_BYTES", 300_000)
     unsynced = [0]
@@ -258,7 +258,7 @@ def test_no_write_waits_until_a_large_snapshot_is_synced_as_a_whole(storage, mon
 
 
 @pytest.mark.contract("N2", "A1")
-def test_what_cannot_be_gone_on_with_is_deleted_at_the_start(storage):
+def test_unresumable_download_is_deleted_at_startup(storage):
     storage, mailbox = storage
     storage.save_snapshot(NINE, [b"its own"])
     until(lambda: mailbox.received)
@@ -276,7 +276,7 @@ def test_what_cannot_be_gone_on_with_is_deleted_at_the_start(storage):
 
 
 @pytest.mark.contract("N2")
-def test_what_is_not_what_was_sent_is_dropped(storage):
+def test_corrupt_download_is_dropped(storage):
     storage, mailbox = storage
     storage.receive_chunk(chunk(0, 100_000, content=CONTENT[::-1]))
     storage.receive_chunk(chunk(100_000, len(CONTENT)))
@@ -287,7 +287,7 @@ def test_what_is_not_what_was_sent_is_dropped(storage):
 
 
 @pytest.mark.contract("D1")
-def test_a_torn_tail_that_was_dropped_is_logged_with_its_place(storage, logged):
+def test_dropped_torn_tail_is_logged_with_its_location(storage, logged):
     storage, mailbox = storage
     storage.write(append(1, 1))
     until(lambda: mailbox.persisted == [1])
@@ -311,7 +311,7 @@ def test_a_torn_tail_that_was_dropped_is_logged_with_its_place(storage, logged):
 
 
 @pytest.mark.contract("D1")
-def test_a_damaged_snapshot_that_is_passed_over_is_logged_with_its_place(storage, logged):
+def test_skipped_damaged_snapshot_is_logged_with_its_location(storage, logged):
     storage, mailbox = storage
     storage.write(append(1, 1, count=9))
     for index in (4, 9):

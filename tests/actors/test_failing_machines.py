@@ -1,4 +1,4 @@
-"""State machines with mistakes: what their members do, and what the log says."""
+"""Buggy state machines: how their members behave, and what is logged."""
 
 import re
 import time
@@ -75,7 +75,7 @@ class Growing(Jobs):
 
 @pytest.mark.contract("N8")
 @pytest.mark.parametrize("on_disk", [True, False], ids=["directory", "memory"])
-def test_members_whose_snapshots_fail_go_on_and_say_where(on_disk, tmp_path, logged, monkeypatch):
+def test_members_survive_snapshot_errors_and_log_the_source_location(on_disk, tmp_path, logged, monkeypatch):
     directory, metrics = tmp_path if on_disk else None, Metrics()
     with LocalCluster(3, machine=Growing, config=CONFIG, directory=directory, metrics=metrics) as cluster:
         for number in range(40):
@@ -132,7 +132,7 @@ def warned(logged):
     return line.partition(" do not work: ")[2]
 
 
-def test_a_mistake_in_snapshots_shows_when_the_cluster_starts(logged):
+def test_snapshot_bug_is_reported_at_cluster_start(logged):
     class Forgetful(Jobs):
         def restore(self, chunks):
             self.jobs = {"": b"".join(chunks) + 1}
@@ -144,7 +144,7 @@ def test_a_mistake_in_snapshots_shows_when_the_cluster_starts(logged):
     assert "in restore) when given the output of snapshot()" in warned(logged)
 
 
-def test_whatever_is_wrong_with_snapshots_is_told_once(logged):
+def test_each_snapshot_problem_is_reported_once(logged):
     class Text(Jobs):
         def snapshot(self):
             return ["text"]
@@ -178,7 +178,7 @@ def test_whatever_is_wrong_with_snapshots_is_told_once(logged):
         logged.clear()
 
 
-def test_right_machines_and_those_that_cannot_be_tried_are_passed_over(logged):
+def test_startup_check_skips_correct_and_untestable_machines(logged):
     class Plain:
         def apply(self, command):
             pass
@@ -210,7 +210,7 @@ class Mended(Jobs):
 
 
 @pytest.mark.contract("S5")
-def test_a_command_that_makes_the_machine_raise_is_named_and_applied_by_the_mended_machine(tmp_path, logged):
+def test_failing_command_is_named_and_then_applied_by_the_fixed_machine(tmp_path, logged):
     with LocalCluster(3, machine=Jobs, config=CONFIG, directory=tmp_path) as cluster:
         cluster.propose(b"add washing", T)
         with pytest.raises(OutcomeUnknown, match=r"KeyError: 'secret' \(command take, entry \d+: "):
@@ -263,7 +263,7 @@ class Unrestorable(Jobs):
         (Unrestorable, r"ValueError: another format \(restoring a snapshot: \S+ in restore\)"),
     ],
 )
-def test_the_way_through_the_users_code_is_told_for_each_method(machine, told, logged):
+def test_error_shows_the_user_code_traceback_for_each_method(machine, told, logged):
     with LocalCluster(1, machine=machine, config=CONFIG) as cluster:
         with suppress(OutcomeUnknown, Unavailable):
             for number in range(60):
@@ -280,7 +280,7 @@ def test_the_way_through_the_users_code_is_told_for_each_method(machine, told, l
 # Slow calls
 
 
-def test_slow_commands_are_named_and_summed_up(logged, monkeypatch):
+def test_slow_commands_are_named_and_summarized(logged, monkeypatch):
     class Slow(Jobs):
         def do_sleep(self, seconds):
             time.sleep(float(seconds))
@@ -313,7 +313,7 @@ def test_a_slow_snapshot_is_logged(logged):
         wait_until(lambda: any("Large of node n1 was slow: snapshot took " in line for line in logged))
 
 
-def test_a_machine_may_have_a_name_and_wrong_names_for_commands(logged):
+def test_machine_name_is_used_and_a_failing_command_name_is_tolerated(logged):
     class Named(Jobs):
         name = "Laundry"
 

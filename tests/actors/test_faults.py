@@ -1,4 +1,4 @@
-"""Writers and a saboteur in one cluster. What must hold then holds at every moment, not only at the end."""
+"""Concurrent writers under injected faults. The invariants hold at every moment, not only at the end."""
 
 import random
 import time
@@ -111,7 +111,7 @@ class Writer:
 @pytest.mark.parametrize("config", [None, OFTEN], ids=["usual snapshots", "many snapshots"])
 @pytest.mark.parametrize("nodes", [3, 5])
 @pytest.mark.long
-def test_nothing_acknowledged_is_lost_whatever_fails(nodes, config, monkeypatch):
+def test_no_acknowledged_write_is_lost_under_faults(nodes, config, monkeypatch):
     leaders = {}  # by term
     observe = Leadership.observe
 

@@ -49,7 +49,7 @@ def test_nothing_of_the_parent_runs_in_a_fork():
         greenlet.join()
 
 
-def test_a_fork_of_a_greenlet_leaves_the_loop_of_the_parent_too():
+def test_fork_from_a_greenlet_also_leaves_the_parents_loop():
     ran = []
 
     def look():

@@ -38,7 +38,7 @@ def namespace():
     return IN_A_NAMESPACE
 
 
-def test_a_cluster_goes_on_while_the_disk_of_its_leader_is_full(namespace, tmp_path):
+def test_cluster_continues_while_the_leaders_disk_is_full(namespace, tmp_path):
     command = [*namespace, sys.executable, "-m", "tests.actors.full_disk", str(tmp_path)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
 
@@ -119,7 +119,7 @@ def small(tmp_path, monkeypatch):
     small.storage.release()
 
 
-def test_a_node_is_told_what_it_may_take_before_anything_else_and_again_before_it_comes_to_the_end(small):
+def test_storage_reports_free_space_first_and_again_before_it_runs_out(small):
     assert isinstance(small.received[0], SpaceLeft)
     limit_bytes, is_full = small.room
     assert 5_000 < limit_bytes < 10_000
@@ -133,7 +133,7 @@ def test_a_node_is_told_what_it_may_take_before_anything_else_and_again_before_i
     assert len(told) < 30, "not with each write"
 
 
-def test_it_is_told_when_the_disk_is_full_and_when_there_is_space(small):
+def test_storage_reports_a_full_disk_and_its_recovery(small):
     small.is_full = True
     while not small.room[1]:
         small.write()
@@ -158,7 +158,7 @@ def test_a_node_starts_with_a_full_disk(small):
     assert small.room[1]
 
 
-def test_a_snapshot_waits_for_space_while_everything_else_goes_on(small):
+def test_snapshot_waits_for_space_without_blocking_other_work(small):
     small.write()
     small.is_full = True
     snapshot = Snapshot(1, 1, 0, Configuration(("n1",)))
@@ -191,7 +191,7 @@ def checked(small):
 
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("sent", [2, 3, 4])
-def test_a_vote_does_not_wait_for_the_space_of_a_download_which_begins_anew(small, sent):
+def test_download_is_dropped_to_free_space_for_a_vote(small, sent):
     content = b"s" * 400_000
     small.write()
     small.is_full = True
@@ -217,7 +217,7 @@ def test_a_vote_does_not_wait_for_the_space_of_a_download_which_begins_anew(smal
     assert (restored.term, restored.vote, restored.snapshot) == (4, "n3", SENT)
 
 
-def test_what_was_received_needs_no_more_space_to_be_installed(small):
+def test_downloaded_snapshot_needs_no_extra_space_to_install(small):
     small.write()
     for chunk in chunks(b"s" * 4000, 3000):
         small.storage.receive_chunk(chunk)
@@ -228,7 +228,7 @@ def test_what_was_received_needs_no_more_space_to_be_installed(small):
     until(lambda: small.persisted == small.number)
 
 
-def test_a_part_of_the_reserve_is_room_too(small):
+def test_part_of_the_reserve_counts_as_free_space(small):
     small.write()
     before = small.room
     small.storage.save_snapshot(Snapshot(1, 1, 0, Configuration(("n1",))), [b"s" * 200_000])
@@ -239,7 +239,7 @@ def test_a_part_of_the_reserve_is_room_too(small):
     assert small.room[0] - 432 * small.number >= before[0] - 432, "all of the next segment"
 
 
-def test_what_exceeds_the_reserve_waits_until_there_is_space_or_the_node_stops(small):
+def test_write_beyond_the_reserve_waits_for_space_or_shutdown(small):
     small.is_full = True
     while not small.room[1]:
         small.write()

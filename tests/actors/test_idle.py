@@ -9,7 +9,7 @@ def leader_of(cluster):
     return cluster._nodes[cluster.wait_for_leader(T)].supervisor._actor
 
 
-def test_an_idle_leader_has_one_turn_for_each_round_of_heartbeats(cluster):
+def test_idle_leader_runs_one_batch_per_heartbeat_round(cluster):
     cluster.put("key", "1", T)
     wait_until(lambda: level(cluster))
     leader = leader_of(cluster)
@@ -25,7 +25,7 @@ def test_an_idle_leader_has_one_turn_for_each_round_of_heartbeats(cluster):
     assert leader._node.leading.hears(leader._node.other_voters[0], leader._clock.now_ms())
 
 
-def test_a_read_needs_no_next_heartbeat(cluster):
+def test_read_does_not_wait_for_the_next_heartbeat(cluster):
     cluster.put("key", "1", T)
     leader = leader_of(cluster)
     gevent.sleep(0.2)

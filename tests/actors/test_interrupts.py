@@ -1,4 +1,4 @@
-"""Ctrl-C, as a program with a cluster meets it."""
+"""Ctrl-C in a program that runs a cluster."""
 
 import os
 import signal
@@ -164,7 +164,7 @@ def test_an_interrupt_at_any_point_of_a_call_prints_no_warning():
     assert Program(AT_EVERY_CALL).end() == (["True", "True"], "", 0)
 
 
-def test_a_coroutine_of_ours_that_an_interrupt_has_cut_off_is_not_told_of():
+def test_never_awaited_warning_is_suppressed_only_for_library_coroutines():
     begun = "import actors.client.session_client\nexec('async def f(): pass\\nf()', {'__name__': %r})"
 
     def told(module):
@@ -174,7 +174,7 @@ def test_a_coroutine_of_ours_that_an_interrupt_has_cut_off_is_not_told_of():
     assert "was never awaited" in told("program")
 
 
-def test_an_interrupt_that_nobody_catches_is_one_ordinary_traceback():
+def test_uncaught_interrupt_prints_one_ordinary_traceback():
     said, errors, code = Program(DO_NOT_CATCH).end()
 
     assert (said, code) == ([], -signal.SIGINT)
@@ -183,7 +183,7 @@ def test_an_interrupt_that_nobody_catches_is_one_ordinary_traceback():
     assert errors.count("Traceback") == 1
 
 
-def test_a_turn_that_does_not_end_is_ended_by_a_second_interrupt():
+def test_second_interrupt_aborts_a_stuck_batch():
     program = Program(LOOP_IN_A_NODE)
     lines = program.lines()
     assert next(lines) == "ready"
@@ -196,7 +196,7 @@ def test_a_turn_that_does_not_end_is_ended_by_a_second_interrupt():
     assert said[0] == "left"
 
 
-def test_the_demonstration_ends_quietly():
+def test_interrupted_demo_exits_quietly():
     program = Program(SHOW)
     for line in program.lines():
         if line.startswith("4."):  # writes are under way
@@ -219,7 +219,7 @@ def python_treats_interrupts():
     signal.signal(signal.SIGINT, before)
 
 
-def test_python_treats_interrupts_again_after_the_last_cluster_has_closed():
+def test_default_sigint_handler_is_restored_after_the_last_cluster_closes():
     with LocalCluster(1):
         ours = signal.getsignal(signal.SIGINT)
         with LocalCluster(1) as inner:
@@ -231,7 +231,7 @@ def test_python_treats_interrupts_again_after_the_last_cluster_has_closed():
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
 
-def test_a_handler_of_the_programs_own_stays():
+def test_custom_sigint_handler_is_kept():
     def own(*_):
         pass
 
@@ -246,7 +246,7 @@ def test_a_handler_of_the_programs_own_stays():
     assert signal.getsignal(signal.SIGINT) is own
 
 
-def test_a_cluster_that_cannot_be_made_leaves_interrupts_alone():
+def test_failed_cluster_construction_leaves_the_sigint_handler_unchanged():
     with pytest.raises(ZeroDivisionError):
         LocalCluster(1, machine=lambda: 1 / 0)
 

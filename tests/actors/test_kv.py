@@ -44,7 +44,7 @@ def fields(command):
 # The store
 
 
-def test_what_is_put_is_got():
+def test_get_returns_the_value_that_was_put():
     store = KeyValue()
 
     assert store.apply(get(b"a")) == Result(DONE, None)
@@ -62,7 +62,7 @@ def test_an_empty_value_is_not_absent():
     assert store.apply(cas(b"a", b"", b"1")) == Result(DONE)
 
 
-def test_delete_tells_what_was_there():
+def test_delete_returns_the_previous_value():
     store = KeyValue()
     store.apply(put(b"a", b"1"))
 
@@ -71,7 +71,7 @@ def test_delete_tells_what_was_there():
     assert len(store) == 0
 
 
-def test_cas_stores_only_where_it_finds_what_it_expects():
+def test_cas_writes_only_if_the_expected_value_matches():
     store = KeyValue()
 
     assert store.apply(cas(b"a", b"1", b"2")) == Result(CONFLICT, None)
@@ -81,7 +81,7 @@ def test_cas_stores_only_where_it_finds_what_it_expects():
     assert store.items() == [(b"a", b"2")]
 
 
-def test_a_get_is_a_query_too_and_nothing_else_is():
+def test_get_is_the_only_command_that_is_also_a_query():
     store = KeyValue()
     store.apply(put(b"key", b"value"))
 
@@ -105,7 +105,7 @@ def test_items_are_in_order_of_key():
     assert [key for key, value in store.items()] == [b"a", b"b", b"c"]
 
 
-def test_bad_commands_get_a_result_that_says_so_and_change_nothing():
+def test_invalid_commands_return_an_error_result_and_change_nothing():
     store = KeyValue()
     store.apply(put(b"a", b"1"))
 
@@ -116,7 +116,7 @@ def test_bad_commands_get_a_result_that_says_so_and_change_nothing():
 
 
 @given(st.lists(commands))
-def test_it_behaves_like_a_dict(sequence):
+def test_store_behaves_like_a_dict(sequence):
     store = KeyValue()
     model = {}
     for command in sequence:
@@ -137,7 +137,7 @@ def test_it_behaves_like_a_dict(sequence):
 
 
 @given(st.binary(max_size=40) | st.builds(lambda head, tail: bytes([head]) + tail, st.integers(0, 5), st.binary()))
-def test_no_bytes_make_it_raise(command):
+def test_store_never_raises_on_arbitrary_bytes(command):
     store = KeyValue()
 
     result = store.apply(command)
@@ -147,7 +147,7 @@ def test_no_bytes_make_it_raise(command):
 
 
 @given(commands)
-def test_results_and_contents_are_the_same_everywhere(command):
+def test_results_and_contents_are_deterministic(command):
     first, second = KeyValue(), KeyValue()
 
     assert first.apply(command) == second.apply(command)
@@ -168,7 +168,7 @@ def store_of(pairs):
 
 
 @given(contents, contents, st.data())
-def test_a_snapshot_comes_back_however_it_is_cut(pairs, before, data):
+def test_snapshot_round_trips_with_any_chunking(pairs, before, data):
     whole = b"".join(store_of(pairs).snapshot())
     cuts = sorted(data.draw(st.lists(st.integers(0, len(whole)))))
     store = store_of(before)
@@ -178,7 +178,7 @@ def test_a_snapshot_comes_back_however_it_is_cut(pairs, before, data):
     assert store.items() == sorted(pairs.items())
 
 
-def test_a_snapshot_is_of_the_moment_it_was_asked_for():
+def test_snapshot_is_a_point_in_time_view():
     store = store_of({b"a": b"1", b"b": b"2"})
 
     snapshot = store.snapshot()
@@ -190,7 +190,7 @@ def test_a_snapshot_is_of_the_moment_it_was_asked_for():
 
 
 @given(contents.filter(bool), st.data())
-def test_half_a_snapshot_is_refused_and_changes_nothing(pairs, data):
+def test_truncated_snapshot_is_rejected_and_changes_nothing(pairs, data):
     whole = b"".join(store_of(pairs).snapshot())
     last = max(pairs)
     last_bytes = 2 + len(last) + 4 + len(pairs[last])
@@ -203,7 +203,7 @@ def test_half_a_snapshot_is_refused_and_changes_nothing(pairs, data):
     assert store.items() == [(b"a", b"1")]
 
 
-def test_a_large_value_in_small_pieces_comes_back():
+def test_large_value_round_trips_in_small_chunks():
     whole = b"".join(store_of({b"k": bytes(MAX_VALUE_BYTES), b"l": b"1"}).snapshot())
     store = KeyValue()
 
@@ -213,7 +213,7 @@ def test_a_large_value_in_small_pieces_comes_back():
 
 
 @given(commands | st.binary(max_size=3), contents)
-def test_a_result_comes_back_from_its_bytes(command, before):
+def test_result_round_trips(command, before):
     store = store_of(before)
 
     result = store.apply(command)
@@ -225,7 +225,7 @@ def test_a_result_comes_back_from_its_bytes(command, before):
 
 
 @given(keys, values, st.none() | values)
-def test_every_command_comes_back(key, value, expected):
+def test_every_command_round_trips(key, value, expected):
     assert fields(put(key, value)) == (PUT, key, value, None)
     assert fields(get(key)) == (GET, key, None, None)
     assert fields(delete(key)) == (DELETE, key, None, None)
@@ -248,7 +248,7 @@ def test_a_command_has_one_encoding(data):
 
 
 @given(commands, st.binary(min_size=1, max_size=3))
-def test_nothing_may_be_missing_and_nothing_follow(command, more):
+def test_missing_or_trailing_bytes_are_rejected(command, more):
     for end in range(len(command)):
         with pytest.raises(MalformedCommand):
             decode(command[:end])
@@ -256,7 +256,7 @@ def test_nothing_may_be_missing_and_nothing_follow(command, more):
         decode(command + more)
 
 
-def test_the_bytes_are_as_documented():
+def test_encoding_matches_the_documentation():
     assert put(b"k", b"val") == b"\x01\x00\x01k\x00\x00\x00\x03val"
     assert get(b"key") == b"\x02\x00\x03key"
     assert delete(b"k") == b"\x03\x00\x01k"
@@ -275,7 +275,7 @@ def test_the_bytes_are_as_documented():
         (lambda: cas(b"k", 1, b""), "the expected is int; it must be 0 to 1048576 bytes"),
     ],
 )
-def test_what_is_out_of_bounds_is_not_encoded(encode, text):
+def test_out_of_bounds_command_is_not_encoded(encode, text):
     with pytest.raises(OutOfBounds) as caught:
         encode()
 
@@ -302,7 +302,7 @@ def test_the_largest_key_and_value_pass():
         (b"\x02\x00\x01k!!", "2 bytes follow its end"),
     ],
 )
-def test_what_is_malformed_is_named(data, text):
+def test_malformed_command_error_names_the_problem(data, text):
     with pytest.raises(MalformedCommand) as caught:
         decode(data)
 
@@ -354,7 +354,7 @@ for machine in (store, copy):
 """
 
 
-def test_boards_compute_the_same(micropython, tmp_path):
+def test_micropython_gives_the_same_results(micropython, tmp_path):
     shutil.copytree(Path(raft.__file__).parent, tmp_path / "raft", ignore=shutil.ignore_patterns("__pycache__"))
     (tmp_path / "program.py").write_text(PROGRAM, encoding="utf-8")
 
@@ -379,7 +379,7 @@ def test_boards_compute_the_same(micropython, tmp_path):
         st.integers(0, 255),
     )
 )
-def test_a_put_is_read_the_short_way_exactly_when_it_is_one(data):
+def test_put_fast_path_agrees_with_the_full_decoder(data):
     try:
         command = kv_commands.decode(data)
     except kv_commands.MalformedCommand:
@@ -390,7 +390,7 @@ def test_a_put_is_read_the_short_way_exactly_when_it_is_one(data):
 
 @pytest.mark.parametrize("key_bytes", [1024, 1025])
 @pytest.mark.parametrize("value_bytes", [1024 * 1024, 1024 * 1024 + 1])
-def test_the_short_way_knows_the_bounds(key_bytes, value_bytes):
+def test_put_fast_path_enforces_the_bounds(key_bytes, value_bytes):
     data = (
         b"\x01" + key_bytes.to_bytes(2, "big") + b"k" * key_bytes + value_bytes.to_bytes(4, "big") + bytes(value_bytes)
     )

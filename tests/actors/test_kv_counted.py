@@ -1,4 +1,4 @@
-"""The store that counts: transactions, leases and changes behave like a simple model, also across snapshots."""
+"""The store with revisions: transactions, leases and watches match a simple model, also across snapshots."""
 
 import random
 
@@ -184,7 +184,7 @@ def range_of(store, start=b"", end=None, limit=1000):
 @settings(suppress_health_check=[HealthCheck.too_slow], deadline=None, max_examples=200)
 @given(st.lists(steps, max_size=30), keys, keys)
 @pytest.mark.long
-def test_it_behaves_like_the_model_on_every_member(sequence, start, end):
+def test_store_matches_the_model_on_every_member(sequence, start, end):
     """One member applies everything; the other is restored from snapshots now and then, cut into pieces."""
     store, other, model = KeyValue(), KeyValue(), Model()
     for what, *arguments in sequence:
@@ -241,7 +241,7 @@ some_keys = st.lists(st.binary(min_size=1, max_size=3), max_size=30)
 
 
 @given(some_keys, some_keys, some_keys, st.binary(max_size=2), st.integers(1, 5))
-def test_pages_of_a_prefix_are_all_of_it_in_order(first, gone, second, prefix, limit):
+def test_prefix_pages_return_every_key_in_order(first, gone, second, prefix, limit):
     store = KeyValue()
     for written, removed in ((first, gone), (second, first[:5]), (first[3:], [])):
         for key in written:
@@ -256,7 +256,7 @@ def test_pages_of_a_prefix_are_all_of_it_in_order(first, gone, second, prefix, l
         assert found == [key for key, _ in store.items() if key.startswith(prefix)]
 
 
-def test_few_that_come_and_go_among_many_are_in_their_place_once():
+def test_deleted_and_re_added_keys_appear_once_in_order():
     store = KeyValue()
     names = [b"%03d" % number for number in range(200)]
     for name in names:
@@ -284,7 +284,7 @@ class Looked(dict):
         return super().__contains__(key)
 
 
-def test_however_many_keys_there_are_only_those_are_looked_at_that_come_and_go():
+def test_key_ordering_work_scales_with_changes_not_store_size():
     values = Looked.fromkeys((b"%06d" % number for number in range(20_000)), b"")
     order = kv_ranges.Order(values)
     names = sum(order.read(lambda keys: [key for key in keys if key in values]), [])
@@ -305,7 +305,7 @@ def test_however_many_keys_there_are_only_those_are_looked_at_that_come_and_go()
 
 @pytest.mark.parametrize("run", [16, 4096])
 @pytest.mark.long
-def test_keys_are_in_order_however_they_come_and_go(run, monkeypatch):
+def test_keys_stay_ordered_under_inserts_and_deletes(run, monkeypatch):
     monkeypatch.setattr(kv_ranges, "_BLOCK", 8)
     monkeypatch.setattr(kv_ranges, "_RUN", run)
     chance = random.Random(5)
@@ -326,7 +326,7 @@ def test_keys_are_in_order_however_they_come_and_go(run, monkeypatch):
     assert sum(order.read(lambda keys: [key for key in keys if key in values]), []) == expected
 
 
-def test_a_page_ends_with_the_mebibyte():
+def test_page_is_limited_to_one_mebibyte():
     store = KeyValue()
     for number in range(5):
         store.apply(put(b"%d" % number, bytes(MAX_VALUE_BYTES // 2)))
@@ -340,14 +340,14 @@ def test_a_page_ends_with_the_mebibyte():
 @pytest.mark.parametrize(
     ("prefix", "after"), [(b"", None), (b"\xff\xff", None), (b"a", b"b"), (b"a\xff", b"b"), (b"\x00\xff", b"\x01")]
 )
-def test_what_comes_after_a_prefix(prefix, after):
+def test_after_prefix_returns_the_end_of_the_prefix_range(prefix, after):
     assert kv_ranges.after_prefix(prefix) == after
 
 
 # Transactions
 
 
-def test_a_transaction_that_would_tell_too_much_does_nothing():
+def test_transaction_with_an_oversized_result_has_no_effect():
     store = KeyValue()
     store.apply(put(b"large", bytes(MAX_VALUE_BYTES)))
 
@@ -379,7 +379,7 @@ def test_a_transaction_out_of_bounds_is_not_encoded(arguments, text):
 
 
 @given(st.lists(conditions, max_size=3), st.lists(operations, max_size=3), st.lists(operations, max_size=3))
-def test_a_transaction_comes_back_and_nothing_may_be_missing_or_follow(asked, then, otherwise):
+def test_transaction_round_trips_and_rejects_missing_or_trailing_bytes(asked, then, otherwise):
     data = encode(asked, then, otherwise)
 
     assert kv_transactions.decode(data) == (asked, then, otherwise)
@@ -406,7 +406,7 @@ def test_a_transaction_comes_back_and_nothing_may_be_missing_or_follow(asked, th
         b"\x0b",
     ],
 )
-def test_what_is_malformed_changes_nothing_and_does_not_begin_the_count(command):
+def test_malformed_command_changes_nothing_and_does_not_start_revisions(command):
     store = KeyValue()
 
     assert store.apply(command).outcome == INVALID
@@ -414,7 +414,7 @@ def test_what_is_malformed_changes_nothing_and_does_not_begin_the_count(command)
 
 
 @given(st.builds(lambda head, tail: bytes([head]) + tail, st.integers(5, 11), st.binary(max_size=40)))
-def test_no_bytes_make_it_raise(data):
+def test_store_never_raises_on_arbitrary_bytes(data):
     store = KeyValue()
 
     assert store.apply(data).outcome in (DONE, INVALID, NO_LEASE)
@@ -423,7 +423,7 @@ def test_no_bytes_make_it_raise(data):
     assert told is None or told.outcome in (DONE, INVALID)
 
 
-def test_the_bytes_are_as_documented():
+def test_encoding_matches_the_documentation():
     conditions = [(VALUE, b"k", b"v"), (ABSENT, b"l", None), (PRESENT, b"l", None), (REVISION, b"l", 258)]
     assert encode(conditions, [(PUT, b"k", b"v", 3), (GET, b"k", None, 0)], [(DELETE, b"k", None, 0)]) == (
         b"\x05"
@@ -452,7 +452,7 @@ def test_the_bytes_are_as_documented():
 # Snapshots
 
 
-def test_a_snapshot_is_of_the_moment_it_was_asked_for():
+def test_snapshot_is_a_point_in_time_view():
     store = KeyValue()
     store.apply(kv_leases.grant(100))
     store.apply(encode([], [(PUT, b"a", b"1", 1), (PUT, b"b", b"1", 0)], []))
@@ -466,7 +466,7 @@ def test_a_snapshot_is_of_the_moment_it_was_asked_for():
     assert b"".join(taken) == whole
 
 
-def test_a_key_that_is_put_in_its_place_while_a_snapshot_is_read_is_not_in_it():
+def test_key_inserted_while_a_snapshot_is_read_is_excluded():
     store = KeyValue()
     for number in range(10_000):
         store.apply(put(b"%06d" % number, b"1"))
@@ -493,7 +493,7 @@ changes = st.lists(
 
 
 @given(st.booleans(), changes, changes, st.sampled_from([1, 150, 1000]))
-def test_nothing_that_is_applied_while_a_snapshot_is_read_is_in_it(counted, before, meanwhile, passed_ms):
+def test_commands_applied_while_a_snapshot_is_read_are_excluded(counted, before, meanwhile, passed_ms):
     store = KeyValue()
     for command in [BEGIN, *before] if counted else [command for command in before if command[0] in (PUT, DELETE)]:
         store.apply(command)
@@ -512,7 +512,7 @@ def test_nothing_that_is_applied_while_a_snapshot_is_read_is_in_it(counted, befo
 
 
 @given(changes, st.data())
-def test_a_snapshot_comes_back_however_it_is_cut(before, data):
+def test_snapshot_round_trips_with_any_chunking(before, data):
     store = KeyValue()
     for command in [BEGIN, kv_leases.grant(300), *before]:
         store.apply(command)
@@ -528,7 +528,7 @@ def test_a_snapshot_comes_back_however_it_is_cut(before, data):
     assert b"".join(again.snapshot()) == b"".join(store.snapshot())
 
 
-def test_keys_in_any_order_come_back_in_theirs():
+def test_unordered_keys_are_restored_in_order():
     """Only this store writes snapshots, in order, but a backup may have been made by another program."""
     names = [b"%d" % (number * 7919 % 1000) for number in range(1100)]  # some come twice
     store = KeyValue()
@@ -564,7 +564,7 @@ def test_a_key_takes_little_memory_and_little_work_in_a_snapshot(counted):
     assert work.calls < 10_000 * (15 if counted else 10)
 
 
-def test_half_a_snapshot_is_refused_and_changes_nothing():
+def test_truncated_snapshot_is_rejected_and_changes_nothing():
     full = KeyValue()
     full.apply(kv_leases.grant(100))
     full.apply(encode([], [(PUT, b"a", b"1", 1), (PUT, b"b", b"1", 0)], []))
@@ -607,7 +607,7 @@ def test_the_history_is_bounded_in_number_and_bytes():
     assert store.history.next == store.revision + 1
 
 
-def test_one_answer_tells_so_much_and_where_to_go_on():
+def test_watch_reply_is_bounded_and_gives_the_next_revision():
     store = KeyValue()
     store.apply(BEGIN)
     for _ in range(kv_history.MAX_REPORTED + 1):
@@ -623,7 +623,7 @@ def test_one_answer_tells_so_much_and_where_to_go_on():
     assert next_revision == changes[0][0] + 1
 
 
-def test_who_waits_for_what_never_changes_is_told_before_it_falls_behind():
+def test_idle_watch_gets_progress_replies_before_it_is_compacted():
     store = KeyValue()
     store.apply(BEGIN)
     asked = 0
@@ -654,7 +654,7 @@ def test_leases_are_bounded(monkeypatch):
     assert store.apply(kv_leases.grant(100)).value == (4, 100)
 
 
-def test_leases_that_come_and_go_leave_nothing_behind():
+def test_ended_leases_leave_no_state_behind():
     leases = kv_leases.Leases()
     for _ in range(1000):
         id = leases.grant(kv_leases.MAX_TTL_MS, 0)
@@ -664,7 +664,7 @@ def test_leases_that_come_and_go_leave_nothing_behind():
     assert (leases.of, len(leases), leases.due_ms) == ({}, 0, None)
 
 
-def test_a_put_without_a_lease_lets_the_key_stay():
+def test_put_without_a_lease_detaches_the_key_from_its_lease():
     store = KeyValue()
     for number in range(1, 4):
         store.apply(kv_leases.grant(100))
@@ -679,7 +679,7 @@ def test_a_put_without_a_lease_lets_the_key_stay():
     assert [key for key, _ in store.items()] == [b"1", b"2", b"3"]
 
 
-def test_the_keys_of_a_lease_go_in_order_and_on_a_restored_member_too():
+def test_lease_keys_are_deleted_in_order_also_on_a_restored_member():
     store, restored = KeyValue(), KeyValue()
     store.apply(kv_leases.grant(200))
     store.apply(kv_leases.grant(100))
@@ -697,7 +697,7 @@ def test_the_keys_of_a_lease_go_in_order_and_on_a_restored_member_too():
     assert b"".join(store.snapshot()) == b"".join(restored.snapshot())
 
 
-def test_a_lease_that_is_kept_alive_lives_its_whole_time_again():
+def test_keepalive_renews_the_full_ttl():
     store = KeyValue()
     store.apply(kv_leases.grant(100))
     store.pass_time(90)
@@ -710,12 +710,12 @@ def test_a_lease_that_is_kept_alive_lives_its_whole_time_again():
 
 
 @pytest.mark.parametrize("ttl", [99, kv_leases.MAX_TTL_MS + 1, 100.0, True, None])
-def test_a_time_to_live_out_of_bounds_is_not_encoded(ttl):
+def test_out_of_bounds_ttl_is_not_encoded(ttl):
     with pytest.raises(OutOfBounds, match="it must be 100 to 31536000000 ms"):
         kv_leases.grant(ttl)
 
 
-def test_queries_change_nothing_and_commands_are_no_queries():
+def test_queries_change_nothing_and_commands_are_rejected_as_queries():
     store = KeyValue()
     for query in (BEGIN, kv_leases.grant(100), put(b"k", b"v"), kv_history.changes(b"k", False, 1)):
         assert store.read(query).outcome == INVALID

@@ -1,4 +1,4 @@
-"""A snapshot of the store has what the store had when it was taken, and delays no command."""
+"""A snapshot of the store is a point-in-time view, and delays no command."""
 
 import copy
 import itertools
@@ -48,7 +48,7 @@ def contents(store):
 
 @pytest.mark.parametrize("counts", [False, True])
 @pytest.mark.parametrize("seed", range(8))
-def test_what_changes_while_it_is_read_is_not_in_a_snapshot(seed, counts, monkeypatch):
+def test_snapshot_excludes_changes_made_while_it_is_read(seed, counts, monkeypatch):
     small_parts(monkeypatch)
     chance = random.Random(seed)
     store = KeyValue()
@@ -82,7 +82,7 @@ def test_what_changes_while_it_is_read_is_not_in_a_snapshot(seed, counts, monkey
     assert [item[0] for item in store.read(between(b"", None, 1000)).value[1]] == sorted(store._values)
 
 
-def test_a_snapshot_that_nobody_reads_keeps_nothing():
+def test_abandoned_snapshot_retains_nothing():
     store = KeyValue()
     store.apply(put(b"a", b""))
     store.snapshot()
@@ -190,7 +190,7 @@ def test_removed_keys_do_not_pile_up_before_a_snapshot():
 
 
 @pytest.mark.long
-def test_queries_soon_cease_to_pass_over_removed_keys():
+def test_queries_soon_stop_scanning_removed_keys():
     store = KeyValue()
     for number in range(100_000):
         store.apply(put(b"a%06d" % number, b""))
@@ -203,7 +203,7 @@ def test_queries_soon_cease_to_pass_over_removed_keys():
     assert values.looks == 0
 
 
-def test_a_store_is_copied_while_it_is_read_and_put_in_order():
+def test_store_can_be_copied_while_it_is_being_read_and_sorted():
     store = KeyValue()
     for number in range(20_000):
         store.apply(put(b"%06d" % number, b"v"))
@@ -230,7 +230,7 @@ def test_a_subclass_may_count_its_keys_in_its_own_way():
     assert restored.items() == [(b"hidden", b"1")]
 
 
-def test_a_transaction_is_refused_for_its_answer_before_a_value_is_copied():
+def test_oversized_transaction_result_is_rejected_before_values_are_copied():
     store = KeyValue()
     store.apply(put(b"large", bytes(1_000_000)))
 

@@ -22,11 +22,11 @@ def test_a_leader_is_one_that_a_majority_agrees_on():
     assert watch(("n1", 1, "leader", "n1"), ("n2", 1, "follower", "n1")).leader() == "n1"
 
 
-def test_a_leader_alone_is_agreed_on():
+def test_single_node_is_its_own_agreed_leader():
     assert watch(("n1", 1, "leader", "n1"), members=("n1",)).leader() == "n1"
 
 
-def test_of_two_that_claim_to_lead_the_majority_knows_the_right_one():
+def test_majority_decides_between_two_claimed_leaders():
     leadership = watch(
         ("n1", 1, "leader", "n1"), ("n2", 1, "follower", "n1"), ("n2", 2, "leader", "n2"), ("n3", 2, "follower", "n2")
     )
@@ -34,7 +34,7 @@ def test_of_two_that_claim_to_lead_the_majority_knows_the_right_one():
     assert leadership.leader() == "n2"
 
 
-def test_a_leader_that_is_down_leads_no_more():
+def test_down_leader_is_no_longer_reported():
     leadership = watch(("n1", 1, "leader", "n1"), ("n2", 1, "follower", "n1"), ("n3", 1, "follower", "n1"))
 
     leadership.forget("n1")
@@ -42,7 +42,7 @@ def test_a_leader_that_is_down_leads_no_more():
     assert leadership.leader() is None
 
 
-def test_only_changes_of_roles_and_configurations_wake():
+def test_only_role_and_configuration_changes_wake_waiters():
     leadership = watch()
     seen = leadership.version
 
@@ -51,7 +51,7 @@ def test_only_changes_of_roles_and_configurations_wake():
     assert run(leadership.wait(seen, timeout=0)) is False
 
 
-def test_a_change_wakes_everybody_who_waits():
+def test_change_wakes_all_waiters():
     leadership = watch()
     waiting = [gevent.spawn(run, leadership.wait(leadership.version, 30)) for _ in range(2)]
     gevent.sleep(0)
@@ -61,7 +61,7 @@ def test_a_change_wakes_everybody_who_waits():
     assert [greenlet.get(timeout=10) for greenlet in waiting] == [True, True]
 
 
-def test_a_change_that_came_before_is_not_missed():
+def test_change_before_the_wait_is_not_missed():
     leadership = watch()
     seen = leadership.version
     leadership.forget("n1")
@@ -78,7 +78,7 @@ def test_witnesses_and_learners_are_counted_as_the_configuration_says():
     assert watch(*roles, configuration=with_witness).leader() == "n1"
 
 
-def test_each_half_of_a_joint_configuration_must_agree():
+def test_both_joint_voter_sets_must_agree():
     joint = Configuration(("n1", "n4", "n5"), ("n1", "n2", "n3"))
     leadership = watch(
         ("n1", 1, "leader", "n1"), ("n2", 1, "follower", "n1"), members=joint.members, configuration=joint
@@ -90,7 +90,7 @@ def test_each_half_of_a_joint_configuration_must_agree():
     assert leadership.leader() == "n1"
 
 
-def test_the_majority_is_that_of_the_configuration_in_force_at_the_leader():
+def test_majority_follows_the_leaders_current_configuration():
     leadership = watch(("n1", 1, "leader", "n1"), members=("n1",))
     seen = leadership.version
 

@@ -83,7 +83,7 @@ def test_a_lease_that_is_kept_alive_survives_and_ends_when_it_is_revoked(cluster
     assert cluster.get("k", 20) is None
 
 
-def test_a_new_leader_sees_to_it_that_time_goes_on(cluster):
+def test_lease_expires_after_a_leader_change(cluster):
     lease = cluster.grant(0.8, 20)
     cluster.put("k", "1", 20, lease=lease)
     watch = cluster.watch("k")
@@ -106,7 +106,7 @@ def test_leases_outlive_snapshots_and_restarts(tmp_path):
             cluster.keep_alive(lease.id, 20)
 
 
-def test_a_watch_goes_on_when_its_node_is_killed_cut_off_or_led_by_another(cluster):
+def test_watch_survives_a_kill_partition_or_leader_change(cluster):
     events = []
     watch = cluster.watch(prefix="")
     greenlet = gevent.spawn(lambda: events.extend(watch))
@@ -166,7 +166,7 @@ def test_a_transaction_is_all_or_nothing(cluster):
         cluster.txn().get("large").get("large").get("large").commit(20)
 
 
-def test_a_batch_is_sent_at_its_end_unless_it_raises(cluster):
+def test_batch_is_sent_on_exit_unless_the_block_raises(cluster):
     with cluster.batch(20) as batch:
         batch.put("a", "1")
         batch.put("b", "2")
@@ -184,7 +184,7 @@ def test_a_batch_is_sent_at_its_end_unless_it_raises(cluster):
     assert cluster.get("a", 20) == b"1"
 
 
-def test_pages(cluster):
+def test_range_reads_are_paginated(cluster):
     with cluster.batch(20) as batch:
         for number in range(5):
             batch.put(f"job/{number}", str(number))
@@ -225,7 +225,7 @@ class Plain:
         return len(command)
 
 
-def test_another_machine_has_none_of_it():
+def test_custom_machine_has_no_leases_transactions_or_watches():
     with LocalCluster(1, machine=Plain) as cluster:
         with pytest.raises(NotWatchable, match="Plain has no method watcher"):
             cluster.waiter()
@@ -253,7 +253,7 @@ class Ticking:
         return lambda: self.count if self.count > more_than else None
 
 
-def test_any_machine_may_have_time_and_be_waited_for():
+def test_custom_machine_can_use_time_and_blocking_queries():
     with LocalCluster(1, machine=Ticking) as cluster:
         waiter = cluster.waiter()
         count = 0
@@ -269,6 +269,6 @@ class HalfTimed(Plain):
         pass
 
 
-def test_half_a_method_is_refused():
+def test_incomplete_timer_interface_is_rejected():
     with pytest.raises(InvalidConfig, match="due_ms"):
         LocalCluster(1, machine=HalfTimed)

@@ -39,7 +39,7 @@ def test_messages_arrive_in_order(network, mailboxes):
     assert network.dropped == 0
 
 
-def test_who_is_not_there_receives_nothing_and_is_counted(network, mailboxes):
+def test_message_to_an_absent_node_is_dropped_and_counted(network, mailboxes):
     LocalTransport(network, "n2").close()
     LocalTransport(network, "n2").close()
 
@@ -50,7 +50,7 @@ def test_who_is_not_there_receives_nothing_and_is_counted(network, mailboxes):
     assert network.dropped == 1
 
 
-def test_a_cut_goes_one_way(network, mailboxes):
+def test_link_cut_is_one_way(network, mailboxes):
     network.cut("n1", "n2")
 
     reached = reaches(network, mailboxes)
@@ -59,14 +59,14 @@ def test_a_cut_goes_one_way(network, mailboxes):
     assert len(reached) == 5
 
 
-def test_groups_hear_only_themselves(network, mailboxes):
+def test_partition_isolates_groups_from_each_other(network, mailboxes):
     network.cut("n2", "n3")
     network.partition([["n1"], ["n2", "n3"]])
 
     assert reaches(network, mailboxes) == {("n2", "n3"), ("n3", "n2")}
 
 
-def test_healing_mends_everything(network, mailboxes):
+def test_heal_restores_all_links(network, mailboxes):
     network.partition([["n1"], ["n2"], ["n3"]])
     network.cut("n1", "n2")
 

@@ -1,4 +1,4 @@
-"""Members come and go while a local cluster runs."""
+"""Adding and removing members while a local cluster runs."""
 
 import gevent
 import pytest
@@ -47,7 +47,7 @@ def test_a_cluster_grows_under_writes():
 
 
 @pytest.mark.contract("M4")
-def test_a_voter_counts_only_once_it_has_caught_up_and_add_returns_then():
+def test_add_returns_once_the_new_voter_has_caught_up():
     events = []
     with LocalCluster(1, watch=events.append) as cluster:
         for number in range(50):
@@ -83,7 +83,7 @@ def test_a_learner_receives_the_log_and_does_not_count_until_it_is_promoted():
 
 
 @pytest.mark.contract("M4")
-def test_who_does_not_catch_up_stays_a_learner_and_may_be_promoted_later():
+def test_lagging_member_stays_a_learner_and_can_be_promoted_later():
     with LocalCluster(1, config=QUICK) as cluster:
         cluster.put("key", "1", T)
         cluster._nodes.network.cut("n1", "n2")
@@ -108,7 +108,7 @@ def test_a_node_may_be_given_its_id_and_its_priority():
             cluster.add("n1")
 
 
-def test_a_node_that_joined_comes_back_with_what_it_stored():
+def test_joined_node_restarts_with_its_stored_state():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", T)
         cluster.add(timeout=T)
@@ -155,7 +155,7 @@ def test_a_node_that_is_down_can_be_removed_and_a_majority_of_the_rest_suffices(
 
 
 @pytest.mark.contract("M6")
-def test_the_last_voter_stays():
+def test_last_voter_cannot_be_removed():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", T)
         cluster.add(learner=True, timeout=T)
@@ -178,7 +178,7 @@ def test_a_voter_can_be_demoted_and_promoted_again(cluster):
     wait_until(lambda: voters(cluster) == ("n1", "n2", "n3"))
 
 
-def test_ids_are_not_given_twice(cluster):
+def test_ids_are_not_reused(cluster):
     cluster.remove("n3", T)
 
     assert cluster.add(timeout=T) == "n4"
@@ -189,7 +189,7 @@ def test_ids_are_not_given_twice(cluster):
 
 
 @pytest.mark.contract("M1")
-def test_most_members_are_replaced_at_once_by_a_joint_configuration_that_is_left():
+def test_joint_consensus_replaces_most_members_at_once():
     events = []
     with LocalCluster(3, watch=events.append) as cluster:
         cluster.put("key", "1", T)
@@ -229,7 +229,7 @@ def test_changes_wait_for_each_other():
         wait_until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4", "n5"))
 
 
-def test_a_change_goes_on_when_the_leader_dies_under_it(cluster):
+def test_change_completes_despite_a_leader_crash(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     for other in others(cluster, leader):
@@ -247,7 +247,7 @@ def test_a_change_goes_on_when_the_leader_dies_under_it(cluster):
 # What cannot be
 
 
-def test_a_change_that_nobody_takes_leaves_no_node_behind(cluster):
+def test_unaccepted_change_leaves_no_node_behind(cluster):
     for node in cluster.members:
         cluster.kill(node)
 
@@ -257,7 +257,7 @@ def test_a_change_that_nobody_takes_leaves_no_node_behind(cluster):
 
 
 @pytest.mark.contract("C2")
-def test_a_change_in_doubt_is_unknown_and_its_node_runs(cluster):
+def test_in_doubt_add_raises_outcome_unknown_and_keeps_its_node_running(cluster):
     leader = cluster.wait_for_leader(T)
     cluster.put("key", "1", T)
     for other in others(cluster, leader):
@@ -272,7 +272,7 @@ def test_a_change_in_doubt_is_unknown_and_its_node_runs(cluster):
     wait_until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4"))
 
 
-def test_there_is_a_limit_of_nodes():
+def test_number_of_nodes_is_limited():
     with LocalCluster(9) as cluster:
         with pytest.raises(NoMoreNodes, match="a local cluster has at most 9 nodes; remove one first"):
             cluster.add(timeout=T)
@@ -280,13 +280,13 @@ def test_there_is_a_limit_of_nodes():
 
 
 @pytest.mark.parametrize("id", ["", "x" * 65, 7, None, b"n4"])
-def test_an_id_is_a_short_string(cluster, id):
+def test_id_must_be_a_short_string(cluster, id):
     with pytest.raises(InvalidConfig, match="node is .* a string of 1 to 64 characters"):
         cluster.change(Change(id, VOTER), timeout=T)
     assert cluster.members == ("n1", "n2", "n3")
 
 
-def test_mistakes_are_named_and_change_nothing(cluster):
+def test_invalid_changes_raise_specific_errors_and_have_no_effect(cluster):
     learners = [Change(node, LEARNER) for node in ("n2", "n3")]
     witnesses = [Change(node, VOTER, witness=True) for node in ("n4", "n5")]
     for wrong, error in (
@@ -310,7 +310,7 @@ def test_mistakes_are_named_and_change_nothing(cluster):
 
 
 @pytest.mark.contract("M6")
-def test_a_node_that_returns_with_an_empty_storage_is_refused_until_it_is_added_anew(cluster):
+def test_wiped_node_is_rejected_until_it_is_added_again(cluster):
     cluster.put("key", "1", T)
     wait_until(lambda: level(cluster))
     wait_until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
@@ -339,7 +339,7 @@ def test_a_node_that_returns_with_an_empty_storage_is_refused_until_it_is_added_
 
 
 @pytest.mark.contract("M6")
-def test_an_empty_node_is_no_second_vote(cluster):
+def test_wiped_node_cannot_vote_twice(cluster):
     """Of three, one is cut off and one has forgotten all: what is left is no majority."""
     cluster.put("key", "1", T)
     wait_until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
@@ -357,6 +357,6 @@ def test_an_empty_node_is_no_second_vote(cluster):
     cluster.put("key", "3", T)
 
 
-def test_a_node_that_runs_keeps_its_storage(cluster):
+def test_storage_of_a_running_node_cannot_be_erased(cluster):
     with pytest.raises(AlreadyRunning):
         cluster.erase("n1")

@@ -91,7 +91,7 @@ def test_a_new_storage_is_empty():
     assert stored(MemoryStorage()) == (0, None, [])
 
 
-def test_a_write_is_durable_and_reported_when_the_loop_comes_round(mailbox):
+def test_write_is_durable_and_reported_on_the_next_loop_iteration(mailbox):
     storage = MemoryStorage()
     storage.open(mailbox.actor_ref)
 
@@ -104,7 +104,7 @@ def test_a_write_is_durable_and_reported_when_the_loop_comes_round(mailbox):
     assert mailbox.persisted == [1, 2]
 
 
-def test_entries_replace_all_that_is_stored_behind_them(mailbox):
+def test_entries_replace_the_stored_suffix(mailbox):
     storage = MemoryStorage()
     storage.open(mailbox.actor_ref)
     storage.write(Write(1, 1, None, (entry(1, 1), entry(2, 1), entry(3, 1))))
@@ -115,7 +115,7 @@ def test_entries_replace_all_that_is_stored_behind_them(mailbox):
     assert stored(storage) == (2, "n1", [(1, 1), (2, 2)])
 
 
-def test_a_crash_loses_the_writes_under_way_and_nothing_else(mailbox):
+def test_crash_loses_only_in_flight_writes(mailbox):
     storage = MemoryStorage()
     storage.open(mailbox.actor_ref)
     storage.write(Write(1, 1, None, (entry(1, 1),)))
@@ -130,7 +130,7 @@ def test_a_crash_loses_the_writes_under_way_and_nothing_else(mailbox):
     assert mailbox.persisted == [1]
 
 
-def test_it_serves_the_next_actor_of_its_node(mailbox):
+def test_storage_is_reusable_by_the_nodes_next_actor(mailbox):
     storage = MemoryStorage()
     storage.open(mailbox.actor_ref)
     storage.close()
@@ -147,7 +147,7 @@ def test_it_serves_the_next_actor_of_its_node(mailbox):
 # The beginning of the log is cut off
 
 
-def test_the_log_is_cut_off_where_a_write_says(storage):
+def test_write_compacts_the_log_at_the_given_index(storage):
     storage.write(Write(2, None, None, (entry(6, 1),), base=(3, 1)))
     settle()
     assert log(storage) == ((3, 1), [4, 5, 6])
@@ -162,7 +162,7 @@ def test_the_log_is_cut_off_where_a_write_says(storage):
 
 
 @pytest.mark.parametrize("base", [(3, 2), (9, 1)], ids=["another entry there", "nothing there"])
-def test_a_log_that_does_not_hold_the_entry_where_it_is_cut_goes_altogether(storage, base):
+def test_log_without_the_compaction_entry_is_discarded_entirely(storage, base):
     storage.write(Write(2, None, None, (), base=base))
 
     settle()
@@ -173,7 +173,7 @@ def test_a_log_that_does_not_hold_the_entry_where_it_is_cut_goes_altogether(stor
 # Snapshots
 
 
-def test_a_snapshot_is_saved_and_reported_when_the_loop_comes_round(storage, mailbox):
+def test_snapshot_is_saved_and_reported_on_the_next_loop_iteration(storage, mailbox):
     storage.save_snapshot(snapshot(3), (piece for piece in (b"abc", b"de")))
     assert (storage.load().snapshot, mailbox.saved) == (None, [])
 
@@ -214,7 +214,7 @@ def test_a_snapshot_whose_content_raises_is_not_saved(storage, mailbox):
     assert [type(error) for error in failed] == [ZeroDivisionError]
 
 
-def test_pieces_are_read_when_the_loop_comes_round(storage, mailbox):
+def test_chunks_are_read_on_the_next_loop_iteration(storage, mailbox):
     storage.save_snapshot(snapshot(3), [b"abcde"])
     settle()
 
@@ -228,7 +228,7 @@ def test_pieces_are_read_when_the_loop_comes_round(storage, mailbox):
     assert mailbox.read == [(b"abc", False), (b"de", True), (b"abcde", True), (None, False)]
 
 
-def test_an_empty_snapshot_is_read_as_one_piece(storage, mailbox):
+def test_empty_snapshot_is_read_as_one_chunk(storage, mailbox):
     storage.save_snapshot(snapshot(3), ())
     storage.read_chunk(ask(snapshot(3), 0, 3))
 
@@ -237,7 +237,7 @@ def test_an_empty_snapshot_is_read_as_one_piece(storage, mailbox):
     assert mailbox.read == [(b"", True)]
 
 
-def test_a_write_installs_what_was_received_in_place_of_the_log(storage):
+def test_write_replaces_the_log_with_the_downloaded_snapshot(storage):
     storage.receive_chunk(chunk(snapshot(7, 2), 0, b"of another"))
     storage.receive_chunk(chunk(snapshot(9, 2), 0, b"abc", whole=b"abcde"))
     storage.receive_chunk(chunk(snapshot(9, 2), 3, b"de", last=True, whole=b"abcde"))
@@ -262,7 +262,7 @@ def test_an_older_snapshot_saved_later_does_not_hide_the_installed_one(storage, 
 
 
 @pytest.mark.contract("N2")
-def test_what_was_received_of_a_snapshot_outlives_the_node(storage):
+def test_partial_snapshot_download_survives_a_restart(storage):
     storage.receive_chunk(chunk(snapshot(9, 2), 0, b"abc", whole=b"abcde"))
     storage.close()
 
@@ -276,7 +276,7 @@ def test_what_was_received_of_a_snapshot_outlives_the_node(storage):
 
 
 @pytest.mark.contract("N2")
-def test_what_is_not_what_was_sent_is_dropped(storage, mailbox):
+def test_corrupt_download_is_dropped(storage, mailbox):
     storage.receive_chunk(chunk(snapshot(9, 2), 0, b"abc", whole=b"abcde"))
     storage.receive_chunk(chunk(snapshot(9, 2), 3, b"ed", last=True, whole=b"abcde"))
     settle()
@@ -287,7 +287,7 @@ def test_what_is_not_what_was_sent_is_dropped(storage, mailbox):
 
 
 @pytest.mark.contract("N2")
-def test_a_newer_snapshot_of_its_own_makes_a_download_superfluous(storage):
+def test_newer_local_snapshot_supersedes_a_download(storage):
     storage.receive_chunk(chunk(snapshot(9, 2), 0, b"abc", whole=b"abcde"))
     storage.save_snapshot(snapshot(9, 2), [b"its own"])
     settle()

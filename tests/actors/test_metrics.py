@@ -1,4 +1,4 @@
-"""Metrics: what the catalogue promises is measured, and reaches Prometheus and statsd as it is."""
+"""Every metric in the catalogue is measured, and reaches Prometheus and statsd unchanged."""
 
 import re
 import time
@@ -79,7 +79,7 @@ def test_a_value_is_in_the_bucket_whose_bound_it_does_not_exceed():
 
 
 @pytest.mark.long
-def test_a_cluster_tells_what_happens(tmp_path):
+def test_cluster_activity_is_reflected_in_metrics(tmp_path):
     metrics = Metrics()
     with LocalCluster(3, metrics=metrics, directory=tmp_path) as cluster:
         leader = cluster.wait_for_leader(T)
@@ -125,7 +125,7 @@ def test_a_cluster_without_metrics_measures_nothing():
         assert node._actor._metrics is None
 
 
-def test_metrics_serve_one_cluster_after_the_other():
+def test_metrics_can_be_reused_by_successive_clusters():
     metrics = Metrics()
     with LocalCluster(1, metrics=metrics) as cluster:
         cluster.put("k", "v", T)
@@ -170,7 +170,7 @@ def test_an_unknown_metric_for_statsd_is_refused():
         Metrics("127.0.0.1:8125", statsd_metrics="disk_*,raft_terms")
 
 
-def test_something_else_than_metrics_is_refused():
+def test_invalid_metrics_argument_is_rejected():
     with pytest.raises(InvalidConfig, match="a Metrics or None"):
         LocalCluster(1, metrics=True)
 
@@ -189,7 +189,7 @@ def counted(metrics, name, *labels):
     return next(sample.value for sample in metrics.samples() if (sample.name, sample.labels) == (name, labels))
 
 
-def test_a_leader_that_commits_nothing_takes_no_more_memory():
+def test_metrics_memory_is_bounded_on_a_leader_that_cannot_commit():
     metrics, node = NodeMetrics(), FakeNode()
     node.leading = object()
     for _ in range(2 * MAX_BATCHES):
@@ -201,7 +201,7 @@ def test_a_leader_that_commits_nothing_takes_no_more_memory():
     assert counted(metrics, "raft_commit_duration_seconds").counts[-1] == MAX_BATCHES
 
 
-def test_a_deposed_leader_does_not_take_the_time_of_its_successor():
+def test_commit_latency_is_not_measured_across_a_loss_of_leadership():
     metrics, node = NodeMetrics(), FakeNode()
     node.leading = object()
     node.log.last_index = 1
@@ -214,7 +214,7 @@ def test_a_deposed_leader_does_not_take_the_time_of_its_successor():
     assert sum(counted(metrics, "raft_commit_duration_seconds").counts) == 0
 
 
-def test_an_installed_snapshot_is_no_batch():
+def test_installed_snapshot_is_not_counted_as_a_batch():
     metrics, node = NodeMetrics(), FakeNode()
     node.log.last_index = node.log.base_index = 1_000_000
     metrics.after_turn(node, 0.0)
@@ -237,7 +237,7 @@ def test_events_are_counted():
     assert counted(metrics, "raft_leadership_transfers_total", "failed") == 0
 
 
-def test_a_directory_that_is_gone_keeps_its_last_figures(tmp_path):
+def test_deleted_directory_keeps_its_last_metric_values(tmp_path):
     disk = DiskMetrics(tmp_path / "data")
     assert [sample.name for sample in disk.samples()] == ["disk_wal_fsync_duration_seconds"]
     (tmp_path / "data").mkdir()
@@ -249,7 +249,7 @@ def test_a_directory_that_is_gone_keeps_its_last_figures(tmp_path):
 # Prometheus
 
 
-def test_whatever_a_label_holds_stays_one_value():
+def test_label_values_are_escaped():
     registry = Registry()
     registry.add(STRANGE, Fixed(Sample("network_peer_connected", 1, (STRANGE,)), Sample("raft_term", 2)))
     registry.add("n2", Fixed(Sample("raft_term", 3)))
@@ -285,7 +285,7 @@ def received(daemon, sink):
 
 @pytest.mark.parametrize("tags", [False, True])
 @pytest.mark.system
-def test_statsd_gets_increases_gauges_and_means(daemon, tags):
+def test_statsd_gets_deltas_gauges_and_means(daemon, tags):
     times = Histogram("raft_commit_duration_seconds")
     registry = Registry()
     sink = StatsdSink(registry, *daemon.getsockname(), tags)
@@ -353,7 +353,7 @@ def test_a_cluster_sends_to_statsd_while_it_is_open(daemon):
 
 
 @pytest.mark.system
-def test_what_was_counted_last_is_sent_at_the_end(daemon):
+def test_final_counts_are_flushed_on_close(daemon):
     host, port = daemon.getsockname()
     with LocalCluster(1, metrics=Metrics(f"{host}:{port}")) as cluster:
         cluster.put("key", "value", T)
@@ -365,7 +365,7 @@ def test_what_was_counted_last_is_sent_at_the_end(daemon):
     assert sent == last_index
 
 
-def test_a_name_that_is_none_or_a_source_that_fails_does_not_end_the_sending(logged, monkeypatch):
+def test_invalid_name_or_failing_source_does_not_stop_statsd_export(logged, monkeypatch):
     monkeypatch.setattr("actors.metrics.statsd.EVERY_S", 0.001)
     sink = StatsdSink(Registry(), "a..b", 8125)
     sink.begin()

@@ -29,7 +29,7 @@ from tests.actors.clusters import (
 
 
 @pytest.mark.contract("S4")
-def test_writes_go_on_without_the_old_leader_and_it_catches_up(cluster):
+def test_writes_continue_without_the_old_leader_and_it_catches_up(cluster):
     cluster.put("before", "1", T)
     leader = cluster.wait_for_leader(T)
     term = raft_status(cluster, leader).term
@@ -48,7 +48,7 @@ def test_writes_go_on_without_the_old_leader_and_it_catches_up(cluster):
     assert contents(cluster) == [[(b"before", b"1"), (b"meanwhile", b"2")]] * 3
 
 
-def test_a_cluster_that_was_down_altogether_keeps_its_data(cluster):
+def test_cluster_keeps_its_data_after_a_full_outage(cluster):
     for number in range(20):
         cluster.put(f"key {number:02}", f"{number}", T)
     terms = {member.id: member.raft.term for member in cluster.status()}
@@ -83,7 +83,7 @@ def test_without_a_majority_a_write_is_unavailable_or_unknown_and_never_done(clu
         cluster.wait_for_leader(timeout=0.1)
 
 
-def test_without_a_session_who_waits_for_the_leader_that_dies_learns_that_the_outcome_is_unknown(cluster):
+def test_leader_crash_gives_a_sessionless_caller_outcome_unknown(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     last_index = raft_status(cluster, leader).last_index
@@ -108,7 +108,7 @@ def test_a_write_that_was_only_in_the_mailbox_of_a_dead_leader_is_done_by_the_ne
     assert cluster.get("key", T) == b"2"
 
 
-def test_a_write_on_its_way_to_the_disk_is_lost_with_the_power(monkeypatch):
+def test_in_flight_disk_write_is_lost_on_power_failure(monkeypatch):
     write = MemoryStorage.write
 
     def write_and_lose_power(storage, order):
@@ -130,7 +130,7 @@ def test_a_write_on_its_way_to_the_disk_is_lost_with_the_power(monkeypatch):
 # The network fails
 
 
-def test_a_leader_alone_steps_down_and_its_writes_are_unknown_and_undone(cluster):
+def test_isolated_leader_steps_down_and_its_writes_are_unknown_and_discarded(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     cluster.partition([leader])
@@ -146,7 +146,7 @@ def test_a_leader_alone_steps_down_and_its_writes_are_unknown_and_undone(cluster
     assert contents(cluster) == [[(b"key", b"1"), (b"other", b"3")]] * 3
 
 
-def test_a_node_that_is_cut_off_raises_no_term(cluster):
+def test_partitioned_node_does_not_raise_its_term(cluster):
     cluster.put("key", "1", T)
     follower = others(cluster, cluster.wait_for_leader(T))[0]
     cluster.partition([follower])
@@ -190,7 +190,7 @@ def test_a_leader_that_is_heard_by_nobody_is_replaced(cluster):
     assert contents(cluster) == [[(b"key", b"1")]] * 3
 
 
-def test_a_partition_replaces_the_one_before(cluster):
+def test_new_partition_replaces_the_previous_one(cluster):
     cluster.partition(["n1"], ["n2"], ["n3"])
     with pytest.raises(Unavailable):
         cluster.wait_for_leader(timeout=0.5)
@@ -236,7 +236,7 @@ def test_a_machine_that_raises_takes_its_node_down_and_the_cause_is_logged_once(
         assert cluster.status()[cluster.members.index(leader)].failure is None
 
 
-def test_an_error_that_cannot_even_be_shown_takes_its_node_down(logged):
+def test_unprintable_error_still_stops_its_node(logged):
     class Odd(Exception):
         def __str__(self):
             raise ValueError
@@ -278,7 +278,7 @@ def test_a_command_that_makes_the_machine_raise_takes_the_node_down_again_after_
         assert len(logged) == 2
 
 
-def test_what_is_in_the_mailbox_of_a_node_that_fails_is_refused_with_the_cause(logged):
+def test_queued_requests_of_a_failed_node_are_rejected_with_the_cause(logged):
     class Failing:
         def apply(self, command):
             behind.append(cluster._nodes.ask("n1", partial(Propose, b"behind")))
@@ -304,7 +304,7 @@ def test_a_node_that_pykka_stops_is_down_and_can_be_restarted(cluster, logged):
     assert logged == []
 
 
-def test_a_machine_that_cannot_be_made_leaves_nothing_behind():
+def test_failed_machine_construction_leaves_nothing_behind():
     made = []
 
     def machine():
@@ -319,5 +319,5 @@ def test_a_machine_that_cannot_be_made_leaves_nothing_behind():
 
 
 @pytest.mark.parametrize(("seconds", "text"), [(0.999987, "1 s"), (0.05, "0.05 s"), (0.0004, "0 s"), (90, "90 s")])
-def test_errors_say_a_timeout_as_people_do(seconds, text):
+def test_errors_format_timeouts_readably(seconds, text):
     assert f"within {text} (" in str(Unavailable("there was no answer", seconds, {}))

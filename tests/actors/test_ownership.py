@@ -1,4 +1,4 @@
-"""Nobody's directory is overwritten or deleted: a member begins where nothing is, and only its own files ever go."""
+"""Foreign files are never overwritten or deleted: a member starts in an empty directory and deletes only its own."""
 
 import os
 import stat
@@ -41,7 +41,7 @@ def photos(tmp_path):
     return folder
 
 
-def test_a_directory_of_others_is_refused_and_stays_as_it_is(photos):
+def test_foreign_directory_is_rejected_and_left_untouched(photos):
     before = files_in(photos)
     with LocalCluster(1, directory=photos.parent) as cluster:
         with pytest.raises(DirectoryInTheWay, match="it holds '2019'"):
@@ -50,7 +50,7 @@ def test_a_directory_of_others_is_refused_and_stays_as_it_is(photos):
     assert files_in(photos) == before
 
 
-def test_founders_begin_in_no_directory_of_others(photos):
+def test_initial_members_do_not_bootstrap_in_a_foreign_directory(photos):
     photos.rename(photos.parent / "n2")
     before = files_in(photos.parent)
     with pytest.raises(DirectoryInTheWay):
@@ -59,7 +59,7 @@ def test_founders_begin_in_no_directory_of_others(photos):
 
 
 @pytest.mark.parametrize("id", ["../victim", "/victim", ".", "..", "a/b", "a\0b", ".a.part", "\N{GRINNING FACE}" * 64])
-def test_an_id_that_leads_elsewhere_is_refused(id, tmp_path):
+def test_id_that_escapes_the_directory_is_rejected(id, tmp_path):
     victim = tmp_path / "victim"
     victim.mkdir()
     with LocalCluster(1, directory=tmp_path / "here") as cluster:
@@ -72,7 +72,7 @@ def test_an_id_that_leads_elsewhere_is_refused(id, tmp_path):
     )
 
 
-def test_ids_that_could_be_before_still_can(tmp_path):
+def test_ids_with_a_leading_dot_or_spaces_remain_valid(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
         cluster.add(".hidden", timeout=T)
         cluster.add("with space", timeout=T)
@@ -83,7 +83,7 @@ def test_ids_that_could_be_before_still_can(tmp_path):
 
 
 @pytest.mark.parametrize("sync", ["always", "never"])
-def test_a_member_that_goes_takes_its_own_files_only(sync, tmp_path):
+def test_removing_a_member_deletes_only_its_own_files(sync, tmp_path):
     with LocalCluster(2, directory=tmp_path, sync=sync) as cluster:
         cluster.add("n3", timeout=T)
         for id in ("n2", "n3"):
@@ -118,7 +118,7 @@ def test_a_cluster_without_syncs_deletes_all_members_or_none(tmp_path):
     assert files_in(tmp_path / "n1") == before
 
 
-def test_a_member_without_syncs_that_begins_anew_leaves_the_files_of_others(tmp_path):
+def test_resetting_a_member_without_syncs_keeps_foreign_files(tmp_path):
     for _ in range(2):
         storage = DirectoryStorage(tmp_path, "n1", policy=NEVER)
         storage.load()
@@ -127,7 +127,7 @@ def test_a_member_without_syncs_that_begins_anew_leaves_the_files_of_others(tmp_
     assert (tmp_path / "notes").read_text() == "mine"
 
 
-def test_what_another_cluster_uses_is_not_deleted(tmp_path):
+def test_directory_in_use_by_another_cluster_is_not_deleted(tmp_path):
     with LocalCluster(1, directory=tmp_path) as one:
         other = LocalCluster(1, directory=tmp_path / "elsewhere")
         with other:
@@ -140,7 +140,7 @@ def test_what_another_cluster_uses_is_not_deleted(tmp_path):
         assert one.get("key", timeout=T) == b"value"
 
 
-def test_a_member_of_another_name_is_not_deleted(tmp_path):
+def test_directory_of_a_different_member_is_not_deleted(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
         DirectoryStorage(tmp_path / "n2", "other").load()
         before = files_in(tmp_path / "n2")
@@ -150,7 +150,7 @@ def test_a_member_of_another_name_is_not_deleted(tmp_path):
 
 
 @pytest.mark.long
-def test_a_member_that_was_prepared_outlives_calls_that_fail(tmp_path):
+def test_imported_member_directory_survives_failed_adds(tmp_path):
     with LocalCluster(1, directory=tmp_path / "cluster") as cluster:
         cluster.put("key", "value", T)
         cluster.backup(tmp_path / "file")
@@ -178,7 +178,7 @@ def test_a_member_that_was_prepared_outlives_calls_that_fail(tmp_path):
 
 
 @pytest.mark.long
-def test_a_member_of_another_cluster_is_refused_and_stays(tmp_path):
+def test_member_of_another_cluster_is_rejected_and_kept(tmp_path):
     with LocalCluster(2, directory=tmp_path / "other") as other:
         other.put("key", "value", T)
     with LocalCluster(1, directory=tmp_path / "own") as cluster:
@@ -191,7 +191,7 @@ def test_a_member_of_another_cluster_is_refused_and_stays(tmp_path):
         assert files_in(tmp_path / "own" / "n2") == before
 
 
-def test_what_a_crash_has_left_of_a_beginning_is_no_hindrance(tmp_path):
+def test_leftovers_of_a_crash_during_creation_are_tolerated(tmp_path):
     storage = DirectoryStorage(tmp_path / "n1", "n1")
     storage.load()
     storage.release()
@@ -205,7 +205,7 @@ def test_what_a_crash_has_left_of_a_beginning_is_no_hindrance(tmp_path):
 
 
 @pytest.mark.parametrize("policy", [ALWAYS, NEVER])
-def test_what_a_crash_has_left_of_an_end_is_no_hindrance(policy, tmp_path):
+def test_leftovers_of_a_crash_during_deletion_are_tolerated(policy, tmp_path):
     disk = RealDisk(tmp_path)
     create_from(disk, Identity("n1", 5, False), Snapshot(40, 3, 1, Configuration(("n1",))), [b"old"])
     perform(disk, first_limits.creation(SessionLimits(sessions=3)))
@@ -233,7 +233,7 @@ def test_a_file_that_appears_while_a_backup_is_synced_is_not_replaced(tmp_path):
     assert files_in(tmp_path) == {"file": b"mine"}
 
 
-def test_a_link_is_followed_and_left(tmp_path):
+def test_clear_follows_a_symlink_and_keeps_it(tmp_path):
     (tmp_path / "volume").mkdir()
     (tmp_path / "n1").symlink_to(tmp_path / "volume")
     storage = DirectoryStorage(tmp_path / "n1", "n1")
@@ -245,13 +245,13 @@ def test_a_link_is_followed_and_left(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["spare", "lock", "closed", "identity.new", "limits"])
-def test_a_file_of_the_user_that_has_the_name_of_one_of_ours_is_not_replaced(name, tmp_path):
+def test_user_file_with_a_reserved_name_is_not_replaced(name, tmp_path):
     (tmp_path / name).write_text("a key")
     with pytest.raises(DirectoryInTheWay, match=name):
         check_may_begin(tmp_path, besides=[tmp_path / name])
 
 
-def test_files_of_the_user_may_lie_in_the_directory_however_they_are_named(tmp_path):
+def test_declared_user_files_may_stay_in_the_directory(tmp_path):
     (tmp_path / "n1" / "keys").mkdir(parents=True)
     (tmp_path / "n1" / "keys" / "own").write_text("a key")
     (tmp_path / "n1" / "allowed").write_text("")
@@ -280,7 +280,7 @@ def test_files_of_the_user_may_lie_in_the_directory_however_they_are_named(tmp_p
         (0o2775, 0, 54321, True),
     ],
 )
-def test_a_data_directory_to_which_others_may_write_is_told(mode, owner, group, is_told, tmp_path, monkeypatch):
+def test_data_directory_writable_by_other_users_is_reported(mode, owner, group, is_told, tmp_path, monkeypatch):
     status = os.stat_result((stat.S_IFDIR | mode, 1, 1, 1, owner, group, 0, 0, 0, 0))
     monkeypatch.setattr(Path, "stat", lambda path: status)
     said = []
@@ -293,7 +293,7 @@ def test_a_data_directory_to_which_others_may_write_is_told(mode, owner, group, 
 
 
 @pytest.mark.contract("A6")
-def test_every_start_looks_who_may_write_to_the_directory(tmp_path):
+def test_directory_permissions_are_checked_on_every_start(tmp_path):
     tmp_path.chmod(0o777)
     said = []
     handler = logger.add(said.append, format="{message}")

@@ -17,7 +17,7 @@ def loop():
     return PollLoop()
 
 
-def test_who_waits_is_woken_by_what_the_loop_calls(loop):
+def test_loop_callback_wakes_the_waiter(loop):
     event, seen = loop.event(), []
     loop.call_later(0.02, lambda: (seen.append("later"), event.set()))
     loop.call_soon(lambda: seen.append("soon"))
@@ -28,7 +28,7 @@ def test_who_waits_is_woken_by_what_the_loop_calls(loop):
     assert seen == ["soon", "later"]
 
 
-def test_a_wait_ends_in_time(loop):
+def test_wait_times_out(loop):
     begun_s = time.monotonic()
 
     assert run(loop.wait(loop.event(), 0.05)) is False
@@ -39,7 +39,7 @@ def test_a_wait_ends_in_time(loop):
     assert time.monotonic() - begun_s >= 0.15
 
 
-def test_an_outcome_brings_its_error(loop):
+def test_failed_outcome_raises_its_error(loop):
     failed, done = loop.future(), loop.future()
     loop.call_soon(lambda: failed.answer(ValueError("no"), None))
     loop.call_soon(lambda: done.answer(None, 7))
@@ -49,7 +49,7 @@ def test_an_outcome_brings_its_error(loop):
     assert run(loop.outcome(done, 30)) == 7
 
 
-def test_tasks_wait_beside_each_other_and_the_owner_beside_them(loop):
+def test_tasks_and_the_owner_wait_concurrently(loop):
     lock, seen = loop.lock(), []
 
     async def work(name):
@@ -69,7 +69,7 @@ def test_tasks_wait_beside_each_other_and_the_owner_beside_them(loop):
     assert seen == [f"{name} {what}" for name in "abc" for what in ("begins", "ends")]
 
 
-def test_what_blocks_runs_in_a_thread_while_others_go_on(loop):
+def test_blocking_call_runs_in_a_thread_while_other_tasks_continue(loop):
     go_on, seen = threading.Event(), []
     loop.call_later(0.01, lambda: (seen.append("meanwhile"), go_on.set()))
 
@@ -84,7 +84,7 @@ def test_what_blocks_runs_in_a_thread_while_others_go_on(loop):
         run(loop.run_blocking(lambda: 1 // 0))
 
 
-def test_a_descriptor_is_watched_until_it_is_not(loop):
+def test_descriptor_is_watched_until_unregistered(loop):
     reader, writer = os.pipe()
     read = []
     stop = loop.watch(reader, lambda: read.append(os.read(reader, 1)))
@@ -99,7 +99,7 @@ def test_a_descriptor_is_watched_until_it_is_not(loop):
     assert read == [b"a", b"b"]
 
 
-def test_a_call_that_fails_is_reported_and_the_loop_goes_on(loop, capsys):
+def test_failing_callback_is_reported_and_the_loop_continues(loop, capsys):
     event = loop.event()
     loop.call_soon(lambda: 1 // 0)
     loop.call_soon(event.set)

@@ -1,4 +1,4 @@
-"""The log of a process: formats, repeated lines, what others report, and nobody who reads it."""
+"""The process log: formats, repeated lines, reports from libraries, and a reader that stalls or exits."""
 
 import json
 import os
@@ -21,7 +21,7 @@ def line(message, level="INFO", **fields):
     return Line(NOON, level, message, {"node": "n1", **fields})
 
 
-def test_the_formats():
+def test_human_text_and_json_formats_render_a_line():
     said = Line(NOON, "ERROR", "it broke", FIELDS, "ValueError('x')", "f a.py:3")
     begin = "2026-12-24 12:00:00.005 ERROR   n1: it broke: ValueError('x') (f a.py:3)"
 
@@ -37,7 +37,7 @@ def test_the_formats():
     }
 
 
-def test_a_field_begins_no_line():
+def test_field_cannot_inject_a_new_line():
     assert as_text(line("what a state machine says", role="a\nb")).endswith(r" role=a\nb")
 
 
@@ -47,7 +47,7 @@ def test_a_field_does_not_replace_the_message():
     assert json.loads(as_json(said))["message"] == "message received"
 
 
-def test_equal_lines_are_summed_up():
+def test_identical_lines_are_summarized():
     repeats = Repeats()
 
     shown = [repeats.admit(line("again", index=index), 100.0) for index in range(SHOWN + 5)]
@@ -60,7 +60,7 @@ def test_equal_lines_are_summed_up():
     assert told == line("again [5 more times in 10 s]", index=SHOWN + 4, repeated=5)
 
 
-def test_trouble_that_goes_on_is_written_once_and_summed_up_less_and_less_often():
+def test_persistent_problem_is_logged_once_then_summarized_with_backoff():
     repeats = Repeats()
     told = []
     for second in range(0, 8000, 5):
@@ -105,7 +105,7 @@ def full_pipe():
         os.close(descriptor)
 
 
-def test_who_logs_does_not_wait_for_who_reads_and_missing_lines_are_counted(full_pipe, monkeypatch):
+def test_logging_never_blocks_on_the_reader_and_counts_dropped_lines(full_pipe, monkeypatch):
     read, write = full_pipe
     monkeypatch.setattr(writer, "MAX_LINES", 10)
     log = Writer(write, as_json, "n1")
@@ -127,7 +127,7 @@ def test_who_logs_does_not_wait_for_who_reads_and_missing_lines_are_counted(full
     log._thread.join()
 
 
-def test_a_field_that_cannot_be_shown_is_left_out():
+def test_unprintable_field_is_omitted():
     class Raises:
         def __str__(self):
             raise ValueError
@@ -145,7 +145,7 @@ def test_a_field_that_cannot_be_shown_is_left_out():
     assert second["message"] == "second"
 
 
-def test_a_reader_that_has_gone_is_no_error():
+def test_closed_reader_is_not_an_error():
     read, write = os.pipe()
     os.close(read)
     log = Writer(write, as_human, "n1")
@@ -178,7 +178,7 @@ log.close(20.0)
 
 
 @pytest.mark.system
-def test_what_a_full_disk_did_not_take_is_counted_when_it_has_space_again(tmp_path):
+def test_lines_lost_to_a_full_disk_are_counted_after_it_recovers(tmp_path):
     with open(tmp_path / "log", "wb") as file:
         subprocess.run([sys.executable, "-c", FULL_DISK], stdout=file, check=True, timeout=30)
 
@@ -229,7 +229,7 @@ fail()
 
 
 @pytest.mark.system
-def test_all_that_a_process_reports_comes_by_its_log():
+def test_all_process_reports_go_through_the_log():
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False, timeout=60)
 
     told, _, rest = done.stderr.partition("Traceback")

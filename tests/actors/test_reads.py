@@ -1,4 +1,4 @@
-"""Reads without the log: by any member, in order after every write that was acknowledged, or as old as they say."""
+"""Reads that bypass the log, on any member: linearizable, or stale with a reported age."""
 
 import time
 from functools import partial
@@ -34,7 +34,7 @@ def test_a_read_sees_what_was_acknowledged_at_every_member_and_adds_nothing_to_t
 
 
 @pytest.mark.contract("L1")
-def test_who_is_cut_off_serves_no_read_that_must_be_fresh(cluster):
+def test_partitioned_member_serves_no_fresh_read(cluster):
     cluster.put("key", "old", T)
     wait_until(lambda: level(cluster))
     old = cluster.wait_for_leader(T)
@@ -47,7 +47,7 @@ def test_who_is_cut_off_serves_no_read_that_must_be_fresh(cluster):
     assert cluster.get_stale("key", T, node=old).value == b"old"
 
 
-def test_a_stale_read_says_how_old_it_may_be(cluster):
+def test_stale_read_reports_its_maximum_age(cluster):
     cluster.put("key", "old", T)
     wait_until(lambda: level(cluster))
     away = others(cluster, cluster.wait_for_leader(T))[0]
@@ -95,7 +95,7 @@ def test_no_read_is_lost_when_leaders_die(cluster):
     assert all(value >= acknowledged for value, acknowledged in seen)
 
 
-def test_a_read_by_lease_asks_nobody(cluster_with_leases):
+def test_lease_read_needs_no_quorum_round_trip(cluster_with_leases):
     cluster = cluster_with_leases
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
@@ -116,13 +116,13 @@ def cluster_with_leases():
         yield cluster
 
 
-def test_without_leases_such_a_read_asks_a_majority(cluster):
+def test_lease_read_falls_back_to_a_quorum_without_leases(cluster):
     cluster.put("key", "1", T)
 
     assert cluster.get("key", T, consistency="lease") == b"1"
 
 
-def test_the_leader_and_a_follower_that_hears_it_have_fresh_stale_reads(cluster):
+def test_stale_reads_are_recent_on_the_leader_and_connected_followers(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     wait_until(lambda: cluster.get_stale("key", T, node=leader).staleness_s is not None)  # its first heartbeats
@@ -134,7 +134,7 @@ def test_the_leader_and_a_follower_that_hears_it_have_fresh_stale_reads(cluster)
     assert cluster.get_stale("key", T).value in (None, b"1")
 
 
-def test_a_node_that_has_heard_nobody_does_not_know_how_old_it_is():
+def test_node_that_never_heard_from_a_leader_has_unknown_staleness():
     with LocalCluster(3) as cluster:
         cluster.partition(["n1"], ["n2"], ["n3"])
 
@@ -144,7 +144,7 @@ def test_a_node_that_has_heard_nobody_does_not_know_how_old_it_is():
 # Any state machine
 
 
-def test_a_machine_of_ones_own_answers_its_queries():
+def test_custom_machine_answers_its_queries():
     with LocalCluster(3, machine=ReadableCounter) as cluster:
         cluster.propose(b"5", T)
 
@@ -156,7 +156,7 @@ def test_a_machine_of_ones_own_answers_its_queries():
 
 
 @pytest.mark.parametrize("method", ["read", "read_stale"])
-def test_a_query_that_cannot_be_answered_is_its_askers_affair(logged, method):
+def test_failing_query_affects_only_its_caller(logged, method):
     with LocalCluster(3, machine=ReadableCounter) as cluster:
         cluster.propose(b"5", T)
         with pytest.raises(ValueError, match="no such query: everything"):
@@ -167,12 +167,12 @@ def test_a_query_that_cannot_be_answered_is_its_askers_affair(logged, method):
     assert logged == []
 
 
-def test_a_machine_without_queries_says_so():
+def test_read_fails_on_a_machine_without_queries():
     with LocalCluster(1, machine=Counter) as cluster, pytest.raises(NotReadable, match=r"Counter has no method read"):
         cluster.read("total", T)
 
 
-def test_a_machine_that_reads_is_not_async():
+def test_async_read_method_is_rejected():
     class Async(Counter):
         async def read(self, query):
             return 0
@@ -185,7 +185,7 @@ def test_a_machine_that_reads_is_not_async():
 
 
 @pytest.mark.parametrize("consistency", ["stale", "strong", None])
-def test_an_unknown_consistency_is_named(cluster, consistency):
+def test_unknown_consistency_level_is_rejected(cluster, consistency):
     with pytest.raises(InvalidConfig, match='it must be "linearizable" or "lease"; see get_stale'):
         cluster.get("key", T, consistency=consistency)
     with pytest.raises(InvalidConfig, match='it must be "linearizable" or "lease"; see read_stale'):
@@ -205,7 +205,7 @@ def test_with_all_nodes_down_the_error_says_so(cluster):
         cluster.get("key", 0.1)
 
 
-def test_what_is_in_the_mailbox_of_a_node_that_stops_is_refused(cluster):
+def test_queued_reads_are_rejected_when_the_node_stops(cluster):
     leader = cluster.wait_for_leader(T)
     behind = cluster._nodes.ask(leader, partial(Read, b"", LINEARIZABLE))
 
@@ -215,7 +215,7 @@ def test_what_is_in_the_mailbox_of_a_node_that_stops_is_refused(cluster):
         behind.get(timeout=T)
 
 
-def test_many_read_at_once(cluster):
+def test_concurrent_reads_are_all_served(cluster):
     cluster.put("key", "1", T)
     readers = [gevent.spawn(cluster.get, "key", T) for _ in range(200)]
 

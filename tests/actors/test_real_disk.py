@@ -1,4 +1,4 @@
-"""The directory of a member is there after a power loss, however deep it lies and whoever has begun to make it."""
+"""A member's directory survives a power loss, however deeply it is nested and whichever process created it."""
 
 import os
 from pathlib import Path
@@ -24,7 +24,7 @@ def durable(monkeypatch):
 
 
 @pytest.mark.contract("D3")
-def test_the_name_of_each_directory_above_is_durable_before_the_next_is_made(tmp_path, durable):
+def test_each_parent_directory_is_durable_before_the_next_is_created(tmp_path, durable):
     directory = tmp_path / "a" / "b" / "c"
     RealDisk(directory).close()
     assert [folder for folder, _ in durable[-3:]] == [tmp_path, tmp_path / "a", tmp_path / "a" / "b"]
@@ -32,7 +32,7 @@ def test_the_name_of_each_directory_above_is_durable_before_the_next_is_made(tmp
 
 
 @pytest.mark.contract("D3")
-def test_the_name_of_a_directory_that_somebody_has_made_and_not_synced_becomes_durable(tmp_path, durable):
+def test_existing_unsynced_directory_is_made_durable(tmp_path, durable):
     (tmp_path / "a").mkdir()
     RealDisk(tmp_path / "a").close()
     assert durable == [(tmp_path, {"a"})]
@@ -42,13 +42,13 @@ def test_the_name_of_a_directory_that_somebody_has_made_and_not_synced_becomes_d
     assert [folder for folder, _ in durable] == [tmp_path / "a", tmp_path / "a" / "b", tmp_path / "a" / "b" / "c"]
 
 
-def test_a_file_in_the_way_is_named(tmp_path):
+def test_error_names_the_file_that_blocks_the_path(tmp_path):
     (tmp_path / "file").touch()
     with pytest.raises(NotADirectoryError, match="file"):
         RealDisk(tmp_path / "file" / "n1")
 
 
-def test_members_that_start_at_once_may_make_the_directory_above_them_all(tmp_path, monkeypatch):
+def test_concurrent_members_can_create_a_shared_parent_directory(tmp_path, monkeypatch):
     sync = os.fsync
 
     def meanwhile(file):
@@ -61,7 +61,7 @@ def test_members_that_start_at_once_may_make_the_directory_above_them_all(tmp_pa
 
 
 @pytest.mark.contract("D3")
-def test_data_is_as_durable_where_the_system_has_no_fdatasync_and_no_fallocate(tmp_path, monkeypatch):
+def test_data_is_durable_without_fdatasync_and_fallocate(tmp_path, monkeypatch):
     synced, sync = [], os.fsync
     monkeypatch.delattr(os, "fdatasync")
     monkeypatch.delattr(os, "posix_fallocate")

@@ -59,7 +59,7 @@ def in_line(cluster, name, count):
 # Locks
 
 
-def test_a_lock_is_held_by_one_after_the_other_in_order_and_with_greater_tokens(cluster):
+def test_lock_is_granted_in_order_with_increasing_tokens(cluster):
     held = []
 
     def use(number):
@@ -80,7 +80,7 @@ def test_a_lock_is_held_by_one_after_the_other_in_order_and_with_greater_tokens(
     assert places(cluster, "l") == []
 
 
-def test_when_a_lock_is_free_only_the_next_one_is_woken(cluster, monkeypatch):
+def test_release_wakes_only_the_next_waiter(cluster, monkeypatch):
     monkeypatch.setattr(FrontWaiter, "of", lambda calls, prefix: FrontWaiter(calls.loop))  # as if of many clients
     locks = [Lock(cluster, "l") for _ in range(4)]
     locks[0].acquire()
@@ -101,7 +101,7 @@ def test_when_a_lock_is_free_only_the_next_one_is_woken(cluster, monkeypatch):
         lock.release()
 
 
-def test_who_comes_last_reads_only_the_places_nearby(cluster, monkeypatch):
+def test_last_waiter_reads_only_nearby_queue_entries(cluster, monkeypatch):
     monkeypatch.setattr(FrontWaiter, "of", lambda calls, prefix: FrontWaiter(calls.loop))  # as if of many clients
     monkeypatch.setattr(wait_queue, "NEAR", 2)
     locks = [Lock(cluster, "l") for _ in range(6)]
@@ -126,7 +126,7 @@ def test_who_comes_last_reads_only_the_places_nearby(cluster, monkeypatch):
     locks[-1].release()
 
 
-def test_who_gives_up_waiting_leaves_the_line(cluster):
+def test_waiter_that_gives_up_leaves_the_queue(cluster):
     first, second, third = (Lock(cluster, "l", owner=f"{number}") for number in range(3))
     assert first.acquire()
     waiting = begin(second.acquire, 0.3)
@@ -173,7 +173,7 @@ def test_a_holder_that_dies_is_followed_by_one_with_a_greater_token(cluster):
     heir.release()
 
 
-def test_a_holder_that_hears_nothing_of_the_cluster_knows_in_time_that_it_may_have_lost(cluster):
+def test_partitioned_holder_learns_in_time_that_it_may_have_lost_the_lock(cluster):
     lock = Lock(cluster, "l", ttl=TTL)
     lock.acquire()
     down = others(cluster, cluster.wait_for_leader(T))
@@ -195,7 +195,7 @@ def test_a_holder_that_hears_nothing_of_the_cluster_knows_in_time_that_it_may_ha
 
 
 @pytest.mark.real_time
-def test_a_block_in_which_a_lock_is_lost_says_so_at_its_end(cluster):
+def test_with_block_raises_on_exit_if_the_lock_was_lost(cluster):
     with pytest.raises(PlaceLost), Lock(cluster, "l", ttl=0.1):
         time.sleep(0.3)  # gevent does not run
     with pytest.raises(ZeroDivisionError), Lock(cluster, "l", ttl=0.1) as lock:
@@ -207,7 +207,7 @@ def test_a_block_in_which_a_lock_is_lost_says_so_at_its_end(cluster):
         lock.check()
 
 
-def test_nobody_is_inside_with_another_while_leaders_are_killed(cluster):
+def test_mutual_exclusion_holds_while_leaders_are_killed(cluster):
     tokens = []
 
     def work():
@@ -234,7 +234,7 @@ def test_nobody_is_inside_with_another_while_leaders_are_killed(cluster):
     assert len(tokens) == 24
 
 
-def test_who_has_waited_so_long_that_its_lease_has_expired_gets_in_line_again(cluster):
+def test_waiter_whose_lease_expired_queues_again(cluster):
     first, second = Lock(cluster, "l"), Lock(cluster, "l", ttl=TTL)
     first.acquire()
     waiting = begin(second.acquire)
@@ -248,7 +248,7 @@ def test_who_has_waited_so_long_that_its_lease_has_expired_gets_in_line_again(cl
     second.release()
 
 
-def test_a_place_that_is_uncertain_or_was_deleted_is_not_taken_for_a_turn(cluster):
+def test_uncertain_or_deleted_queue_entry_does_not_grant_the_lock(cluster):
     first, second, third = Lock(cluster, "l"), Lock(cluster, "l"), Lock(cluster, "l")
     first.acquire()
     waiting = [begin(second.acquire)]
@@ -266,7 +266,7 @@ def test_a_place_that_is_uncertain_or_was_deleted_is_not_taken_for_a_turn(cluste
         lock.release()
 
 
-def test_a_history_that_is_not_kept_is_read_anew(cluster, monkeypatch):
+def test_waiter_rereads_the_queue_after_history_is_compacted(cluster, monkeypatch):
     first, second = Lock(cluster, "l"), Lock(cluster, "l")
     seen = []
 
@@ -309,7 +309,7 @@ def test_a_lock_that_is_released_just_before_it_is_watched_is_not_missed(cluster
     second.release()
 
 
-def test_a_lock_is_no_lock_twice(cluster):
+def test_lock_is_not_reentrant_and_rejects_misuse(cluster):
     lock = Lock(cluster, "l")
     for use in (lock.release, lock.check, lock.wait_lost, lock.txn, lambda: lock.token):
         with pytest.raises(NotHeld):
@@ -330,7 +330,7 @@ def test_a_lock_is_no_lock_twice(cluster):
     assert "Lock(b'l')" in repr(lock)
 
 
-def test_a_lock_of_a_cluster_without_a_leader(cluster):
+def test_lock_times_out_without_a_leader_and_is_acquired_after_recovery(cluster):
     lock = Lock(cluster, "l")
     down = others(cluster, cluster.wait_for_leader(T))
     for node in down:
@@ -348,7 +348,7 @@ def test_a_lock_of_a_cluster_without_a_leader(cluster):
 
 
 @pytest.mark.parametrize("permits", [1, 2])
-def test_many_wait_through_one_client_with_one_watch(cluster, permits, monkeypatch):
+def test_waiters_on_one_client_share_one_watch(cluster, permits, monkeypatch):
     watches = []
     begin_watch, end_watch = AsyncKeyValueCalls.watch, AsyncWatch.close
 
@@ -384,7 +384,7 @@ def test_many_wait_through_one_client_with_one_watch(cluster, permits, monkeypat
     assert max(most) <= 2, "one that comes first may hear later that it does"
 
 
-def test_one_whose_place_is_earlier_does_not_wait_for_one_that_watches_already(cluster):
+def test_earlier_waiter_is_not_blocked_by_a_later_one_that_already_watches(cluster):
     held, earlier = Lock(cluster, "l"), Lock(cluster, "l")
     held.acquire()
     front = FrontWaiter.of(cluster._async, b"l/")
@@ -399,7 +399,7 @@ def test_one_whose_place_is_earlier_does_not_wait_for_one_that_watches_already(c
 # Users' own keys under the same name
 
 
-def test_keys_of_users_are_no_places(cluster):
+def test_user_keys_are_not_treated_as_queue_entries(cluster):
     lease = cluster.grant(60)
     for key in ("config", "0123456789abcdef", f"{lease.id + 100:016x}", f"{lease.id:016x}/more"):
         cluster.put(f"l/{key}", "mine", T, lease=lease if key[-1] == "0" else 0)
@@ -425,7 +425,7 @@ def test_keys_of_users_are_no_places(cluster):
     observing.kill()
 
 
-def test_keys_of_users_are_no_parties(cluster):
+def test_user_keys_are_not_treated_as_barrier_parties(cluster):
     cluster.put("b/config", "mine")
     cluster.put("b/0123456789abcdef", "mine")
     first, second = Barrier(cluster, "b", 2), Barrier(cluster, "b", 2)
@@ -444,7 +444,7 @@ def test_keys_of_users_are_no_parties(cluster):
 # Semaphores
 
 
-def test_a_semaphore_is_held_by_some_and_no_more(cluster):
+def test_semaphore_never_exceeds_its_permits(cluster):
     inside = []
     most = []
 
@@ -462,7 +462,7 @@ def test_a_semaphore_is_held_by_some_and_no_more(cluster):
         Semaphore(cluster, "s", 0)
 
 
-def test_a_permit_of_one_that_has_died_is_given_to_the_next(cluster):
+def test_dead_holders_permit_goes_to_the_next_waiter(cluster):
     first, second, third = (Semaphore(cluster, "s", 2, ttl=TTL) for _ in range(3))
     assert first.acquire()
     assert second.acquire()
@@ -556,7 +556,7 @@ def test_each_addition_counts_once_also_while_leaders_are_killed(cluster):
 # Barriers
 
 
-def test_nobody_passes_a_barrier_before_all_have_come_or_leaves_before_all_are_through(cluster):
+def test_barrier_blocks_enter_and_leave_until_all_parties_arrive(cluster):
     happened = []
 
     def party(number):
@@ -579,7 +579,7 @@ def test_nobody_passes_a_barrier_before_all_have_come_or_leaves_before_all_are_t
     assert places(cluster, "b") == []
 
 
-def test_who_leaves_slowly_does_not_wait_for_one_that_has_entered_again(cluster, monkeypatch):
+def test_slow_leaver_does_not_wait_for_a_party_that_re_entered(cluster, monkeypatch):
     first, second = Barrier(cluster, "b", 2), Barrier(cluster, "b", 2)
     entering = begin(first.enter)
     assert second.enter(T)
@@ -602,7 +602,7 @@ def test_who_leaves_slowly_does_not_wait_for_one_that_has_entered_again(cluster,
     assert leaving.get(timeout=T)
 
 
-def test_a_party_that_does_not_come_or_dies(cluster):
+def test_barrier_handles_a_missing_or_dead_party(cluster):
     first, second = Barrier(cluster, "b", 2, ttl=TTL), Barrier(cluster, "b", 2, ttl=TTL)
     assert not first.enter(0.1)
     in_line(cluster, "b", 0)
@@ -629,7 +629,7 @@ def test_recipes_need_the_key_value_store(cluster):
         Lock(other, "l").acquire(T)
 
 
-def test_what_an_entry_that_went_wrong_has_left_behind_is_no_other_party(cluster):
+def test_leftover_key_of_a_failed_enter_is_not_counted_as_a_party(cluster):
     barrier = Barrier(cluster, "b", 2)
     cluster.put(barrier._barrier._key, b"")
 

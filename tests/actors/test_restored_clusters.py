@@ -1,4 +1,4 @@
-"""Time does not run backwards at a restore (contract M14): revisions, tokens and leases go on behind a gap."""
+"""Revisions, tokens and leases never go backwards at a restore: they continue after a gap (contract M14)."""
 
 import json
 import shutil
@@ -41,7 +41,7 @@ def backed_up(tmp_path, work=lambda cluster: None, lost=lambda cluster: None, ma
 
 
 @pytest.mark.contract("M14")
-def test_holders_and_watchers_of_the_lost_cluster_are_told_and_no_number_comes_twice(tmp_path):
+def test_restore_notifies_old_holders_and_watchers_and_repeats_no_number(tmp_path):
     def before(cluster):
         taken = cluster.txn().put("kept", "1", lease=cluster.grant(60, T)).commit(T)
         return taken.revision
@@ -70,7 +70,7 @@ def test_holders_and_watchers_of_the_lost_cluster_are_told_and_no_number_comes_t
 
 
 @pytest.mark.contract("M14")
-def test_with_a_clock_that_is_behind_a_store_that_had_not_counted_begins_after_the_gap(tmp_path, set_clock):
+def test_store_without_revisions_starts_after_the_gap_if_the_clock_is_behind(tmp_path, set_clock):
     set_clock(bootstrap.EPOCH_S + 1)
 
     def count(cluster):
@@ -131,7 +131,7 @@ def test_a_clock_that_is_centuries_ahead_is_rejected(tmp_path, set_clock):
     assert not (tmp_path / "new").exists()
 
 
-def test_an_empty_state_is_known_to_be_a_store_only_when_that_is_said(tmp_path, set_clock):
+def test_empty_state_gets_a_gap_only_if_the_machine_is_named(tmp_path, set_clock):
     set_clock(0)
     file, _, _ = backed_up(tmp_path)
     for name, machine, revision in (("any", None, 0), ("store", KeyValue, 1 + SKIPPED)):
@@ -141,7 +141,7 @@ def test_an_empty_state_is_known_to_be_a_store_only_when_that_is_said(tmp_path, 
 
 
 @pytest.mark.parametrize("gap", [0, SKIPPED - 1, -1, 10**13, "1", None, float(SKIPPED), True])
-def test_a_gap_is_never_smaller_than_the_usual_one(gap, tmp_path):
+def test_gap_is_never_smaller_than_the_default(gap, tmp_path):
     file, _, _ = backed_up(tmp_path)
     with pytest.raises(InvalidConfig, match="gap"):
         restore(file, tmp_path / "new", ONE, gap=gap)
@@ -172,7 +172,7 @@ class Tickets:
 
 
 @pytest.mark.contract("M14")
-def test_a_machine_of_ones_own_skips_its_numbers_when_it_is_named(tmp_path):
+def test_named_custom_machine_skips_its_counters(tmp_path):
     file, _, last = backed_up(
         tmp_path, lambda cluster: cluster.propose(b""), lambda cluster: cluster.propose(b""), Tickets
     )
@@ -239,7 +239,7 @@ class Words:
 
 
 @pytest.mark.parametrize("words", [b"", b"some words"])
-def test_the_state_of_another_machine_stays_as_it_is(words, tmp_path):
+def test_state_of_another_machine_is_unchanged(words, tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.propose(words, T), machine=Words)
     for name, machine in (("unnamed", None), ("named", Words)):
         restore(file, tmp_path / name, ONE, machine=machine)
@@ -247,7 +247,7 @@ def test_the_state_of_another_machine_stays_as_it_is(words, tmp_path):
             assert cluster.propose(b"", T) == words
 
 
-def test_the_wrong_machine_is_told_and_nothing_is_made(tmp_path):
+def test_restore_with_the_wrong_machine_fails_and_creates_nothing(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
     with pytest.raises(MachineFailed, match="specify the machine that the cluster runs"):
         restore(file, tmp_path / "new", ONE, machine=Tickets)
@@ -255,7 +255,7 @@ def test_the_wrong_machine_is_told_and_nothing_is_made(tmp_path):
 
 
 @pytest.mark.contract("M9")
-def test_a_member_that_runs_is_no_survivor(tmp_path):
+def test_recover_rejects_a_running_member(tmp_path):
     with LocalCluster(1, directory=tmp_path / "old") as cluster:
         cluster.put("a", "1", T)
         with pytest.raises(DirectoryInUse, match="stop that one first"):
@@ -273,7 +273,7 @@ def cluster():
 
 
 @pytest.mark.contract("M14")
-def test_a_watch_from_beyond_the_store_is_told_at_once(cluster):
+def test_watch_from_a_future_revision_fails_immediately(cluster):
     """The lost cluster had gone further than the gap."""
     cluster.put("a", "1", T)
     with cluster.watch("a", from_revision=5 * SKIPPED, timeout=T) as watch:
@@ -288,7 +288,7 @@ def test_a_watch_from_beyond_the_store_is_told_at_once(cluster):
 
 
 @pytest.mark.contract("M14")
-def test_a_watch_that_has_lived_through_the_restore_is_told_when_nothing_comes(cluster, monkeypatch):
+def test_idle_watch_that_spans_a_restore_is_notified(cluster, monkeypatch):
     monkeypatch.setattr(watches, "LOOK_S", 0.05)
     cluster.put("a", "1", T)
 
@@ -306,7 +306,7 @@ def test_a_watch_that_has_lived_through_the_restore_is_told_when_nothing_comes(c
 
 
 @pytest.mark.contract("M14")
-def test_a_watch_goes_on_when_nobody_can_tell_how_far_the_store_is(cluster, monkeypatch):
+def test_watch_continues_if_the_current_revision_is_unavailable(cluster, monkeypatch):
     monkeypatch.setattr(watches, "LOOK_S", 0.0)
     monkeypatch.setattr(watches, "CHECK_S", 0.01)
     with cluster.watch("a", timeout=T) as watch:

@@ -1,4 +1,4 @@
-"""State machines are restored while the loop goes on (contract N7)."""
+"""State machines are restored without blocking the event loop (contract N7)."""
 
 import time
 
@@ -45,7 +45,7 @@ def others_turns(machine):
 
 
 @pytest.mark.contract("N7")
-def test_others_have_a_turn_between_the_chunks_that_a_machine_takes():
+def test_restore_yields_to_the_loop_between_chunks():
     machine, told = Plain(), []
     assert not GeventRestorer(told.append).restore(machine, iter(CHUNKS), None)
 
@@ -62,14 +62,14 @@ def test_a_small_snapshot_is_restored_at_once():
     assert (machine.taken, told) == (CHUNKS, [])
 
 
-def test_what_a_machine_raises_is_told():
+def test_machine_error_during_restore_is_reported():
     error, told = ValueError("no state"), []
     GeventRestorer(told.append).restore(Plain(error), iter(CHUNKS), None)
     wait_until(lambda: told)
     assert [message.error for message in told] == [error]
 
 
-def test_a_machine_that_nobody_needs_any_more_is_given_no_more_chunks():
+def test_cancelled_restore_is_fed_no_more_chunks():
     machine, told = Plain(), []
     restorer = GeventRestorer(told.append)
     restorer.restore(machine, iter(CHUNKS), None)
@@ -96,7 +96,7 @@ def slowly(chunks):
 
 @pytest.mark.contract("N6", "N7")
 @pytest.mark.parametrize("on_disk", [True, False], ids=["directory", "memory"])
-def test_a_member_tells_how_far_its_machine_is_and_has_all_in_the_end(on_disk, tmp_path):
+def test_member_reports_restore_progress_and_completes(on_disk, tmp_path):
     events = []
     config = Config(snapshot_entries=50, snapshot_tail_entries=5)
     directory = tmp_path if on_disk else None

@@ -26,7 +26,7 @@ def typed(value):
 
 
 @given(values)
-def test_what_is_encoded_comes_back_with_its_types(value):
+def test_results_round_trip_with_their_types(value):
     assert typed(result_codec.decode(result_codec.encode(value))) == typed(value)
 
 
@@ -51,7 +51,7 @@ def test_a_result_has_one_encoding(data):
 
 @given(values, st.binary(min_size=1, max_size=3))
 @pytest.mark.long
-def test_nothing_may_be_missing_and_nothing_follow(value, more):
+def test_missing_or_trailing_bytes_are_rejected(value, more):
     data = result_codec.encode(value)
     for end in range(len(data)):
         with pytest.raises(MalformedResult):
@@ -60,7 +60,7 @@ def test_nothing_may_be_missing_and_nothing_follow(value, more):
         result_codec.decode(data + more)
 
 
-def test_numbers_of_every_size_come_back():
+def test_numbers_of_every_size_round_trip():
     for number in (0, -1, 1 << 31, -(1 << 63), 10**5000):
         assert result_codec.decode(result_codec.encode(number)) == number
     assert math.isinf(result_codec.decode(result_codec.encode(math.inf)))
@@ -83,14 +83,14 @@ class Text(str):
         ("\ud800", "a str that UTF-8 cannot encode"),
     ],
 )
-def test_what_has_no_encoding_is_named_by_its_type(value, problem):
+def test_unencodable_value_error_names_its_type(value, problem):
     with pytest.raises(UnsupportedResult) as caught:
         result_codec.encode(value)
 
     assert str(caught.value).startswith(problem)
 
 
-def test_nesting_ends_at_a_limit_both_ways():
+def test_nesting_is_limited_in_encoding_and_decoding():
     deep = 1
     for _ in range(MAX_DEPTH):
         deep = [deep]
@@ -119,7 +119,7 @@ def test_nesting_ends_at_a_limit_both_ways():
         (b"m\x00\x00\x00\x01l\x00\x00\x00\x00n", "a key of a dict is a list or a dict"),
     ],
 )
-def test_what_is_malformed_is_named(data, problem):
+def test_malformed_result_error_names_the_problem(data, problem):
     with pytest.raises(MalformedResult) as caught:
         result_codec.decode(data)
 

@@ -1,4 +1,4 @@
-"""All members are restarted, one after the other, and nobody has to miss a leader."""
+"""A rolling restart never leaves the cluster waiting for an election timeout."""
 
 import gevent
 import pytest

@@ -60,7 +60,7 @@ def test_a_future_gives_its_value_as_often_as_it_is_asked():
     assert (future.get(), future.get(timeout=0)) == (7, 7)
 
 
-def test_a_future_wakes_everybody_who_waits():
+def test_future_wakes_all_waiters():
     future = GeventFuture()
     waiting = [gevent.spawn(future.get, timeout=10) for _ in range(3)]
     gevent.sleep(0)
@@ -76,7 +76,7 @@ def test_a_future_without_value_times_out(timeout):
         GeventFuture().get(timeout=timeout)
 
 
-def test_a_timeout_around_a_future_is_not_taken_for_its_own():
+def test_outer_timeout_is_not_mistaken_for_the_futures_own():
     with pytest.raises(gevent.Timeout), gevent.Timeout(0.01):
         GeventFuture().get(timeout=10)
 
@@ -113,7 +113,7 @@ def test_a_future_is_set_once():
     assert future.get() == 1
 
 
-def test_a_hook_makes_the_value_once():
+def test_future_hook_is_evaluated_once():
     future = GeventFuture()
     timeouts = []
     future.set_get_hook(lambda timeout: timeouts.append(timeout) or "made")
@@ -160,7 +160,7 @@ def test_the_inbox_waits_for_a_message():
 # Turns
 
 
-def test_all_that_has_arrived_is_one_turn(actor):
+def test_all_queued_messages_form_one_batch(actor):
     for number in range(3):
         actor.actor_ref.tell(number)
 
@@ -168,13 +168,13 @@ def test_all_that_has_arrived_is_one_turn(actor):
     assert actor.happened == [0, 1, 2, "last", "drained"]
 
 
-def test_an_actor_without_messages_takes_no_turn(actor):
+def test_idle_actor_runs_no_batch(actor):
     gevent.sleep(0.02)
 
     assert actor.happened == []
 
 
-def test_a_turn_is_bounded_and_then_others_run(actor, monkeypatch):
+def test_batch_is_bounded_and_then_yields(actor, monkeypatch):
     monkeypatch.setattr(gevent_actor, "MAX_TURN_S", 60.0)  # the messages end the turn, on a busy machine too
     seen = []
     actor.actor_ref.tell(lambda: gevent.spawn(lambda: seen.extend(actor.happened)))
@@ -187,7 +187,7 @@ def test_a_turn_is_bounded_and_then_others_run(actor, monkeypatch):
     assert seen == actor.happened[: MAX_TURN_MESSAGES + 1]
 
 
-def test_actors_that_never_run_dry_starve_nobody():
+def test_busy_actors_do_not_starve_others():
     def again(actor):
         actor.actor_ref.tell(lambda: again(actor))
 
@@ -207,7 +207,7 @@ def test_actors_that_never_run_dry_starve_nobody():
 # Asking
 
 
-def test_the_error_of_a_question_goes_to_the_asker_and_the_actor_carries_on(actor):
+def test_ask_error_reaches_the_caller_and_the_actor_continues(actor):
     with pytest.raises(KeyError, match="asked"):
         actor.actor_ref.ask(KeyError("asked"), timeout=10)
 
@@ -225,7 +225,7 @@ def test_proxies_work(actor):
 # The end
 
 
-def test_a_stop_lets_what_came_first_take_effect_and_nothing_later(actor):
+def test_stop_handles_earlier_messages_and_no_later_ones(actor):
     actor.actor_ref.tell("before")
     stopping = actor.actor_ref.stop(block=False)
     after = actor.actor_ref.ask("after", block=False)
@@ -239,7 +239,7 @@ def test_a_stop_lets_what_came_first_take_effect_and_nothing_later(actor):
     assert actor.actor_ref.stop(timeout=10) is False
 
 
-def test_an_exception_of_a_told_message_is_fatal(actor, logged):
+def test_exception_while_handling_a_tell_is_fatal(actor, logged):
     actor.actor_ref.tell(KeyError("told"))
     question = actor.actor_ref.ask("after", block=False)
     stopping = actor.actor_ref.stop(block=False)
@@ -305,7 +305,7 @@ def test_an_interrupt_ends_the_actor_like_a_failure(actor):
     assert actor.happened[-1] == "failed: interrupt"
 
 
-def test_a_crash_handles_nothing_more(actor):
+def test_crashed_actor_handles_no_more_messages(actor):
     actor.actor_ref.tell("never handled")
     question = actor.actor_ref.ask("nor this", block=False)
 
@@ -326,18 +326,18 @@ def test_an_actor_can_crash_itself(actor):
     assert actor.happened == [actor.crash, "undelivered: never handled"]
 
 
-def test_an_error_is_described_with_its_place():
+def test_error_description_includes_the_source_location():
     try:
         raise ValueError("broken")
     except ValueError as error:
         text = describe(error)
 
     assert text.startswith("ValueError: broken (")
-    assert text.endswith("in test_an_error_is_described_with_its_place)")
+    assert text.endswith("in test_error_description_includes_the_source_location)")
     assert describe(ValueError("not raised")) == "ValueError: not raised"
 
 
-def test_waiting_costs_nothing(actor):
+def test_waiting_actor_does_no_work(actor):
     gevent.sleep(0.05)
 
     with Work() as work:
@@ -346,7 +346,7 @@ def test_waiting_costs_nothing(actor):
     assert work.python_calls < 20, "an idle actor neither spins nor polls"
 
 
-def test_a_turn_ends_in_time_however_many_messages_wait(actor):
+def test_batch_respects_its_time_budget_under_any_backlog(actor):
     for _ in range(20):
         actor.actor_ref.tell(lambda: time.sleep(0.01))
     ran = []
@@ -359,7 +359,7 @@ def test_a_turn_ends_in_time_however_many_messages_wait(actor):
     assert ran[0] < 3, "others had to wait for all of them"
 
 
-def test_a_turn_takes_a_message_however_late_it_is(actor, monkeypatch):
+def test_overdue_batch_still_handles_one_message(actor, monkeypatch):
     monkeypatch.setattr(gevent_actor, "MAX_TURN_S", -1.0)
     for number in range(3):
         actor.actor_ref.tell(number)
@@ -369,7 +369,7 @@ def test_a_turn_takes_a_message_however_late_it_is(actor, monkeypatch):
     assert actor.happened == [0, "drained", 1, "drained", 2, "drained", "drained", "stopped"]
 
 
-def test_what_is_told_is_handled_with_or_without_an_envelope(actor):
+def test_tell_is_handled_with_or_without_an_envelope(actor):
     actor.actor_ref.proxy().on_receive.defer("for pykka")
     actor.actor_ref.tell("bare")
 

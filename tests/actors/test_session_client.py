@@ -1,4 +1,4 @@
-"""Exactly once, as the user of a local cluster meets it: leaders die, logs are cut off, sessions expire."""
+"""Exactly-once commands on a local cluster, through leader crashes, log compaction and session expiry."""
 
 from functools import partial
 
@@ -95,7 +95,7 @@ def test_a_command_whose_leader_dies_is_sent_again_and_applied_once(cluster):
     assert totals(cluster) == [(11, 2)] * 3
 
 
-def test_both_copies_are_in_the_log_and_one_is_applied(cluster):
+def test_command_logged_twice_is_applied_once(cluster):
     leader, asked = take_without_an_answer(cluster, b"10")
 
     wait_until(lambda: raft_status(cluster, leader).role != "leader")  # it hears no echo; the command is in doubt
@@ -133,7 +133,7 @@ def test_a_power_cut_of_all_nodes_loses_no_session(cluster):
     assert totals(cluster) == [(11, 2)] * 3
 
 
-def test_many_callers_share_the_session_through_one_crash_after_the_other():
+def test_many_callers_share_a_session_through_repeated_crashes():
     with LocalCluster(3, machine=SavedCounter, limits=SessionLimits(window=8)) as cluster:
         callers = [gevent.spawn(cluster.propose, b"1", T) for _ in range(300)]
         for _ in range(3):
@@ -191,7 +191,7 @@ def test_a_session_that_was_idle_is_replaced_before_it_expires():
 
 
 @pytest.mark.contract("C5")
-def test_a_command_that_was_sent_once_and_came_too_late_for_its_session_goes_under_another():
+def test_command_rejected_on_its_first_attempt_for_expiry_moves_to_a_new_session():
     with LocalCluster(1, machine=SavedCounter, limits=SessionLimits(timeout_ms=200)) as cluster:
         cluster.propose(b"1", T)
         expired = cluster._core.session._session
@@ -221,7 +221,7 @@ def client_told(*answers):
     return SessionClient(Requester(lambda: ("n1",), submit, Leadership()), SessionLimits(), bytes), requests
 
 
-def test_a_command_in_doubt_whose_session_has_ended_is_unknown_and_never_sent_under_another():
+def test_in_doubt_command_with_an_expired_session_is_unknown_and_never_resent():
     lost = OutcomeUnknown("the connection was lost")
     client, requests = client_told(
         Reply(REGISTERED, 7), lost, Reply(EXPIRED), Reply(REGISTERED, 8), Reply(APPLIED, b"")
@@ -236,7 +236,7 @@ def test_a_command_in_doubt_whose_session_has_ended_is_unknown_and_never_sent_un
     assert requests == [register(), *[in_session(7, 1, 1, b"1")] * 2, register(), in_session(8, 1, 1, b"2")]
 
 
-def test_what_waits_for_room_in_a_session_that_expires_goes_under_the_next():
+def test_command_waiting_for_the_window_moves_to_a_new_session_on_expiry():
     limits = SessionLimits(timeout_ms=200, window=1)
     with LocalCluster(1, machine=SavedCounter, limits=limits) as cluster:
         cluster.propose(b"1", T)
@@ -273,7 +273,7 @@ def power_cycle(cluster):
     cluster.restart("n1")
 
 
-def test_time_that_runs_out_after_a_node_took_the_command_leaves_it_unknown(lone, monkeypatch):
+def test_timeout_after_a_node_accepted_the_command_is_outcome_unknown(lone, monkeypatch):
     with monkeypatch.context() as patched:
         patched.setattr(MemoryStorage, "write", lambda storage, write: None)  # a disk that stands still
 
@@ -294,7 +294,7 @@ def test_without_any_leader_no_session_is_opened_and_the_command_has_no_effect()
         assert cluster.propose(b"10", T) == 10
 
 
-def test_who_waits_for_a_session_that_another_opens_is_told_when_the_time_is_up():
+def test_waiting_for_another_caller_to_open_the_session_times_out():
     with LocalCluster(3, machine=SavedCounter) as cluster:
         cluster.partition([0], [1], [2])
         opens = gevent.spawn(caught, cluster.propose, b"1", T)
@@ -307,7 +307,7 @@ def test_who_waits_for_a_session_that_another_opens_is_told_when_the_time_is_up(
         assert opens.get(timeout=T) == 1
 
 
-def test_who_waits_for_room_in_the_window_is_told_when_the_time_is_up(lone, monkeypatch):
+def test_waiting_for_a_window_slot_times_out(lone, monkeypatch):
     with monkeypatch.context() as patched:
         patched.setattr(MemoryStorage, "write", lambda storage, write: None)
         asked = gevent.spawn(lone.propose, b"10", T)
@@ -336,7 +336,7 @@ def test_beyond_the_limit_no_session_is_opened_until_others_expire():
 
 
 @pytest.mark.real_time
-def test_below_level_2_replies_that_others_keep_hold_a_command_up_until_they_expire():
+def test_below_level_2_other_sessions_cached_replies_block_a_command_until_they_expire():
     limits = SessionLimits(reply_bytes=1, timeout_ms=1500)
     level_1 = Config(**{**vars(LOCAL_CONFIG), "feature_level": 1})
     with LocalCluster(1, machine=SavedCounter, limits=limits, config=level_1) as cluster:
@@ -349,7 +349,7 @@ def test_below_level_2_replies_that_others_keep_hold_a_command_up_until_they_exp
 
 
 @pytest.mark.contract("C2")
-def test_a_command_that_was_in_doubt_and_finds_no_room_afterwards_stays_in_doubt():
+def test_in_doubt_command_stays_in_doubt_if_the_retry_hits_a_limit():
     client, _ = client_told(Reply(REGISTERED, 1), OutcomeUnknown("the connection was lost"), *[Reply(FULL)] * 1000)
 
     with pytest.raises(OutcomeUnknown, match="the connection was lost"):
@@ -367,7 +367,7 @@ def test_a_command_that_was_in_doubt_and_finds_no_room_afterwards_stays_in_doubt
         (Reply(AHEAD), "no earlier command of the session was answered.* fewer pending"),
     ],
 )
-def test_who_is_refused_is_told_which_limit_it_was(refusal, why):
+def test_rejection_names_the_limit_that_was_hit(refusal, why):
     client, _ = client_told(Reply(REGISTERED, 1), *[refusal] * 1000)
 
     with pytest.raises(Unavailable, match=why):
@@ -375,7 +375,7 @@ def test_who_is_refused_is_told_which_limit_it_was(refusal, why):
 
 
 @pytest.mark.parametrize("limits", [{}, 5, SessionLimits])
-def test_limits_are_session_limits(limits):
+def test_limits_argument_must_be_session_limits(limits):
     with pytest.raises(InvalidConfig, match="it must be a SessionLimits or None"):
         LocalCluster(limits=limits)
 
@@ -391,7 +391,7 @@ class Rich:
         return self.kept if command == b"object" else {"list": [command, 1.5], "tuple": (None, True)}
 
 
-def test_results_of_every_kind_come_back_and_others_need_no_session():
+def test_all_result_types_round_trip_and_unencodable_ones_work_without_a_session():
     with LocalCluster(3, machine=Rich) as cluster:
         assert cluster.propose(b"dict", T) == {"list": [b"dict", 1.5], "tuple": (None, True)}
         with pytest.raises(
@@ -411,6 +411,6 @@ def test_a_machine_that_encodes_must_decode_too():
         LocalCluster(machine=Halfway)
 
 
-def test_bytes_that_are_no_command_are_answered(cluster):
+def test_malformed_command_gets_a_reply(cluster):
     assert ask(cluster, b"\x0a") == Reply("invalid", "there is no kind 10")
     assert cluster.propose(b"1", T) == 2

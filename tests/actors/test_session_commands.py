@@ -1,4 +1,4 @@
-"""The commands of sessions as bytes; and boards can import all that decides about sessions, and decide alike."""
+"""The encoding of session commands; the session logic also runs on MicroPython, with the same results."""
 
 import shutil
 import struct
@@ -50,7 +50,7 @@ def fields(data):
 
 
 @given(payloads, numbers, numbers, numbers)
-def test_every_command_comes_back(payload, session, one, other):
+def test_every_command_round_trips(payload, session, one, other):
     lowest, sequence = sorted((one, other))
 
     assert fields(plain(payload)) == (PLAIN, 0, 0, 0, payload)
@@ -92,7 +92,7 @@ def test_a_command_has_one_encoding(data):
         lambda told: b"\x02" + b"".join(number.to_bytes(8, "big") for number in told) + b"ab"
     )
 )
-def test_numbers_are_read_the_short_way_exactly_when_it_is_a_command_in_a_session(data):
+def test_session_command_fast_path_agrees_with_the_full_decoder(data):
     try:
         command = decode(data)
     except MalformedCommand:
@@ -101,7 +101,7 @@ def test_numbers_are_read_the_short_way_exactly_when_it_is_a_command_in_a_sessio
     assert numbers_in(data) == ((command.session, command.sequence, command.lowest) if is_one else None)
 
 
-def test_the_bytes_are_as_documented():
+def test_encoding_matches_the_documentation():
     assert plain(b"abc") == b"\x00abc"
     assert register() == b"\x01"
     assert (
@@ -130,7 +130,7 @@ def test_the_bytes_are_as_documented():
         ),
     ],
 )
-def test_what_is_malformed_is_named(data, problem):
+def test_malformed_command_error_names_the_problem(data, problem):
     with pytest.raises(MalformedCommand) as caught:
         decode(data)
 
@@ -138,7 +138,7 @@ def test_what_is_malformed_is_named(data, problem):
 
 
 @pytest.mark.parametrize("session, sequence, lowest", [(0, 1, 1), (1, 1, 2), (1, 0, 0), (1 << 63, 1, 1)])
-def test_what_is_out_of_bounds_is_not_encoded(session, sequence, lowest):
+def test_out_of_bounds_command_is_not_encoded(session, sequence, lowest):
     with pytest.raises(ValueError, match="must be 1 to"):
         in_session(session, sequence, lowest, b"")
 
@@ -174,7 +174,7 @@ for value in (None, True, -7, 1 << 80, 0.5, "é", b"\\xff", [1, (2, {"k": [], 3:
 """
 
 
-def test_boards_decide_alike(micropython, tmp_path):
+def test_micropython_makes_the_same_session_decisions(micropython, tmp_path):
     shutil.copytree(Path(raft.__file__).parent, tmp_path / "raft", ignore=shutil.ignore_patterns("__pycache__"))
     (tmp_path / "program.py").write_text(PROGRAM, encoding="utf-8")
 

@@ -1,4 +1,4 @@
-"""Who uses up room is who pays: sessions that end, lose their place, or lose kept replies (contract C5)."""
+"""Session limits affect the client that exceeds them: closing, eviction and dropped replies (contract C5)."""
 
 import gevent
 import pytest
@@ -68,7 +68,7 @@ class Member:
 # Closing
 
 
-def test_a_closed_session_leaves_nothing_and_its_commands_come_too_late():
+def test_closed_session_is_freed_and_its_commands_are_rejected():
     member = Member()
     empty = b"".join(member.sessions._table.snapshot())
     session = member.register()
@@ -83,7 +83,7 @@ def test_a_closed_session_leaves_nothing_and_its_commands_come_too_late():
     assert member.machine.commands == [b"a"]
 
 
-def test_a_session_that_is_closed_before_limits_are_in_force_stays_as_on_older_members():
+def test_close_before_limits_take_effect_keeps_the_session_as_older_versions_do():
     member = Member(is_agreed=False)
     session = member.register()
 
@@ -92,7 +92,7 @@ def test_a_session_that_is_closed_before_limits_are_in_force_stays_as_on_older_m
     assert member.apply(in_session(session, 1, 1, b"a")).outcome == APPLIED
 
 
-def test_clients_that_come_and_go_leave_no_trace_in_memory():
+def test_short_lived_clients_leak_no_memory():
     member = Member()
     for _ in range(10_000):
         member.apply(close(member.register()))
@@ -101,7 +101,7 @@ def test_clients_that_come_and_go_leave_no_trace_in_memory():
 
 
 @pytest.mark.parametrize("data", [b"\x04", b"\x04" + bytes(47), b"\x04" + bytes(48), b"\x05", b"\x05" + bytes(8)])
-def test_what_is_no_limit_and_no_session_changes_nothing(data):
+def test_invalid_limits_or_session_changes_nothing(data):
     member = Member(sessions=1)
     before = b"".join(member.sessions.snapshot())
 
@@ -124,7 +124,7 @@ def test_many_short_clients_that_never_close_lock_nobody_out():
     assert member.sessions.sessions == SessionLimits().sessions
 
 
-def test_a_new_session_takes_the_place_of_the_one_that_was_idle_longest():
+def test_new_session_evicts_the_longest_idle_one():
     member = Member(sessions=3, idle_ms=100)
     first, second, third = [member.register() for _ in range(3)]
     for now_ms, session in ((10, second), (20, first), (30, third)):
@@ -140,7 +140,7 @@ def test_a_new_session_takes_the_place_of_the_one_that_was_idle_longest():
     assert outcomes == [APPLIED, EXPIRED, APPLIED]
 
 
-def test_fewer_sessions_than_there_are_push_out_only_what_is_idle():
+def test_lowering_the_session_limit_evicts_only_idle_sessions():
     member = Member(sessions=4, idle_ms=50)
     idle, *others = [member.register() for _ in range(4)]
     member.apply(set_limits(SessionLimits(sessions=2, idle_ms=50).encode()))
@@ -158,7 +158,7 @@ def test_fewer_sessions_than_there_are_push_out_only_what_is_idle():
 # Too large replies
 
 
-def test_large_replies_of_idle_clients_stop_nobody():
+def test_large_replies_of_idle_clients_block_no_other_client():
     member = Member(KeyValue)
     filler = member.register()
     for number in range(2):
@@ -198,7 +198,7 @@ def test_a_command_whose_reply_was_dropped_is_not_applied_again_also_after_a_res
     assert member.apply(in_session(session, 4, 4, b"4")) == Reply(UNSUPPORTED, NOT_KEPT)
 
 
-def test_replies_stay_within_their_limit_where_there_are_more_sessions_than_may_be():
+def test_replies_stay_within_their_limit_with_excess_sessions():
     limits = {"reply_bytes": 10_000, "idle_ms": HOUR_MS}
     member = Member(sessions=100, **limits)
     sessions = [member.register() for _ in range(100)]
@@ -210,7 +210,7 @@ def test_replies_stay_within_their_limit_where_there_are_more_sessions_than_may_
             assert member.sessions._table.reply_bytes <= 10_000
 
 
-def test_only_who_has_too_much_itself_is_refused():
+def test_only_the_session_over_its_own_limit_is_rejected():
     member = Member(session_reply_bytes=1, reply_bytes=10_000)
     greedy, other = member.register(), member.register()
     assert member.apply(in_session(greedy, 2, 1, b"x")).outcome == APPLIED
@@ -222,7 +222,7 @@ def test_only_who_has_too_much_itself_is_refused():
 # Which limits are in force
 
 
-def test_a_client_whose_window_has_shrunk_waits_as_where_replies_take_too_much():
+def test_command_beyond_a_shrunken_window_is_rejected_as_full():
     member = Member()
     session = member.register()
 
@@ -242,7 +242,7 @@ def test_limits_from_the_log_hold_on_every_member_and_outlive_a_restart():
         member.restart()
 
 
-def test_a_snapshot_from_before_brings_the_first_limits_back():
+def test_older_snapshot_restores_the_initial_limits():
     before, member = Member(is_agreed=False), Member(sessions=1)
 
     member.sessions.restore([b"".join(before.sessions.snapshot())])
@@ -250,7 +250,7 @@ def test_a_snapshot_from_before_brings_the_first_limits_back():
     assert member.sessions.limits.sessions == SessionLimits().sessions
 
 
-def test_a_member_tells_its_limits_once_all_understand_it_and_unless_they_are_in_force():
+def test_member_proposes_its_limits_once_supported_unless_already_in_effect():
     first, wanted = SessionLimits(sessions=5), SessionLimits(sessions=6)
     sessions = with_sessions(Machine(), first, wanted)
 
@@ -266,7 +266,7 @@ def test_a_member_tells_its_limits_once_all_understand_it_and_unless_they_are_in
 
 
 @pytest.mark.parametrize("limits", [{}, {"idle_ms": 0, "sessions": 1 << 20, "window": 1, "timeout_ms": 5}])
-def test_limits_come_back_from_bytes(limits):
+def test_limits_round_trip(limits):
     encoded = SessionLimits(**limits).encode()
 
     assert vars(SessionLimits.decode(encoded)) == vars(SessionLimits(**limits))
@@ -300,7 +300,7 @@ def with_a_log_of_level_1(directory, count, **limits):
     return missing
 
 
-def test_other_limits_take_nothing_from_what_was_applied_before(tmp_path):
+def test_new_limits_do_not_affect_commands_applied_earlier(tmp_path):
     missing = with_a_log_of_level_1(tmp_path, 20)
     with LocalCluster(directory=tmp_path, limits=SessionLimits(window=1, sessions=1, idle_ms=0)) as cluster:
         joined = cluster.add(timeout=T)
@@ -312,7 +312,7 @@ def test_other_limits_take_nothing_from_what_was_applied_before(tmp_path):
 
 
 @pytest.mark.long
-def test_a_backup_rests_on_the_limits_with_which_the_log_began(tmp_path):
+def test_backup_replays_the_log_with_its_initial_limits(tmp_path):
     missing = with_a_log_of_level_1(tmp_path / "old", 1100, window=2048)
 
     backup_directory(tmp_path / "old" / "n1", tmp_path / "backup", KeyValue)
@@ -342,7 +342,7 @@ def test_a_session_is_opened_once_under_the_id_that_was_chosen_for_it():
 
 
 @pytest.mark.contract("A2", "M10")
-def test_no_id_is_chosen_before_all_members_understand_it():
+def test_session_id_is_not_chosen_before_all_members_support_it():
     member = Member()
     member.sessions.follow_levels(lambda index: CLOSING_LEVEL - 1)
 

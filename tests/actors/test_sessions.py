@@ -1,4 +1,4 @@
-"""The sessions around a state machine: what reaches it, what is answered, what is forgotten and what never is."""
+"""The session layer around a state machine: deduplication, cached replies and expiry."""
 
 import pytest
 from hypothesis import given, settings
@@ -62,7 +62,7 @@ def applied(position):
     return Reply(APPLIED, result_codec.encode(position))
 
 
-def test_a_retried_command_is_applied_once_and_answered_alike():
+def test_retried_command_is_applied_once_with_the_same_reply():
     member = Member()
     session = member.register()
 
@@ -72,7 +72,7 @@ def test_a_retried_command_is_applied_once_and_answered_alike():
     assert member.machine.commands == [b"a"]
 
 
-def test_another_session_and_another_sequence_are_other_commands():
+def test_different_session_or_sequence_number_is_a_different_command():
     member = Member()
     one, other = member.register(), member.register()
     assert one != other
@@ -90,7 +90,7 @@ def test_without_a_session_a_command_is_applied_as_often_as_it_is_in_the_log():
 
 
 @given(st.permutations(range(1, 9)), st.lists(st.integers(1, 8), max_size=20), st.data())
-def test_any_order_within_the_window_is_applied_once_and_answered_alike(order, retries, data):
+def test_commands_in_any_order_within_the_window_are_applied_once(order, retries, data):
     member = Member(window=8)
     session = member.register()
     asked = list(order)
@@ -108,7 +108,7 @@ def test_any_order_within_the_window_is_applied_once_and_answered_alike(order, r
 # The window
 
 
-def test_beyond_the_window_is_refused_and_taken_once_the_window_has_moved():
+def test_command_beyond_the_window_is_rejected_until_the_window_advances():
     member = Member(window=3)
     session = member.register()
 
@@ -118,7 +118,7 @@ def test_beyond_the_window_is_refused_and_taken_once_the_window_has_moved():
     assert member.machine.commands == [b"c", b"d"]
 
 
-def test_what_the_client_says_is_answered_is_dropped_and_never_applied_again():
+def test_acknowledged_reply_is_dropped_and_its_command_never_reapplied():
     member = Member()
     session = member.register()
     member.apply(in_session(session, 1, 1, b"a"))
@@ -155,7 +155,7 @@ def test_an_unknown_session_is_refused_as_an_expired_one():
     assert member.machine.commands == []
 
 
-def test_what_expires_is_forgotten_with_its_replies():
+def test_expired_session_is_dropped_with_its_replies():
     member = Member(timeout_ms=100, sessions=2)
     for _ in range(2):
         member.apply(in_session(member.register(), 1, 1, b"a"))
@@ -172,7 +172,7 @@ def test_what_expires_is_forgotten_with_its_replies():
 # Bounds
 
 
-def test_beyond_the_bytes_of_a_session_nothing_is_evicted_and_only_the_lowest_command_is_applied():
+def test_session_over_its_byte_limit_evicts_nothing_and_applies_only_its_lowest_command():
     one = REPLY_OVERHEAD_BYTES + len(result_codec.encode(1))
     member = Member(session_reply_bytes=2 * one)
     session, other = member.register(), member.register()
@@ -187,7 +187,7 @@ def test_beyond_the_bytes_of_a_session_nothing_is_evicted_and_only_the_lowest_co
     assert member.apply(in_session(session, 4, 3, b"a")).outcome == APPLIED
 
 
-def test_beyond_the_bytes_of_all_sessions_nothing_is_applied_but_what_makes_room_for_itself():
+def test_over_the_total_byte_limit_only_commands_that_free_their_own_space_apply():
     member = Member(reply_bytes=1)
     one, other = member.register(), member.register()
     assert member.apply(in_session(one, 1, 1, b"a")).outcome == APPLIED
@@ -198,7 +198,7 @@ def test_beyond_the_bytes_of_all_sessions_nothing_is_applied_but_what_makes_room
     assert member.machine.commands == [b"a", b"c", b"d"]
 
 
-def test_bytes_that_are_no_command_are_answered_and_change_nothing():
+def test_malformed_command_gets_a_reply_and_changes_nothing():
     member = Member()
     member.register()
     before = b"".join(member.sessions.snapshot())
@@ -212,12 +212,12 @@ def test_bytes_that_are_no_command_are_answered_and_change_nothing():
 
 @pytest.mark.parametrize("name", ["timeout_ms", "sessions", "window", "session_reply_bytes", "reply_bytes"])
 @pytest.mark.parametrize("value", [0, True, 1.5, 1 << 40])
-def test_a_limit_is_an_integer_in_its_bounds(name, value):
+def test_limit_must_be_an_integer_within_bounds(name, value):
     with pytest.raises(InvalidConfig, match=f"{name} is {value}; it must be an integer from 1 to"):
         SessionLimits(**{name: value})
 
 
-def test_a_limit_has_a_known_name():
+def test_unknown_limit_name_is_rejected():
     with pytest.raises(InvalidConfig, match="patience is 1; it must be one of: timeout_ms, sessions, window"):
         SessionLimits(patience=1)
 
@@ -235,7 +235,7 @@ class Returning:
         return self.result
 
 
-def test_a_result_that_cannot_be_kept_is_named_to_everybody_who_asks_and_stops_no_node():
+def test_unencodable_result_is_reported_to_every_caller_and_stops_no_node():
     member = Member(Returning(object()))
     session = member.register()
 
@@ -258,7 +258,7 @@ def test_a_machine_may_encode_its_own_results():
     assert member.machine.decode_result(reply.value) == Result("done")
 
 
-def test_a_machine_that_encodes_to_something_else_is_told_so():
+def test_machine_encoder_with_a_wrong_return_type_is_reported():
     class Wrong(Returning):
         def encode_result(self, result):
             return "text"
@@ -270,7 +270,7 @@ def test_a_machine_that_encodes_to_something_else_is_told_so():
     assert reply == Reply(UNSUPPORTED, "encode_result returned a str, not bytes")
 
 
-def test_a_kept_reply_does_not_change_when_the_machine_changes_what_it_returned():
+def test_cached_reply_is_unaffected_by_later_mutation_of_the_result():
     machine = Returning([1])
     member = Member(machine)
     session = member.register()
@@ -310,7 +310,7 @@ logs = st.lists(st.tuples(st.integers(0, 40), commands), max_size=40)
 @settings(max_examples=500)
 @given(logs, st.sets(st.integers(0, 39)), st.integers(1, 50))
 @pytest.mark.long
-def test_a_snapshot_at_any_moment_changes_nothing_and_all_decide_as_promised(log, restarts, cut):
+def test_snapshot_at_any_point_does_not_change_session_decisions(log, restarts, cut):
     limits = {"timeout_ms": 100, "sessions": 2, "window": 4, "session_reply_bytes": 150, "reply_bytes": 300}
     steady, restarted = Member(**limits), Member(**limits)
     model = SessionModel(steady.limits)
@@ -340,7 +340,7 @@ def test_a_restored_session_expires_when_it_would_have():
     assert len(member.sessions._table) == 1
 
 
-def test_a_snapshot_is_of_the_moment_it_was_asked_for():
+def test_snapshot_is_a_point_in_time_view():
     member = Member()
     session = member.register()
     member.apply(in_session(session, 1, 1, b"a"))
@@ -367,7 +367,7 @@ def test_equal_replies_are_kept_once_on_a_restored_member_too():
     assert len({id(reply) for reply in kept.values()}) == 1
 
 
-def test_half_a_snapshot_is_refused_and_changes_no_session():
+def test_truncated_snapshot_is_rejected_and_changes_no_session():
     member = Member()
     session = member.register()
     member.apply(in_session(session, 1, 1, b"a"))
@@ -400,7 +400,7 @@ def test_half_a_snapshot_is_refused_and_changes_no_session():
         (1, 0, 1),
     ],
 )
-def test_what_no_member_has_written_of_a_session_is_refused(said):
+def test_invalid_session_in_a_snapshot_is_rejected(said):
     member = Member()
     record = result_codec.encode(said)
 
@@ -411,7 +411,7 @@ def test_what_no_member_has_written_of_a_session_is_refused(said):
 
 
 @pytest.mark.contract("A6")
-def test_a_session_that_a_snapshot_has_twice_is_refused():
+def test_duplicate_session_in_a_snapshot_is_rejected():
     member = Member()
     member.register()
     record = b"".join(member.sessions._table.snapshot())[8:]
@@ -438,7 +438,7 @@ class Timed(Machine):
         return None
 
 
-def test_a_machine_is_told_the_time_before_every_entry():
+def test_machine_is_given_the_time_before_every_entry():
     member = Member(Timed())
     for now_ms in (5, 5, 7):
         member.now_ms = now_ms

@@ -1,4 +1,4 @@
-"""A node that ends in good order leaves a log that says itself how far it is durable (contract D1)."""
+"""After a clean shutdown, the log records how far it is durable (contract D1)."""
 
 import shutil
 
@@ -47,7 +47,7 @@ def written(directory, policy, settle):
 
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("policy", [ALWAYS, SyncPolicy.parse("interval(60000)")], ids=lambda policy: policy.text)
-def test_rot_in_what_was_settled_is_never_taken_for_a_torn_write(tmp_path, policy):
+def test_corruption_after_a_clean_shutdown_is_never_treated_as_a_torn_write(tmp_path, policy):
     settled = written(tmp_path / "settled", policy, True)
     with pytest.raises(DamagedStorage):
         settled.load()
@@ -61,7 +61,7 @@ def test_rot_in_what_was_settled_is_never_taken_for_a_torn_write(tmp_path, polic
 
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("steps", [0, 1, 2, 100])
-def test_it_goes_only_as_far_as_somebody_wants_to_wait(steps, tmp_path):
+def test_shutdown_flush_stops_when_the_caller_stops_waiting(steps, tmp_path):
     storage = DirectoryStorage(tmp_path, "n1")
     storage.load()
     storage.open(Mailbox())
@@ -77,7 +77,7 @@ def test_it_goes_only_as_far_as_somebody_wants_to_wait(steps, tmp_path):
     storage.release()
 
 
-def test_a_directory_that_was_never_loaded_can_be_settled(tmp_path):
+def test_shutdown_flush_works_on_a_directory_that_was_never_loaded(tmp_path):
     storage = DirectoryStorage(tmp_path / "data", "n1")
 
     storage.settle()
@@ -86,7 +86,7 @@ def test_a_directory_that_was_never_loaded_can_be_settled(tmp_path):
     assert not (tmp_path / "data").exists()
 
 
-def test_what_somebody_has_deleted_while_a_snapshot_was_received_holds_up_nobody(tmp_path):
+def test_directory_deleted_during_a_download_does_not_block_shutdown(tmp_path):
     storage = DirectoryStorage(tmp_path / "data", "n1")
     storage.load()
     storage.open(Mailbox())

@@ -1,4 +1,4 @@
-"""Snapshots in a local cluster: logs stay short, and whoever was away too long gets a snapshot instead."""
+"""Snapshots in a local cluster: logs stay short, and a member that is too far behind gets a snapshot."""
 
 import random
 
@@ -41,7 +41,7 @@ def filled(count):
     return [(b"key %03d" % number, b"value %d" % number) for number in range(count)]
 
 
-def test_who_was_away_too_long_catches_up_by_a_snapshot_and_logs_stay_short(cluster):
+def test_lagging_member_catches_up_by_snapshot_and_logs_stay_short(cluster):
     away = others(cluster, cluster.wait_for_leader(T))[0]
     cluster.put("key 000", "before", T)
     wait_until(lambda: level(cluster))
@@ -77,7 +77,7 @@ def test_a_cluster_that_lost_power_as_a_whole_keeps_everything(cluster):
     assert contents(cluster) == [filled(231)] * 3
 
 
-def test_who_installed_a_snapshot_starts_from_it(cluster):
+def test_member_restarts_from_an_installed_snapshot(cluster):
     away = others(cluster, cluster.wait_for_leader(T))[0]
     cluster.kill(away)
     fill(cluster, 120)
@@ -112,7 +112,7 @@ def test_a_machine_without_snapshots_works_and_keeps_its_whole_log():
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("on_disk", [True, False], ids=["directory", "memory"])
 @pytest.mark.long
-def test_a_member_that_is_killed_in_the_middle_of_a_download_goes_on_where_it_was(on_disk, tmp_path):
+def test_member_killed_during_a_download_resumes_it(on_disk, tmp_path):
     events = []
     config = Config(election_timeout_ms=500, snapshot_entries=60, snapshot_tail_entries=0, snapshot_chunk_bytes=5_000)
     with LocalCluster(3, config=config, directory=tmp_path if on_disk else None, watch=events.append) as cluster:
@@ -153,7 +153,7 @@ def received(cluster, node):
 
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("seed", range(5))
-def test_the_same_state_is_the_same_bytes_however_a_member_has_come_to_it(seed):
+def test_equal_states_give_identical_snapshots_on_every_member(seed):
     draw = random.Random(seed)
     limits = SessionLimits(timeout_ms=500)
     always, restored = (SnapshotSessionMachine(KeyValue(), limits) for _ in range(2))

@@ -1,4 +1,4 @@
-"""A cluster whose process does something else for a while: at a prompt, in a debugger, in `time.sleep`."""
+"""A cluster whose process pauses: at a prompt, in a debugger, in `time.sleep`."""
 
 import time
 
@@ -31,7 +31,7 @@ def test_after_a_pause_the_same_leader_leads_and_takes_the_next_write(cluster):
     assert leads(cluster) == led
 
 
-def test_a_session_of_pauses_changes_nothing(cluster):
+def test_repeated_pauses_keep_the_same_leader(cluster):
     cluster.put("key", "0", T)
     led = leads(cluster)
 
@@ -43,7 +43,7 @@ def test_a_session_of_pauses_changes_nothing(cluster):
     assert leads(cluster) == led
 
 
-def test_pauses_between_which_the_cluster_hardly_runs_change_nothing(cluster):
+def test_back_to_back_pauses_keep_the_same_leader(cluster):
     cluster.put("key", "0", T)
     led = leads(cluster)
 
@@ -66,7 +66,7 @@ def test_a_greenlet_that_blocks_the_others_changes_nothing(cluster):
     assert leads(cluster) == led
 
 
-def test_a_standstill_does_not_stop_elections(cluster):
+def test_process_pause_does_not_prevent_elections(cluster):
     leader = cluster.wait_for_leader(T)
     cluster.kill(leader)
 

@@ -1,4 +1,4 @@
-"""Texts of strangers, as they leave: lines that can be printed."""
+"""Untrusted strings are logged as single printable lines."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def test_a_message_is_one_line_of_the_log(logged):
         ("\udcff", "\\udcff"),
     ],
 )
-def test_what_cannot_be_printed_is_escaped(text, shown):
+def test_unprintable_characters_are_escaped(text, shown):
     assert one_line(text) == shown
     assert lines(f"{text}\n\t{text}") == f"{lines(text)}\n\t{lines(text)}"
     assert set(lines(text)) <= {*shown, "\n", "\t"}

@@ -53,7 +53,7 @@ def test_the_clock_counts_suspended_time():
     assert before <= now <= after
 
 
-def test_the_alarm_comes_once_and_not_early(actor):
+def test_timer_fires_once_and_not_early(actor):
     deadline = CLOCK.now_ms() + 30
     GeventTimer(actor.actor_ref, CLOCK).set(deadline)
 
@@ -64,7 +64,7 @@ def test_the_alarm_comes_once_and_not_early(actor):
     assert actor.rung_ms[0] >= deadline
 
 
-def test_an_alarm_set_late_in_a_turn_does_not_come_early(actor):
+def test_timer_set_late_in_a_batch_does_not_fire_early(actor):
     time.sleep(0.1)  # the loop's own notion of now falls behind
     deadline = CLOCK.now_ms() + 50
     GeventTimer(actor.actor_ref, CLOCK).set(deadline)
@@ -74,13 +74,13 @@ def test_an_alarm_set_late_in_a_turn_does_not_come_early(actor):
     assert actor.rung_ms[0] >= deadline
 
 
-def test_a_deadline_that_has_passed_rings_at_once(actor):
+def test_past_deadline_fires_immediately(actor):
     GeventTimer(actor.actor_ref, CLOCK).set(CLOCK.now_ms() - 1000)
 
     wait_for_alarm(actor)
 
 
-def test_a_new_alarm_replaces_the_old_one(actor):
+def test_new_timer_replaces_the_old_one(actor):
     timer = GeventTimer(actor.actor_ref, CLOCK)
     timer.set(CLOCK.now_ms() + 10)
     deadline = CLOCK.now_ms() + 60
@@ -91,7 +91,7 @@ def test_a_new_alarm_replaces_the_old_one(actor):
     assert actor.rung_ms[0] >= deadline
 
 
-def test_a_cancelled_alarm_never_rings(actor):
+def test_cancelled_timer_never_fires(actor):
     timer = GeventTimer(actor.actor_ref, CLOCK)
     timer.cancel()
     timer.set(CLOCK.now_ms() + 10)
@@ -114,7 +114,7 @@ class Source:
         return self.ms
 
 
-def test_the_clock_of_a_cluster_goes_like_its_source_in_short_steps():
+def test_cluster_clock_follows_its_source_over_short_steps():
     source = Source()
     clock = ClusterClock(25, source)
     started = clock.now_ms()
@@ -128,7 +128,7 @@ def test_the_clock_of_a_cluster_goes_like_its_source_in_short_steps():
     clock.close()
 
 
-def test_a_standstill_takes_no_more_than_the_longest_step():
+def test_pause_advances_the_cluster_clock_by_at_most_one_step():
     source = Source()
     clock = ClusterClock(25, source)
     started = clock.now_ms()
@@ -139,7 +139,7 @@ def test_a_standstill_takes_no_more_than_the_longest_step():
     clock.close()
 
 
-def test_the_loops_own_waiting_counts_whole_and_is_not_disturbed():
+def test_idle_loop_time_counts_fully_without_waking_the_loop():
     readings = []
 
     class Counting(MonotonicClock):

@@ -95,7 +95,7 @@ def test_a_refused_command_ends_with_the_reason(traced):
     assert traced.tracing.contexts([Append("n1", 2, 4, 2, 0, entries_of(Propose(b"11", None)))]) == []
 
 
-def test_what_a_library_raises_stops_no_command(traced, logged, monkeypatch):
+def test_tracing_library_error_does_not_fail_a_command(traced, logged, monkeypatch):
     def broken(span):
         raise RuntimeError("its queue is gone")
 
@@ -106,13 +106,13 @@ def test_what_a_library_raises_stops_no_command(traced, logged, monkeypatch):
     assert logged == ["WARNING dropped a span: RuntimeError('its queue is gone')\n"]
 
 
-def test_a_part_of_the_commands_is_drawn():
+def test_fraction_of_commands_is_sampled():
     assert Traced(0.0).tracing.draw(range(1000)) == set()
     assert 300 < len(Traced(0.5).tracing.draw(range(1000))) < 700
     assert Traced(1.0).tracing.draw(range(1000)) == set(range(1000))
 
 
-def test_clients_decide_and_else_the_part_that_is_drawn():
+def test_sampling_rate_applies_unless_the_client_decides():
     for sampling, number in ((0.0, 0), (1.0, 1)):
         traced = Traced(sampling)
         traced.propose(b"11", parent=None).reply(None, 7)
@@ -135,7 +135,7 @@ def test_a_follower_traces_an_entry_once_until_it_is_applied(traced):
     assert not traced.tracing.entries
 
 
-def test_a_replaced_entry_is_given_up(traced):
+def test_span_of_an_overwritten_entry_is_abandoned(traced):
     traced.tracing.follow(5, 2, LEADER)
     traced.tracing.follow(5, 3, CLIENT)
     assert traced.span("replicate").attributes["quorate.applied"] is False
@@ -145,7 +145,7 @@ def test_a_replaced_entry_is_given_up(traced):
     assert traced.ended == ["replicate"] * 2, "neither was applied, but an entry of a term that nobody traces"
 
 
-def test_entries_that_a_snapshot_contains_are_given_up(traced):
+def test_spans_of_entries_covered_by_a_snapshot_are_abandoned(traced):
     for index in (69, 70, 71):
         traced.tracing.follow(index, 3, LEADER)
 
@@ -155,7 +155,7 @@ def test_entries_that_a_snapshot_contains_are_given_up(traced):
     assert traced.ended == ["replicate"] * 2
 
 
-def test_an_own_command_that_another_leader_replaces_ends_once(traced, caplog):
+def test_span_of_a_proposal_overwritten_by_another_leader_ends_once(traced, caplog):
     message = traced.propose(b"11")
     traced.tracing.write_begins(1, entries_of(message))
     traced.tracing.follow(5, 3, LEADER)
@@ -177,7 +177,7 @@ def test_the_number_of_traced_entries_is_limited(traced, monkeypatch):
     assert traced.ended == ["replicate"] * 5
 
 
-def test_what_a_state_machine_logs_while_it_applies_a_traced_command_has_the_trace(traced):
+def test_machine_logs_carry_the_trace_of_the_command_being_applied(traced):
     class Machine:
         def apply(self, entry):
             logger.info("applied {}", entry.index)
@@ -236,7 +236,7 @@ class Asked:
         return run(self.tracing.follow(call()))
 
 
-def test_a_client_traces_what_is_drawn_or_part_of_a_trace():
+def test_client_traces_calls_that_are_sampled_or_have_a_parent():
     assert Asked(sampling=0).run() is None
 
     asked = Asked(sampling=1)
@@ -250,7 +250,7 @@ def test_a_client_traces_what_is_drawn_or_part_of_a_trace():
         assert asked.run().trace_id == order.get_span_context().trace_id
 
 
-def test_a_failed_command_tells_the_kind_of_its_error_and_not_its_text():
+def test_failed_span_records_the_error_type_but_not_its_message():
     asked = Asked(sampling=1)
     with pytest.raises(ValueError, match="secret"):
         asked.run(ValueError("secret"))
@@ -261,7 +261,7 @@ def test_a_failed_command_tells_the_kind_of_its_error_and_not_its_text():
     assert not command.status.is_ok
 
 
-def test_a_part_is_no_more_than_all():
+def test_sampling_rate_above_one_is_rejected():
     with pytest.raises(InvalidConfig, match="from 0 to 1"):
         ClientTracing(None, sampling=1.1)
 
@@ -274,7 +274,7 @@ def test_a_part_is_no_more_than_all():
         ("https://collector.example/otel/v1/traces", "https://collector.example/otel/v1/traces"),
     ],
 )
-def test_a_url_without_a_path_takes_traces_where_otlp_has_them(url, endpoint):
+def test_url_without_a_path_uses_the_default_otlp_traces_path(url, endpoint):
     assert endpoint_of(url) == endpoint
 
 
@@ -312,7 +312,7 @@ def sending_threads():
 
 
 @pytest.mark.real_time  # the thread that sends lives in it
-def test_a_collector_that_fails_holds_up_neither_the_end_nor_the_log(collector, caplog, monkeypatch, sending_threads):
+def test_failing_collector_blocks_neither_shutdown_nor_the_log(collector, caplog, monkeypatch, sending_threads):
     monkeypatch.setenv("OTEL_BSP_SCHEDULE_DELAY", "10")
     monkeypatch.setenv("OTEL_BSP_MAX_QUEUE_SIZE", "2")
     monkeypatch.setenv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "1")
@@ -335,7 +335,7 @@ def test_a_collector_that_fails_holds_up_neither_the_end_nor_the_log(collector, 
 
 
 @pytest.mark.real_time  # the thread that sends lives in it
-def test_the_end_does_not_wait_for_an_answer_of_a_collector_that_fails(monkeypatch, sending_threads):
+def test_shutdown_does_not_wait_for_a_failing_collectors_reply(monkeypatch, sending_threads):
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     monkeypatch.setenv("OTEL_BSP_SCHEDULE_DELAY", "10")
     monkeypatch.setattr("actors.tracing.spans.CLOSE_S", 60.0)

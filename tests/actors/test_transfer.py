@@ -23,7 +23,7 @@ from tests.actors.clusters import T, leader_status, level, others, raft_status, 
 pytestmark = pytest.mark.contract("L3")
 
 
-def test_leadership_moves_to_whom_it_is_given_while_a_client_writes(cluster):
+def test_leadership_moves_to_the_target_while_a_client_writes(cluster):
     cluster.put("key", "0", T)
     first_term = leader_status(cluster).term
     written = []
@@ -54,7 +54,7 @@ def test_without_a_target_the_leader_chooses(cluster):
     assert cluster.transfer(timeout=T) in others(cluster, leader)
 
 
-def test_who_leads_already_and_who_never_can_are_refused(cluster):
+def test_transfer_to_the_leader_or_an_ineligible_member_is_rejected(cluster):
     leader = cluster.wait_for_leader(T)
     with pytest.raises(TransferRefused, match="it leads already"):
         cluster.transfer(leader, T)
@@ -63,7 +63,7 @@ def test_who_leads_already_and_who_never_can_are_refused(cluster):
         cluster.transfer(learner, T)
 
 
-def test_a_leader_alone_has_nobody_to_hand_over_to():
+def test_single_node_has_no_transfer_target():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", T)
         with pytest.raises(TransferRefused, match="no other full voter is reachable"):
@@ -103,7 +103,7 @@ def test_a_leader_that_dies_while_it_hands_over_leaves_the_outcome_unknown(clust
         moving.get(timeout=T)
 
 
-def test_with_no_leader_nothing_is_moved(cluster):
+def test_transfer_fails_without_a_leader(cluster):
     for node in cluster.members:
         cluster.kill(node)
 
@@ -111,7 +111,7 @@ def test_with_no_leader_nothing_is_moved(cluster):
         cluster.transfer(timeout=0.1)
 
 
-def test_what_is_in_the_mailbox_of_a_node_that_stops_is_refused(cluster):
+def test_queued_transfer_is_rejected_when_the_node_stops(cluster):
     leader = cluster.wait_for_leader(T)
     behind = cluster._nodes.ask(leader, partial(TransferLeadership, None))
 
@@ -122,7 +122,7 @@ def test_what_is_in_the_mailbox_of_a_node_that_stops_is_refused(cluster):
 
 
 @pytest.mark.contract("C2")
-def test_a_follower_tells_who_leads_and_where(cluster):
+def test_follower_reports_the_leader_and_its_address(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     follower = others(cluster, leader)[0]
@@ -157,7 +157,7 @@ def test_a_leader_that_is_stopped_hands_over_first(cluster):
     assert leader_status(cluster).term == term + 1
 
 
-def test_a_leader_that_nobody_can_follow_is_stopped_all_the_same(cluster):
+def test_leader_without_a_successor_still_stops(cluster):
     leader = cluster.wait_for_leader(T)
     for node in others(cluster, leader):
         cluster.kill(node)
@@ -173,7 +173,7 @@ def test_a_leader_that_nobody_can_follow_is_stopped_all_the_same(cluster):
         assert alone.get("key", T) == b"1"
 
 
-def test_when_the_time_is_up_it_is_stopped_without_a_successor(cluster):
+def test_leader_stops_without_a_successor_after_the_timeout(cluster):
     leader = cluster.wait_for_leader(T)
 
     cluster.stop(leader, 0)

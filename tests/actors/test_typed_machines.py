@@ -30,7 +30,7 @@ def test_calls_look_like_those_of_the_machine():
         assert stock.free(timeout=T) == 7, "whoever made the cluster closes it"
 
 
-def test_alarms_ring_without_commands():
+def test_timers_fire_without_commands():
     with LocalCluster(3, machine=Stock) as cluster:
         stock = Stock.on(cluster)
         stock.reserve("ann", for_ms=300, timeout=T)
@@ -51,14 +51,14 @@ def test_a_query_can_be_waited_for():
         assert waiting.get(timeout=T) == Reservation(1, "ann")
 
 
-def test_the_state_comes_back_from_the_directory(tmp_path):
+def test_state_is_restored_from_the_directory(tmp_path):
     for left in (9, 8):
         with LocalCluster(1, machine=Stock, directory=tmp_path) as cluster:
             Stock.on(cluster).reserve(f"customer {left}", timeout=T)
             assert Stock.on(cluster).free(timeout=T) == left
 
 
-def test_options_and_call_give_way_to_the_machines_own():
+def test_machine_methods_named_options_or_call_take_precedence():
     class Own(Machine):
         @command
         def options(self, timeout_s: int) -> int:

@@ -1,4 +1,4 @@
-"""A local cluster is upgraded member by member; its programs differ by their config (contract M10)."""
+"""A rolling upgrade of a local cluster, with versions simulated by configs (contract M10)."""
 
 import pytest
 
@@ -52,7 +52,7 @@ def test_the_level_rises_when_the_last_member_was_upgraded(witnesses):
         assert leader_status(cluster).supported_level == 2
 
 
-def test_a_downgrade_is_refused_and_the_member_can_come_back():
+def test_downgrade_is_refused_and_the_member_can_rejoin():
     with LocalCluster(3, config=program(2)) as cluster:
         cluster.put("key", "value", T)
         wait_until(lambda: levels(cluster) == [2, 2, 2])
@@ -68,7 +68,7 @@ def test_a_downgrade_is_refused_and_the_member_can_come_back():
         assert contents(cluster) == [[(b"key", b"without it")]] * 3
 
 
-def test_until_the_level_has_risen_every_member_can_go_back():
+def test_members_can_be_downgraded_until_the_level_rises():
     with LocalCluster(3, config=program(1)) as cluster:
         for node, supported in [("n1", 2), ("n2", 2), ("n2", 1), ("n1", 1)]:
             cluster.stop(node, T)
@@ -96,7 +96,7 @@ def test_a_downgrade_of_a_data_directory_is_refused_and_changes_nothing_of_the_l
         wait_until(lambda: levels(cluster) == [3, 3, 3])
 
 
-def test_settings_of_its_own_are_checked_and_given_to_nodes_that_are_down():
+def test_restart_validates_and_keeps_a_per_node_config():
     with LocalCluster(1, config=program(1)) as cluster:
         with pytest.raises(AlreadyRunning):
             cluster.restart("n1", program(2))

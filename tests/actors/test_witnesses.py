@@ -29,7 +29,7 @@ def test_a_witness_votes_and_holds_nothing(cluster):
     assert all(entry.data != b"2" for entry in cluster._nodes["n3"].storage.load().entries)
 
 
-def test_the_leader_says_whether_it_counts_on_its_witness(cluster):
+def test_leader_reports_whether_it_relies_on_its_witness(cluster):
     wait_until(lambda: leader_status(cluster).witness_mode == "normal")
     other = next(node for node in ("n1", "n2") if node != cluster.leader())
 
@@ -67,13 +67,13 @@ def test_a_witness_can_be_added_and_stays_one():
         assert cluster.members == ("n1", "n2")
 
 
-def test_a_witness_becomes_no_full_member(cluster):
+def test_witness_cannot_become_a_full_member(cluster):
     with pytest.raises(InvalidChange, match="a witness never becomes a full member"):
         cluster.change(Change("n3", VOTER, witness=False), timeout=T)
 
 
 @pytest.mark.parametrize(("nodes", "witnesses"), [(1, 1), (3, 2), (4, 3), (3, -1), (3, "1"), (3, True)])
-def test_witnesses_are_no_majority(nodes, witnesses):
+def test_witnesses_cannot_be_a_majority(nodes, witnesses):
     with pytest.raises(
         InvalidConfig, match=f"witnesses is {witnesses!r}; it must be an integer from 0 to {nodes // 2}"
     ):

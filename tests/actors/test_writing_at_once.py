@@ -1,4 +1,4 @@
-"""A disk that is quicker than the hand-over to the thread: writes are done at once, and only then."""
+"""Writes are done inline only when the disk is faster than a handoff to the disk thread."""
 
 import errno
 import os
@@ -86,7 +86,7 @@ def member(tmp_path, monkeypatch):
     member.storage.release()
 
 
-def test_a_disk_is_quick_after_some_quick_writes_in_a_row_and_until_they_are_slow_on_average():
+def test_disk_counts_as_fast_after_consecutive_fast_writes_until_the_average_is_slow():
     latency = DiskLatency()
     for _ in range(QUICK_WRITES):
         assert not latency.is_quick
@@ -103,7 +103,7 @@ def test_a_disk_is_quick_after_some_quick_writes_in_a_row_and_until_they_are_slo
     assert not latency.is_quick
 
 
-def test_a_disk_that_is_a_little_slow_is_never_quick():
+def test_slightly_slow_disk_never_counts_as_fast():
     latency = DiskLatency()
     for _ in range(1000):
         latency.record(1.4 * QUICK_S)
@@ -118,7 +118,7 @@ def quick_writes_wanted(latency):
     raise AssertionError("it is never quick")
 
 
-def test_a_disk_that_stalls_every_now_and_then_is_soon_not_waited_for_and_forgiven_after_long():
+def test_occasionally_stalling_disk_loses_inline_writes_and_regains_them_much_later():
     latency = DiskLatency()
     wanted = []
     for _ in range(14):
@@ -133,7 +133,7 @@ def test_a_disk_that_stalls_every_now_and_then_is_soon_not_waited_for_and_forgiv
     assert quick_writes_wanted(latency) < MAX_QUICK_WRITES
 
 
-def test_a_stall_every_hundred_writes_meets_the_loop_twice():
+def test_stall_every_hundred_writes_blocks_the_loop_only_twice():
     latency = DiskLatency()
     met = 0
     for number in range(20_000):
@@ -143,7 +143,7 @@ def test_a_stall_every_hundred_writes_meets_the_loop_twice():
     assert met == 2
 
 
-def test_a_quick_disk_is_soon_written_at_once(member):
+def test_fast_disk_soon_gets_inline_writes(member):
     member.warm_up()
 
     assert len(member.at_once) == QUICK_WRITES + 1
@@ -153,7 +153,7 @@ def test_a_quick_disk_is_soon_written_at_once(member):
     assert member.found() == member.last
 
 
-def test_only_small_writes_are_done_at_once(member):
+def test_only_small_writes_are_inline(member):
     member.warm_up()
 
     member.write(SMALL_BYTES + 1)
@@ -164,7 +164,7 @@ def test_only_small_writes_are_done_at_once(member):
     assert member.found() == member.last
 
 
-def test_where_the_loop_serves_other_members_too_nobody_waits(tmp_path, monkeypatch):
+def test_no_inline_writes_when_the_loop_is_shared_with_other_members(tmp_path, monkeypatch):
     member = Member(tmp_path / "data", monkeypatch, may_wait=False)
     for _ in range(2 * QUICK_WRITES):
         member.write()
@@ -175,7 +175,7 @@ def test_where_the_loop_serves_other_members_too_nobody_waits(tmp_path, monkeypa
 
 @pytest.mark.contract("D6")
 @pytest.mark.parametrize("policy", [NEVER, SyncPolicy("interval(60000)", 60_000)], ids=["never", "interval"])
-def test_entries_that_need_no_sync_are_written_at_once_and_the_thread_does_every_sync(tmp_path, monkeypatch, policy):
+def test_unsynced_entries_are_written_inline_and_the_thread_does_every_sync(tmp_path, monkeypatch, policy):
     member = Member(tmp_path / "data", monkeypatch, policy=policy)
     member.warm_up()
     member.error = errno.EIO  # of any sync
@@ -210,7 +210,7 @@ def test_a_slow_disk_never_holds_up_the_loop(member, monkeypatch):
     assert not any(member.at_once)
 
 
-def test_an_entry_that_comes_alone_is_worth_a_longer_wait(member):
+def test_single_entry_write_tolerates_higher_inline_latency(member):
     member.warm_up()
     member.takes_s = 0.31
     member.write()
@@ -223,7 +223,7 @@ def test_an_entry_that_comes_alone_is_worth_a_longer_wait(member):
     assert member.found() == member.last
 
 
-def test_one_slow_write_and_the_thread_writes_again(member):
+def test_one_slow_write_moves_writes_back_to_the_thread(member):
     member.warm_up()
     member.takes_s = 0.51
     member.write()
@@ -275,7 +275,7 @@ def test_a_write_that_waits_for_its_batch_is_not_overtaken(member):
     assert member.found() == 3
 
 
-def test_the_next_batch_is_on_its_way_to_the_disk_before_the_node_acts_on_what_is_durable(tmp_path, monkeypatch):
+def test_next_batch_is_submitted_before_the_node_handles_a_completion(tmp_path, monkeypatch):
     happened = []
     member = Member(tmp_path / "data", monkeypatch, may_wait=False)
     batches = member.storage._batches
@@ -304,7 +304,7 @@ def test_the_next_batch_is_on_its_way_to_the_disk_before_the_node_acts_on_what_i
 
 
 @pytest.mark.contract("D2")
-def test_after_a_failure_nothing_more_is_tried(member):
+def test_no_write_is_attempted_after_a_failure(member):
     member.warm_up()
     member.storage.store._log.has_spare = False  # so that there is something to reserve
     member.write()
@@ -317,7 +317,7 @@ def test_after_a_failure_nothing_more_is_tried(member):
 
 
 @pytest.mark.contract("D2")
-def test_a_write_at_once_that_fails_is_the_last(member):
+def test_failed_inline_write_is_the_last_write(member):
     member.warm_up()
     member.error = errno.EIO
 
