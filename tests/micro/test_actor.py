@@ -60,7 +60,7 @@ def test_a_full_mailbox_refuses_messages_and_loses_none():
     asyncio.run(main())
 
 
-def test_reports_of_its_own_parts_find_room_in_a_full_mailbox():
+def test_internal_reports_are_accepted_by_a_full_mailbox():
     async def main():
         seen = []
         slow = Slow(seen)
@@ -76,7 +76,7 @@ def test_reports_of_its_own_parts_find_room_in_a_full_mailbox():
     asyncio.run(main())
 
 
-def test_what_waits_when_an_actor_fails_is_answered():
+def test_pending_requests_are_answered_when_an_actor_fails():
     class Fragile(Actor):
         def on_receive(self, message):
             raise RuntimeError(message)

@@ -12,7 +12,7 @@ from raft.ready import Restored
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 
-def test_the_largest_value_reaches_all_and_a_larger_one_is_refused_at_once(micropython, tmp_path):  # noqa: F811
+def test_largest_value_replicates_and_a_larger_one_is_rejected_immediately(micropython, tmp_path):  # noqa: F811
     command = [*micropython.argv, "-X", "heapsize=8m", "-m", "tests.micro.large_values", str(tmp_path)]
     ran = subprocess.run(
         command, cwd=Path(__file__).parents[2], capture_output=True, text=True, timeout=60, check=False
@@ -26,7 +26,7 @@ class Empty:
         return Restored()
 
 
-def test_each_start_draws_other_numbers_for_its_commands():
+def test_command_numbers_differ_on_each_start():
     # A leader that knows a number answers with what the command of that number came to.
     random = Random(1).randbytes
     initial_members = Configuration(("a", "b"))
@@ -38,7 +38,7 @@ def test_each_start_draws_other_numbers_for_its_commands():
     assert len(drawn) == 1000
 
 
-def test_a_command_that_no_memory_was_left_to_send_ends():
+def test_out_of_memory_while_sending_ends_the_command_as_unknown():
     class Exhausted:
         def send(self, messages):
             raise MemoryError

@@ -27,7 +27,7 @@ def largest(boards):
 
 
 @pytest.mark.contract("D2")
-def test_a_cluster_under_load_and_faults_never_overflows_and_goes_on(boards, tmp_path):
+def test_cluster_under_load_and_faults_makes_progress_without_overflow(boards, tmp_path):
     draw = boards.random
 
     def load():
@@ -54,7 +54,7 @@ def test_a_cluster_under_load_and_faults_never_overflows_and_goes_on(boards, tmp
 
 
 @pytest.mark.contract("D2")
-def test_a_follower_that_is_full_of_what_an_old_leader_has_left_takes_the_new_leader_s_entries(boards):
+def test_follower_full_of_an_old_leaders_entries_accepts_the_new_leaders(boards):
     old = boards.leader()
     others = [board for board in boards.running.values() if board is not old]
     boards.cut = {pair for other in others for pair in ((old.id, other.id), (other.id, old.id))}
@@ -85,7 +85,7 @@ def test_a_board_without_space_for_snapshots_refuses_commands_until_there_is_som
     assert boards.outcomes[None] > 50
 
 
-def test_very_many_terms_without_a_commit_end_with_an_error_and_a_larger_log_goes_on(boards, monkeypatch):
+def test_too_many_terms_without_a_commit_fail_and_a_larger_log_recovers(boards, monkeypatch):
     with monkeypatch.context() as broken:
         carry = boards.carry
         broken.setattr(
@@ -150,7 +150,7 @@ def test_a_capacity_that_is_too_small_is_refused():
         fitting(4095)
 
 
-def test_many_members_need_a_larger_log_which_has_room_for_their_configurations():
+def test_many_members_need_a_larger_log_for_their_configurations():
     members = [f"{number:08}" for number in range(MAX_MEMBERS)]
     with pytest.raises(InvalidConfig, match="capacity_bytes is 16384; it must be 41472 or more with 64 members"):
         fitting(16384, members=members)

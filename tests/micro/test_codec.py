@@ -1,4 +1,4 @@
-"""Messages as bytes: boards and daemons write the same, and read nothing else."""
+"""Boards and daemons encode messages identically, and reject malformed ones."""
 
 import os
 import subprocess
@@ -59,7 +59,7 @@ def test_boards_read_and_write_the_golden_messages_of_the_daemons(micropython):
 
 
 @given(st.lists(messages, max_size=4))
-def test_any_messages_are_the_same_bytes_as_in_the_daemons_frames(messages):
+def test_messages_encode_to_the_same_bytes_as_daemon_frames(messages):
     body = body_of(messages)
     expected = [signed(message) for message in messages]
 
@@ -69,7 +69,7 @@ def test_any_messages_are_the_same_bytes_as_in_the_daemons_frames(messages):
 
 
 @given(st.data())
-def test_damaged_bytes_are_malformed_or_other_messages(data):
+def test_damaged_bytes_are_rejected_or_decode_to_a_different_message(data):
     body = bytearray(body_of(data.draw(st.lists(messages, min_size=1, max_size=3))))
     for _ in range(data.draw(st.integers(1, 4))):
         at = data.draw(st.integers(0, len(body) - 1))
@@ -88,18 +88,18 @@ def test_damaged_bytes_are_malformed_or_other_messages(data):
         assert b"\xd9" in body  # a text, which only requests and responses have
 
 
-def test_nothing_else_is_read(micropython):
+def test_malformed_bodies_are_rejected(micropython):
     for interpreter in ((sys.executable,), micropython.argv):
         assert run(interpreter, "bad_bodies") == f"{len(BODIES)} are malformed\n"
 
 
-def test_numbers_that_do_not_fit_are_not_written():
+def test_out_of_range_numbers_are_not_encoded():
     for number in (-1, 1 << 64):
         with pytest.raises(Malformed):
             pack(HigherTerm("n1", number), WHOLE, WHOLE)
 
 
-def test_requests_and_responses_are_read_as_they_were_written():
+def test_requests_and_responses_round_trip():
     request = Request("n1", 1 << 20, b"command")
     responses = [Response("n1", 7, None, result) for result in (None, True, 5, "text", b"bytes")]
 
@@ -111,7 +111,7 @@ def test_requests_and_responses_are_read_as_they_were_written():
 
 
 @given(st.integers(60, 1200), st.lists(st.binary(max_size=60), max_size=150))
-def test_an_append_becomes_several_that_continue_each_other(size, commands):
+def test_large_append_is_split_into_consecutive_appends(size, commands):
     entries = tuple(Entry(8 + i, 3 + i // 50, COMMAND, data, i) for i, data in enumerate(commands))
     append = Append("n1", 9, 7, 2, 4, entries)
 
@@ -127,7 +127,7 @@ def test_an_append_becomes_several_that_continue_each_other(size, commands):
     assert arrived == entries
 
 
-def test_of_a_chunk_that_is_too_large_only_the_first_part_remains():
+def test_oversized_chunk_is_truncated_to_its_first_part():
     snapshot = Snapshot(5, 2, 9, Configuration(("n1", "n2")))
     chunk = SnapshotChunk("n1", 3, snapshot, 11, 100, bytes(range(256)) * 4, True)
 

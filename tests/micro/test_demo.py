@@ -24,7 +24,7 @@ def demo(tmp_path):
     return start
 
 
-def test_five_boards_lose_two_and_no_write(demo, tmp_path):
+def test_demo_loses_two_of_five_boards_but_no_writes(demo, tmp_path):
     process = demo("--json")
     out, errors = process.communicate(timeout=90)
 
@@ -55,7 +55,7 @@ def test_an_interrupted_demonstration_leaves_no_boards(demo, tmp_path, number, c
     assert not [id for id in processes if Path("/proc", id).exists()]
 
 
-def test_without_micropython_it_says_in_one_line_how_to_get_one(tmp_path):
+def test_missing_micropython_prints_a_one_line_install_hint(tmp_path):
     process = quorate("demo", "--boards", "--micropython", "no-such-program", stdout=-1, stderr=-1)
     out, errors = process.communicate(timeout=30)
 
@@ -73,7 +73,7 @@ def program(folder, *lines):
     return str(file)
 
 
-def test_micropython_is_the_one_on_path_or_else_that_of_the_checkout(tmp_path, monkeypatch):
+def test_micropython_is_found_on_path_or_else_in_the_checkout(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     with pytest.raises(micropython.NoMicroPython, match="MicroPython was not found; install version 1.25"):
         micropython.find(fetched=tmp_path)
@@ -96,6 +96,6 @@ def test_micropython_is_the_one_on_path_or_else_that_of_the_checkout(tmp_path, m
         ("exit 1", "is not MicroPython"),
     ],
 )
-def test_programs_that_cannot_run_boards_are_refused(tmp_path, line, complaint):
+def test_interpreters_that_cannot_run_boards_are_rejected(tmp_path, line, complaint):
     with pytest.raises(micropython.NoMicroPython, match=re.escape(complaint)):
         micropython.find(program(tmp_path / "bin", line))

@@ -26,7 +26,7 @@ def test_five_boards_elect_and_commit_while_40_percent_is_lost(seed):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_commands_get_through_a_channel_that_has_hardly_any_time(seed):
+def test_commands_commit_over_a_congested_channel(seed):
     """A datagram takes up to 16 ms, and the heartbeats alone more than half of the time."""
     mesh = Mesh(Air(seed, lost_percent=5, byte_us=50))
 
@@ -35,7 +35,7 @@ def test_commands_get_through_a_channel_that_has_hardly_any_time(seed):
     assert mesh.agree()
 
 
-def test_it_runs_alike_on_boards(micropython):  # noqa: F811
+def test_radio_scenario_runs_the_same_on_micropython(micropython):  # noqa: F811
     command = ("-m", "tests.micro.air", "7")
 
     said = [
@@ -116,7 +116,7 @@ def esp32(monkeypatch):
     return board
 
 
-def test_a_board_takes_its_radio_for_itself(esp32):
+def test_transport_takes_exclusive_control_of_the_radio(esp32):
     peers = {"b": {"address": address("b"), "key": key("a", "b")}}
 
     EspNowTransport("a", "espnow:11", peers, bytes, lambda: 0)
@@ -125,7 +125,7 @@ def test_a_board_takes_its_radio_for_itself(esp32):
     assert esp32.radio.active_bytes > 15 * 263
 
 
-def test_the_radio_takes_no_more_than_it_can_hold(esp32):
+def test_radio_send_queue_is_bounded(esp32):
     radio = BoardRadio(6, lambda: esp32.now)
 
     assert [radio.send(MAC, b"x") for _ in range(IN_TRANSIT + 1)] == [True] * IN_TRANSIT + [False]
@@ -135,7 +135,7 @@ def test_the_radio_takes_no_more_than_it_can_hold(esp32):
     assert [radio.send(MAC, b"x") for _ in range(3)] == [True, True, False]
 
 
-def test_the_radio_goes_on_when_reports_are_missing(esp32):
+def test_radio_keeps_sending_when_delivery_reports_are_missing(esp32):
     radio = BoardRadio(6, lambda: esp32.now)
     while radio.send(MAC, b"x"):
         pass
@@ -150,7 +150,7 @@ def test_the_radio_goes_on_when_reports_are_missing(esp32):
     assert [radio.send(MAC, b"x") for _ in range(IN_TRANSIT + 1)] == [True] * IN_TRANSIT + [False]
 
 
-def test_what_the_radio_refuses_is_lost(esp32):
+def test_frame_rejected_by_the_radio_is_dropped(esp32):
     radio = BoardRadio(6, lambda: esp32.now)
     esp32.radio.peers = [bytes(6)] * PEERS
 
@@ -158,7 +158,7 @@ def test_what_the_radio_refuses_is_lost(esp32):
     assert esp32.radio.sent == 0
 
 
-def test_the_radio_hands_over_what_has_arrived(esp32):
+def test_radio_delivers_received_frames(esp32):
     radio = BoardRadio(6, lambda: esp32.now)
     esp32.radio.arrived = [[MAC, b"one"], [MAC, b"two"]]
 
@@ -168,14 +168,14 @@ def test_the_radio_hands_over_what_has_arrived(esp32):
 # Settings
 
 
-def test_channels():
+def test_channel_is_parsed_and_validated():
     assert channel_of("espnow:13") == 13
     for wrong in ("espnow", "espnow:", "espnow:0", "espnow:14", "espnow:x", "udp:6"):
         with pytest.raises(ValueError, match="espnow:6, with a channel from 1 to 13"):
             channel_of(wrong)
 
 
-def test_addresses():
+def test_mac_address_is_parsed_and_validated():
     assert MAC == b"\xa4\xcf\x12\x0b\x5e\x01"
     for wrong in (
         "a4:cf:12:0b:5e:01",
@@ -187,7 +187,7 @@ def test_addresses():
             address_of(wrong)
 
 
-def test_more_peers_than_a_radio_reaches():
+def test_too_many_peers_are_rejected():
     peers = {f"b{number}": {"address": address("b"), "key": key("a", "b")} for number in range(PEERS + 1)}
 
     with pytest.raises(ValueError, match="20 peers, not 21"):

@@ -1,4 +1,4 @@
-"""A board's storage: what was acknowledged is found, whenever the power fails, and damage is never taken for data."""
+"""A board's storage: acknowledged writes survive any power cut, and damage is never mistaken for data."""
 
 import os
 import shutil
@@ -55,7 +55,7 @@ def test_a_power_cut_at_every_write_to_flash_loses_nothing(micropython, file_of_
     assert int(done.stdout) > 1000
 
 
-def test_power_cuts_find_a_storage_that_forgets_to_flush(micropython, file_of_acts):
+def test_power_cut_test_detects_a_storage_that_does_not_flush(micropython, file_of_acts):
     done = run(micropython, "power_cuts", file_of_acts, "forget")
 
     assert "after power cut" in done.stderr + done.stdout
@@ -121,7 +121,7 @@ def test_a_power_cut_at_every_sync_of_a_real_folder_loses_nothing(tmp_path, monk
     assert life.checked > 200
 
 
-def test_a_life_with_real_syncs(tmp_path, lines):
+def test_storage_lifecycle_works_with_real_syncs(tmp_path, lines):
     Life(str(tmp_path / "raft")).live(lines)
 
 
@@ -153,7 +153,7 @@ def test_the_previous_snapshot_stays_for_followers(tmp_path):
     assert found == [(b"\xcd", False), (b"\xcd", False), (None, False)]
 
 
-def test_a_snapshot_that_is_not_what_was_sent_is_dropped(tmp_path):
+def test_corrupt_snapshot_download_is_dropped(tmp_path):
     member = Member(str(tmp_path))
 
     assert not receive(member, 5, b"content", fingerprint=1)
@@ -210,7 +210,7 @@ def stored(folder):
     return folder / "log", last
 
 
-def test_each_flipped_byte_is_noticed_or_was_the_last_write(tmp_path):
+def test_each_flipped_byte_is_detected_unless_in_the_last_write(tmp_path):
     file, last = stored(tmp_path)
     intact = file.read_bytes()
     for at in range(0, len(intact), 7):
@@ -224,7 +224,7 @@ def test_each_flipped_byte_is_noticed_or_was_the_last_write(tmp_path):
             member.flash.close()
 
 
-def test_each_flipped_byte_is_noticed_after_a_start(tmp_path):
+def test_each_flipped_byte_is_detected_after_a_restart(tmp_path):
     file, _ = stored(tmp_path)
     Member(str(tmp_path)).flash.close()  # a start puts all into the first frame
     intact = file.read_bytes()
@@ -234,7 +234,7 @@ def test_each_flipped_byte_is_noticed_after_a_start(tmp_path):
             Member(str(tmp_path))
 
 
-def test_a_torn_end_is_cut_off_for_good(tmp_path):
+def test_torn_tail_is_truncated_permanently(tmp_path):
     file, _ = stored(tmp_path)
     file.write_bytes(file.read_bytes()[:-1])
 
@@ -244,7 +244,7 @@ def test_a_torn_end_is_cut_off_for_good(tmp_path):
         member.flash.close()
 
 
-def test_a_missing_log_beside_a_snapshot_is_damage(tmp_path):
+def test_snapshot_without_a_log_is_reported_as_damage(tmp_path):
     member = Member(str(tmp_path))
     member.save(1, 1, 1, "00")
     member.flash.close()
@@ -254,7 +254,7 @@ def test_a_missing_log_beside_a_snapshot_is_damage(tmp_path):
         Member(str(tmp_path))
 
 
-def test_a_damaged_snapshot_is_refused_by_name(tmp_path):
+def test_damaged_snapshot_raises_a_specific_error(tmp_path):
     member = Member(str(tmp_path))
     member.save(5, 1, 1, "00" * 2000)
     member.flash.close()
@@ -274,7 +274,7 @@ def test_the_storage_of_another_member_is_refused(tmp_path, node, is_witness):
         micro.flash.Flash(str(tmp_path), CAPACITY_BYTES, print, node, is_witness).load()
 
 
-def test_the_files_of_earlier_programs_are_read(tmp_path):
+def test_files_from_earlier_versions_are_readable(tmp_path):
     """`python -m tests.micro.golden` has written them; a new format needs new ones, and these stay."""
     shutil.copytree(GOLDEN / "member", tmp_path / "member")
 

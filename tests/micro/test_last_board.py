@@ -1,4 +1,4 @@
-"""A board that is left alone answers its users, too."""
+"""A board that has lost its peers still answers requests."""
 
 import ast
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 
-def test_the_last_of_three_boards_refuses_in_time(micropython, tmp_path):  # noqa: F811
+def test_last_of_three_boards_rejects_requests_within_the_timeout(micropython, tmp_path):  # noqa: F811
     command = [*micropython.argv, "-m", "tests.micro.last_board", str(tmp_path)]
     ran = subprocess.run(
         command, cwd=Path(__file__).parents[2], capture_output=True, text=True, timeout=60, check=False

@@ -55,7 +55,7 @@ def test_messages_arrive_as_they_were_sent():
 
 
 @pytest.mark.parametrize("seed", range(80))
-def test_nothing_counts_twice_whatever_the_network_does_and_whoever_restarts(seed):
+def test_no_message_is_delivered_twice_under_network_faults_and_restarts(seed):
     network = Network(seed, loss=0.3, repeats=0.3, delay_ms=700, datagram_bytes=300)
     random = network.random
     for step in range(1, 300):
@@ -87,7 +87,7 @@ def test_nothing_counts_twice_whatever_the_network_does_and_whoever_restarts(see
     assert all(numbers(network.received[member])[-1] == 1000 for member in "ab")
 
 
-def test_datagrams_of_the_time_before_a_restart_are_worthless():
+def test_datagrams_from_before_a_restart_are_rejected():
     network = Network(1)
     network.run(100)
     network.send("a", Request("a", 1, b"once"))
@@ -124,7 +124,7 @@ def test_a_late_welcome_does_not_end_a_session():
     assert numbers(a.receive(*b.send([Request("b", 1, b"")], SIGNATURE, 600), 600)[0]) == [1]
 
 
-def test_a_later_kind_of_datagram_is_refused():
+def test_datagram_kind_from_a_newer_version_is_rejected():
     network = Network(1)
     network.run(100)
 
@@ -133,7 +133,7 @@ def test_a_later_kind_of_datagram_is_refused():
     assert network.links["b"].refused[links.MALFORMED] == 1
 
 
-def test_nobody_else_is_heard():
+def test_unauthenticated_senders_are_ignored():
     network = Network(1)
     network.run(100)
     network.send("b", Request("b", 1, b""))
@@ -159,13 +159,13 @@ def test_nobody_else_is_heard():
     assert state_of(link) == before
 
 
-def test_a_datagram_carries_the_hmac_of_its_beginning():
+def test_datagram_ends_with_the_hmac_of_the_preceding_bytes():
     (hello,) = Link("a", "b", KEY, bytes, 1200).tick(0)
 
     assert hello[-16:] == hmac.new(KEY, hello[:-16], hashlib.sha256).digest()[:16]
 
 
-def test_a_datagram_tells_who_claims_to_have_sent_it():
+def test_datagram_exposes_its_claimed_sender():
     (hello,) = Link("é" * 64, "b", KEY, bytes, 1200).tick(0)
 
     assert sender_of(hello) == "é" * 64
@@ -215,7 +215,7 @@ def test_large_messages_wait_for_each_other_and_too_many_are_dropped():
     assert link.deadline is None
 
 
-def test_a_member_that_went_away_gets_no_parts_for_ever():
+def test_retransmission_to_a_departed_member_eventually_stops():
     network = Network(1, datagram_bytes=250)
     network.run(200)
     network.loss = 1
@@ -226,7 +226,7 @@ def test_a_member_that_went_away_gets_no_parts_for_ever():
     assert network.links["a"].deadline is None
 
 
-def test_what_memory_has_no_room_for_is_lost(monkeypatch):
+def test_message_that_does_not_fit_in_memory_is_dropped(monkeypatch):
     network = Network(1)
     network.run(100)
     network.send("b", Request("b", 1, b""))
@@ -243,7 +243,7 @@ def test_what_memory_has_no_room_for_is_lost(monkeypatch):
     assert network.links["a"].refused[links.MEMORY] == 2
 
 
-def test_a_session_ends_before_its_counter_does(monkeypatch):
+def test_session_is_renewed_before_its_counter_overflows(monkeypatch):
     monkeypatch.setattr(links, "_MAX_FRAMES", 50)
     network = Network(1)
     for number in range(200):
@@ -253,7 +253,7 @@ def test_a_session_ends_before_its_counter_does(monkeypatch):
     assert len(network.received["b"]) > 190
 
 
-def test_bad_settings_say_how_they_must_be():
+def test_invalid_settings_error_states_the_requirement():
     with pytest.raises(InvalidConfig, match="key for b is 31; it must be 32 bytes long"):
         Link("a", "b", bytes(31), bytes)
     with pytest.raises(InvalidConfig, match="datagram_bytes is 100; it must be at least"):

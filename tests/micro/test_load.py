@@ -1,4 +1,4 @@
-"""What a member takes of a board's heap, and that hours of load change nothing about it.
+"""A member's heap usage on a board, which stays flat under hours of load.
 
 One 32-bit interpreter runs five boards from `.mpy` files, as they are on boards, in a heap that is little larger than
 what they use. `load.py` kills them in the end: the heap of a member is what becomes free. The modules stay, so their
@@ -56,7 +56,7 @@ def test_the_heap_stays_flat_for_24_hours(readings):
     assert max(curve) - min(curve) < 2048
 
 
-def test_a_member_and_a_witness_take_as_much_as_promised(readings):
+def test_member_and_witness_stay_within_their_documented_heap(readings):
     heap = {reading["member"]: reading["bytes"] for reading in readings if "member" in reading}
     print("heap of each member in KB:", {member: round(taken / 1024, 1) for member, taken in heap.items()})
 

@@ -10,7 +10,7 @@ def apply(machine, command):
     return machine.apply(Entry(1, 1, COMMAND, command))
 
 
-def test_what_is_put_is_there_until_it_is_deleted():
+def test_value_is_readable_until_deleted():
     machine = Map()
 
     assert [apply(machine, put(key, key * 2)) for key in ("b", "ä", "a")] == [""] * 3
@@ -21,7 +21,7 @@ def test_what_is_put_is_there_until_it_is_deleted():
     assert machine.read(None) == ["a", "ä"]
 
 
-def test_a_full_map_refuses_and_has_room_again():
+def test_full_map_rejects_puts_until_space_is_freed():
     machine = Map(capacity_bytes=10)
 
     assert apply(machine, put("a", "12345")) == ""
@@ -33,7 +33,7 @@ def test_a_full_map_refuses_and_has_room_again():
     assert machine.read("a") == "123456789"
 
 
-def test_a_restored_map_holds_the_same_and_has_the_same_room():
+def test_restored_map_has_the_same_contents_and_free_space():
     machine, copy = Map(capacity_bytes=800), Map(capacity_bytes=800)
     for number in range(5):
         apply(machine, put(f"key {number}", "x" * 70 * number))
@@ -50,14 +50,14 @@ def test_a_restored_map_holds_the_same_and_has_the_same_room():
 @pytest.mark.parametrize(
     "command", [b"", b"\x01", b"\x01\x00", b"\x01\x05abc", b"\x07\x01a", b"\x01\x01\xff", b"\x01\x01a\xff"]
 )
-def test_a_command_of_others_changes_nothing(command):
+def test_unknown_command_changes_nothing(command):
     machine = Map()
 
     assert apply(machine, command)
     assert machine.read(None) == []
 
 
-def test_a_key_has_a_length():
+def test_key_must_be_1_to_255_bytes():
     for key in ("", "ä" * 128):
         with pytest.raises(ValueError, match="1 to 255 bytes"):
             put(key, "value")

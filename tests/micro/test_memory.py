@@ -1,4 +1,4 @@
-"""What a member takes of a board's memory, in bytes on the 32-bit interpreter, imported from `.mpy` files."""
+"""A member's memory usage in bytes, on the 32-bit interpreter, imported from `.mpy` files."""
 
 import json
 import shutil
@@ -67,7 +67,7 @@ def sizes(interpreter, folder, modules):
     return {module: int(size) for module, size in (line.split() for line in lines)}
 
 
-def test_all_that_a_member_needs_within_an_hour_fits(board, compiled, tmp_path):
+def test_everything_a_member_loads_in_its_first_hour_fits_in_memory(board, compiled, tmp_path):
     needed = run(board, "-X", "heapsize=32m", "-m", "tests.micro.first_hour", tmp_path, folder=compiled).split()
     assert "raft.leader" in needed
     assert "raft.events.observer" not in needed
@@ -79,7 +79,7 @@ def test_all_that_a_member_needs_within_an_hour_fits(board, compiled, tmp_path):
     assert taken["all"] <= MAX_IMPORTED
 
 
-def test_a_witness_needs_less(board, compiled):
+def test_witness_needs_less_memory(board, compiled):
     """It never leads; its board loads the leader only if it asks for it."""
     witness = sizes(board, compiled, ["raft.driver.actor", "raft.leader"])
 

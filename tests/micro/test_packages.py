@@ -1,4 +1,4 @@
-"""What a board gets, by `mip` or frozen into its firmware, is all that it needs."""
+"""The files installed by `mip` or frozen into firmware are all that a board needs."""
 
 import configparser
 import json
@@ -14,18 +14,18 @@ from tests.micro.packages import CHECKOUT, listed, needed
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 
-def test_the_list_names_what_a_board_needs():
+def test_package_list_has_every_file_a_board_needs():
     assert listed() == [(file, file) for file in needed()], "run `make record`"
 
 
-def test_it_has_the_version_of_the_project():
+def test_package_version_matches_the_project():
     metadata = configparser.ConfigParser()
     metadata.read(CHECKOUT / "setup.cfg")
 
     assert json.loads(packages.LIST.read_text(encoding="utf-8"))["version"] == metadata["metadata"]["version"]
 
 
-def test_imports_are_found_wherever_they_stand(tmp_path):
+def test_import_scan_finds_imports_anywhere_in_a_file(tmp_path):
     for file, text in {
         "micro/__init__.py": "",
         "micro/main.py": "def run():\n    from raft.storage import log\n    from .link import Link\n",
@@ -105,7 +105,7 @@ print("all there")
 """
 
 
-def test_mip_installs_what_can_be_imported(micropython, git_host, tmp_path):  # noqa: F811
+def test_mip_installs_an_importable_package(micropython, git_host, tmp_path):  # noqa: F811
     files = [place for place, _ in listed()]
     modules = [file.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in files]
     program = tmp_path / "install.py"

@@ -1,4 +1,4 @@
-"""Bodies in parts: the receiver reserves no more than it has said, whatever a peer sends."""
+"""Fragmented messages: the receiver never reserves more than its stated limit, whatever a peer sends."""
 
 import struct
 
@@ -35,7 +35,7 @@ def test_parts_may_come_in_any_order_and_more_than_once():
         b"",
     ],
 )
-def test_what_does_not_fit_is_malformed(wrong):
+def test_inconsistent_part_is_rejected_as_malformed(wrong):
     arrival = Arrival(100)
     arrival.take(part(5, 0, 3, bytes(40)))
 
@@ -43,7 +43,7 @@ def test_what_does_not_fit_is_malformed(wrong):
         arrival.take(wrong)
 
 
-def test_an_answer_may_claim_too_much():
+def test_acknowledgement_of_more_parts_than_were_sent_is_tolerated():
     departure = Departure(108)
     departure.add(bytes(250))
     assert len(departure.begin(0)) == 3

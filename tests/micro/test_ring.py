@@ -41,7 +41,7 @@ def test_entries_are_found_where_a_list_has_them(entries):
     assert not entries[5:5]
 
 
-def test_entries_leave_at_both_ends(entries):
+def test_entries_can_be_removed_from_both_ends(entries):
     entries += [entry(index) for index in range(1, 11)]
 
     del entries[:4]
@@ -51,7 +51,7 @@ def test_entries_leave_at_both_ends(entries):
     assert list(entries) == [entry(5), entry(6), entry(7), entry(8, 5, term=2)]
 
 
-def test_an_empty_container_goes_on_anywhere(entries):
+def test_emptied_container_accepts_any_next_index(entries):
     entries += [entry(1)]
     del entries[:]
     entries += [entry(40), entry(41)]
@@ -180,7 +180,7 @@ print([entry.index for entry in ring], ring[-1].data == data)
 """
 
 
-def test_20000_appends_fit_a_small_heap(micropython):
+def test_ring_handles_20000_appends_in_a_small_heap(micropython):
     done = subprocess.run(
         [*micropython.argv, "-X", "heapsize=64k", "-c", APPENDS], cwd=CHECKOUT, env={**os.environ, "MICROPYPATH": "."},
         capture_output=True, text=True, timeout=60,

@@ -1,4 +1,4 @@
-"""A mesh of boards under faults: there is an order that explains all that its users saw (contract C3)."""
+"""A mesh of boards stays linearizable under faults (contract C3)."""
 
 import json
 import subprocess

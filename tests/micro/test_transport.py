@@ -1,4 +1,4 @@
-"""What the transport of a board does with its carrier, whatever that is."""
+"""A board's transport, independent of its carrier."""
 
 import asyncio
 from random import Random
@@ -64,7 +64,7 @@ def meet(*ends):
             end.look()
 
 
-def test_messages_arrive():
+def test_transport_delivers_messages():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     meet(a, b)
@@ -75,7 +75,7 @@ def test_messages_arrive():
     assert b.told == [Heartbeat("a", 3, 1), HigherTerm("a", 3)]
 
 
-def test_a_peer_that_has_moved_is_answered_where_it_is():
+def test_moved_peer_is_answered_at_its_new_address():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     meet(a, b)
@@ -88,7 +88,7 @@ def test_a_peer_that_has_moved_is_answered_where_it_is():
     assert a.told == [HigherTerm("b", 3)]
 
 
-def test_what_strangers_send_changes_nothing():
+def test_datagrams_from_unknown_peers_change_nothing():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     meet(a, b)
@@ -106,7 +106,7 @@ def test_what_strangers_send_changes_nothing():
     assert len(wire.arrived["at a"]) == 1
 
 
-def test_a_busy_carrier_gets_the_newest_when_it_has_room():
+def test_busy_carrier_sends_the_newest_messages_once_it_has_capacity():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     meet(a, b)
@@ -148,7 +148,7 @@ def test_a_leader_reaches_every_follower():
     assert [len(follower.told) for follower in followers] == [1] * len(ids)
 
 
-def test_a_member_hears_again_after_its_memory_ran_out():
+def test_member_receives_again_after_running_out_of_memory():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     meet(a, b)
@@ -179,7 +179,7 @@ def test_a_member_hears_again_after_its_memory_ran_out():
     assert b.told == [HigherTerm("a", 3)]
 
 
-def test_a_flood_leaves_others_their_turn():
+def test_flood_does_not_starve_other_tasks():
     wire = Wire()
     a = End(wire, "a", "b", "at a", "at b")
     wire.arrived["at a"] = [("stranger", b"x")] * (AT_ONCE + 1)
@@ -189,7 +189,7 @@ def test_a_flood_leaves_others_their_turn():
     assert not a.look()
 
 
-def test_it_tells_what_it_has_refused_and_why():
+def test_transport_reports_rejections_with_their_reasons():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     stranger = End(wire, "c", "a", "at c", "at a")

@@ -48,12 +48,12 @@ def test_two_processes_exchange_messages_also_after_a_restart(micropython, other
 @pytest.mark.parametrize(
     "text", ["127.0.0.1:7400", "udp://127.0.0.1", "udp://:7400", "udp://127.0.0.1:70000", "udp://h:x"]
 )
-def test_an_address_says_how_it_must_be(text):
+def test_invalid_address_error_states_the_format(text):
     with pytest.raises(ValueError, match="must be like udp://"):
         address_of(text)
 
 
-def test_an_unknown_name_says_what_to_do():
+def test_unresolvable_host_error_suggests_a_remedy():
     with pytest.raises(ValueError, match=r"nobody knows no-such-name.invalid: connect to the network first"):
         address_of("udp://no-such-name.invalid:7400")
 
