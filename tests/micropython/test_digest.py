@@ -71,7 +71,7 @@ def copy(tmp_path):
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_a_seed_has_one_digest(name):
+def test_seed_reproduces_its_recorded_digest(name):
     seed = recorded()[name].seed
     hint = f"if the core is meant to act differently: `{RECORD_ANEW}`"
     assert Record.of(seed, scenario(name)) == recorded()[name], hint
@@ -100,7 +100,7 @@ def test_actors_take_the_same_steps(any_micropython):
         assert outcome in here.stdout.replace("\n", ", ")
 
 
-def test_scenarios_reach_what_can_go_wrong():
+def test_scenarios_cover_the_failure_paths():
     reached = sum((scenario(name).reached for name in SCENARIOS), Counter())
 
     missing = [mark for mark in MARKS if not reached[mark]]
@@ -119,7 +119,7 @@ def test_scenarios_reach_what_can_go_wrong():
         ("events/tracer.py", "follower, stuck))\n", "follower, not stuck))\n"),
     ],
 )
-def test_digest_tells_a_changed_effect(file, line, changed, copy):
+def test_digest_detects_a_changed_effect(file, line, changed, copy):
     text = (copy / "raft" / file).read_text(encoding="utf-8")
     assert text.count(line) == 1
     (copy / "raft" / file).write_text(text.replace(line, changed), encoding="utf-8")
@@ -133,7 +133,7 @@ def test_digest_tells_a_changed_effect(file, line, changed, copy):
     pytest.fail("no digest tells")
 
 
-def test_digest_takes_in_who_signed_a_message():
+def test_digest_includes_the_senders_incarnation_and_cluster():
     messages = [HigherTerm("a", 1) for _ in range(3)]
     messages[1].incarnation = 1 << 63
     messages[2].cluster = 1
@@ -141,12 +141,12 @@ def test_digest_takes_in_who_signed_a_message():
     assert len({digest(message) for message in messages}) == 3
 
 
-def test_digest_takes_in_a_dict_in_order_of_its_keys():
+def test_digest_hashes_dicts_in_key_order():
     assert digest({"a": 1, "b": 2}) == digest({"b": 2, "a": 1})
     assert len({digest(value) for value in ({}, {"a": 1}, {"b": 1}, {"a": 2}, {"a": 1, "b": 1})}) == 5
 
 
-def test_digest_tells_an_order_that_only_one_interpreter_keeps(copy, any_micropython):
+def test_digest_detects_interpreter_dependent_ordering(copy, any_micropython):
     """A dict keeps its order on CPython alone, so a core that runs over one must not pass here."""
     leader = copy / "raft/leader.py"
     text = leader.read_text(encoding="utf-8")
@@ -160,7 +160,7 @@ def test_digest_tells_an_order_that_only_one_interpreter_keeps(copy, any_micropy
     assert here != replay((*any_micropython.argv, *HEAP), "three", checkout=copy)
 
 
-def test_a_scenario_that_does_not_fit_the_core_is_told_by_its_line(tmp_path):
+def test_scenario_mismatch_is_reported_with_its_line(tmp_path):
     foreign = tmp_path / "foreign.txt"
     foreign.write_text("voters a b\nstart a 0 1\nstart b 0 2\ndeliver a 5 b 1\n", encoding="ascii")
 

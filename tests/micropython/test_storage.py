@@ -1,4 +1,4 @@
-"""The storage writes the same bytes, and finds the same in them, on every interpreter."""
+"""The storage writes and reads the same bytes on every interpreter."""
 
 import json
 import os
@@ -25,7 +25,7 @@ def same_files(one, other):
         assert file.read_bytes() == (other / file.name).read_bytes()
 
 
-def test_a_life_on_micropython_leaves_the_same_files(micropython, tmp_path):
+def test_storage_lifecycle_on_micropython_writes_the_same_files(micropython, tmp_path):
     places = [tmp_path / name for name in ("cpython", "micropython")]
     for place in places:
         place.mkdir()
