@@ -1,4 +1,4 @@
-"""Every deliberate bug fits the present source: a bug that cannot be put in shows nothing."""
+"""Every planted bug applies to the current source: one that cannot be applied proves nothing."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tests.mutations.run import ROOT
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)
-def test_it_fits_exactly_once(mutation):
+def test_mutation_matches_the_source_exactly_once(mutation):
     for file, before, after in mutation.edits:
         source = (ROOT / file).read_text()
         assert source.count(before) == 1, file
@@ -15,6 +15,6 @@ def test_it_fits_exactly_once(mutation):
         compile(source.replace(before, after), file, "exec")
 
 
-def test_names_are_told_apart():
+def test_mutation_names_are_unique():
     names = [mutation.name for mutation in MUTATIONS]
     assert len(set(names)) == len(names)

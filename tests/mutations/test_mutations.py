@@ -1,4 +1,4 @@
-"""Every deliberate bug is found, by the simulator or by the test that it names: so we know that the checks can fail."""
+"""Every planted bug is found, by the simulator or by the test that it names, which shows that the checks can fail."""
 
 import os
 from concurrent.futures import ThreadPoolExecutor

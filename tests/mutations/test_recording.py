@@ -1,4 +1,4 @@
-"""What tests remember of the deliberate bugs is brought up to date without a new hunt for all."""
+"""The recorded seeds of planted bugs are updated without searching for all of them again."""
 
 import json
 

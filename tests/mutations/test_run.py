@@ -1,4 +1,4 @@
-"""What counts as the find of a deliberate bug."""
+"""What counts as finding a planted bug."""
 
 import pytest
 
@@ -10,7 +10,7 @@ PLACE = "        if node.snapshots.installing is not None:\n            return  
 
 
 @pytest.mark.system
-def test_a_bug_that_dies_of_an_error_of_its_own_is_not_found():
+def test_mutation_that_crashes_by_itself_does_not_count_as_found():
     catch = hunt(in_core("misspelt", "follower", PLACE, "        node.misspelt()\n" + PLACE), [0])
 
     assert catch.seed is None
@@ -18,7 +18,7 @@ def test_a_bug_that_dies_of_an_error_of_its_own_is_not_found():
 
 
 @pytest.mark.system
-def test_nor_is_one_of_which_a_test_dies():
+def test_mutation_that_crashes_a_test_does_not_count_as_found():
     edits = (("raft/follower.py", PLACE, "        node.misspelt()\n" + PLACE),)
     catch = hunt(Mutation("misspelt", edits, "tests/raft/test_follower.py"), [])
 
@@ -27,7 +27,7 @@ def test_nor_is_one_of_which_a_test_dies():
 
 
 @pytest.mark.system
-def test_a_broken_promise_is_a_find():
+def test_violated_guarantee_counts_as_found():
     catch = hunt(
         in_core(
             "acknowledges at once",
@@ -42,7 +42,7 @@ def test_a_broken_promise_is_a_find():
     assert catch.invariant in ("E1", "R2")
 
 
-def test_a_copy_with_a_bug_may_be_changed(tmp_path):
+def test_editing_a_mutated_copy_leaves_the_source_unchanged(tmp_path):
     apply(MUTATIONS[0], tmp_path)
 
     with (tmp_path / "raft" / "errors.py").open("a", encoding="utf-8") as file:
