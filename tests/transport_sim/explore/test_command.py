@@ -29,7 +29,7 @@ def found(ran):
     return json.loads(ran.stdout.splitlines()[-1])
 
 
-def test_a_bounded_look():
+def test_max_states_bounds_the_exploration():
     ran = explore("--nodes", "3", "--max-states", "20000")
 
     assert ran.exit_code == 0
@@ -44,7 +44,7 @@ def test_a_bounded_look():
     assert "Traceback" not in ran.output
 
 
-def test_a_small_space_is_complete_and_goes_on_from_its_checkpoint(tmp_path):
+def test_small_exploration_completes_and_resumes_from_its_checkpoint(tmp_path):
     whole = found(explore(*SMALL))
     file = str(tmp_path / "walk")
     first = explore(*SMALL, "--max-states", "300", "--checkpoint", file)
@@ -59,7 +59,7 @@ def test_a_small_space_is_complete_and_goes_on_from_its_checkpoint(tmp_path):
         assert again[name] == whole[name]
 
 
-def test_a_checkpoint_of_other_bounds_is_wrong_usage(tmp_path):
+def test_checkpoint_with_other_bounds_is_a_usage_error(tmp_path):
     file = tmp_path / "walk"
     explore(*SMALL, "--checkpoint", str(file))
 
@@ -72,7 +72,7 @@ def test_a_checkpoint_of_other_bounds_is_wrong_usage(tmp_path):
     assert "it is not the checkpoint of an exploration" in ran.stderr
 
 
-def test_a_checkpoint_that_cannot_be_written_is_wrong_usage(tmp_path):
+def test_unwritable_checkpoint_is_a_usage_error(tmp_path):
     ran = explore(*SMALL, "--checkpoint", str(tmp_path / "nowhere" / "walk"))
 
     assert ran.exit_code == 2
@@ -83,14 +83,14 @@ def test_a_checkpoint_that_cannot_be_written_is_wrong_usage(tmp_path):
     "arguments",
     [["--nodes", "9"], ["--max-terms", "0"], ["--seconds", "nan"], ["--seconds", "0"], ["--max-states", "0"]],
 )
-def test_wrong_usage(arguments):
+def test_usage_error_exits_with_code_2(arguments):
     ran = CliRunner().invoke(command, arguments)
 
     assert ran.exit_code == 2
     assert "Traceback" not in ran.output
 
 
-def test_a_broken_promise_comes_with_a_trace(tmp_path):
+def test_violation_is_reported_with_a_trace(tmp_path):
     (mutation,) = [mutation for mutation in MUTATIONS if mutation.name == "votes twice in a term"]
     apply(mutation, tmp_path)
 
@@ -124,7 +124,7 @@ def handles(process, number):
     return bool(int(caught, 16) >> (number - 1) & 1)
 
 
-def test_an_interrupted_exploration_is_kept(tmp_path):
+def test_interrupted_exploration_saves_its_checkpoint(tmp_path):
     file = tmp_path / "walk"
     process = subprocess.Popen(
         [sys.executable, "-m", "quorate.cli.sim.explore", "--jobs", "2", "--checkpoint", str(file)]

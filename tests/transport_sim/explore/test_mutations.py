@@ -1,4 +1,4 @@
-"""Exploration finds deliberate bugs in the core within small bounds, and tells the way there."""
+"""Exploration finds planted bugs in the core within small bounds, and writes a trace that reproduces them."""
 
 import json
 import os

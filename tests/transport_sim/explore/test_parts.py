@@ -1,4 +1,4 @@
-"""The parts of an exploration, each by itself."""
+"""Unit tests for the components of the state-space explorer."""
 
 import itertools
 from array import array
@@ -34,12 +34,12 @@ NUMBERS = st.integers(1, (1 << 64) - 1)
 @pytest.mark.parametrize(
     ("field", "value"), [("nodes", 0), ("nodes", 5), ("max_terms", 0), ("max_crashes", -1), ("past_terms", "1")]
 )
-def test_a_bound_out_of_its_bounds_is_refused(field, value):
+def test_out_of_range_bound_is_rejected(field, value):
     with pytest.raises(InvalidBounds, match=f"^{field} is {value!r} and must be an integer from"):
         Bounds(**{field: value})
 
 
-def test_bounds_survive_json_and_nothing_else_passes():
+def test_bounds_round_trip_through_json_and_reject_invalid_objects():
     within = bounds(nodes=2)
 
     assert Bounds.of_object(within.as_object()) == within
@@ -55,7 +55,7 @@ def test_bounds_survive_json_and_nothing_else_passes():
 
 
 @given(st.lists(NUMBERS))
-def test_a_set_of_visited_worlds_is_a_set(numbers):
+def test_visited_behaves_like_a_set(numbers):
     visited = Visited()
     seen = set()
     for number in numbers + numbers:
@@ -66,7 +66,7 @@ def test_a_set_of_visited_worlds_is_a_set(numbers):
     assert sorted(visited) == sorted(seen)
 
 
-def test_a_set_of_visited_worlds_grows():
+def test_visited_set_grows_without_losing_entries():
     visited = Visited()
     numbers = [canonical.digest(number) for number in range(20_000)]
 
@@ -76,7 +76,7 @@ def test_a_set_of_visited_worlds_grows():
 
 
 @given(st.lists(st.tuples(NUMBERS, NUMBERS), min_size=1, max_size=50), st.tuples(NUMBERS, NUMBERS))
-def test_lanes_add_up_each_by_itself(parts, other):
+def test_symmetry_hash_lanes_sum_independently(parts, other):
     way = SymmetryHash(("n1", "n2"), symmetric=True)
     total = sum(way.of(part) for part in parts)
 
@@ -87,7 +87,7 @@ def test_lanes_add_up_each_by_itself(parts, other):
     assert way.least(total) == min(way.each(total))
 
 
-def test_there_is_a_way_for_each_order_of_the_names():
+def test_symmetry_hash_covers_every_permutation_of_node_names():
     way = SymmetryHash(IDS, symmetric=True)
 
     assert way.own == dict(zip(IDS, IDS, strict=True))
@@ -96,14 +96,14 @@ def test_there_is_a_way_for_each_order_of_the_names():
 
 
 @given(st.lists(NUMBERS), st.lists(st.integers(0, (1 << 16) - 1)))
-def test_arrays_survive_the_wire(large, small):
+def test_packed_arrays_round_trip(large, small):
     header, arrays = unpacked(packed({"most": 3}, large=array("Q", large), small=array("H", small)))
 
     assert header == {"most": 3}
     assert arrays == {"large": array("Q", large), "small": array("H", small)}
 
 
-def test_what_is_cut_off_on_the_wire_is_noticed():
+def test_truncated_or_overlong_packed_data_is_rejected():
     whole = packed({"most": 3}, large=array("Q", [1, 2, 3]))
 
     for length in range(4, len(whole)):
@@ -125,7 +125,7 @@ def leading():
     return member
 
 
-def test_a_copy_of_a_node_shares_nothing_that_changes():
+def test_cloned_node_shares_no_mutable_state():
     member = leading()
     before = member.value({"n1": "n1"})
 
@@ -141,7 +141,7 @@ def test_a_copy_of_a_node_shares_nothing_that_changes():
     assert member.value({"n1": "n1"}) == before
 
 
-def test_what_is_said_of_fields_is_said_of_fields_that_there_are():
+def test_field_tables_name_only_existing_fields():
     member = leading()
     objects = {type(member.node): member.node}
     todo = [member.node]
@@ -167,7 +167,7 @@ def test_what_is_said_of_fields_is_said_of_fields_that_there_are():
     assert checked >= 5
 
 
-def test_a_disk_takes_writes_in_order_and_keeps_a_prefix_in_a_crash():
+def test_disk_persists_writes_in_order_and_keeps_a_prefix_after_a_crash():
     member = take_turn(started("n1", ("n1",), CONFIG, Disk(), 0), ("n1",), CONFIG, 0).after
     assert [write.vote for write in member.disk.pending] == ["n1"]
 
@@ -197,13 +197,13 @@ ENTRY = Entry(1, 1, NOOP, b"")
         (Disk(1), Disk(1, None, (Entry(2, 1, NOOP, b""),)), "has entry 2 at index 1"),
     ],
 )
-def test_a_disk_that_goes_back_is_noticed(before, after, message):
+def test_regression_of_durable_state_is_detected(before, after, message):
     with pytest.raises(InvariantError, match=message) as broken:
         promises.check(disk_turn(before, after))
     assert broken.value.invariant == "S6"
 
 
-def test_a_disk_that_follows_its_leader_is_fine():
+def test_disk_may_overwrite_entries_for_a_new_leader():
     promises.check(disk_turn(Disk(1, None, (ENTRY,)), Disk(2, "n2", (Entry(1, 2, NOOP, b""),))))
 
 
@@ -215,7 +215,7 @@ def member_with(id, log):
 
 
 @pytest.mark.contract("S1", "S4", "S5")
-def test_a_history_notices_what_contradicts_it():
+def test_history_detects_contradictions():
     history = History(elected=(Elected(2, "n1", ()),), committed=(A, C), committed_in=(1, 2))
 
     with pytest.raises(InvariantError, match="S1: n1 and n2 were both elected in term 2"):
@@ -234,14 +234,14 @@ def test_a_history_notices_what_contradicts_it():
 
 
 @pytest.mark.contract("S3")
-def test_logs_that_do_not_match_are_noticed():
+def test_log_matching_violation_is_detected():
     together.check_logs([member_with("n1", (A, C)), member_with("n2", (B,)), member_with("n3", (A,))])
     with pytest.raises(InvariantError, match="S3: the logs of n1 and n2 have the same term at entry 2"):
         together.check_logs([member_with("n1", (A, C)), member_with("n2", (B, C))])
 
 
 @pytest.mark.contract("S8")
-def test_what_is_committed_and_not_durable_is_noticed():
+def test_committed_entry_that_is_not_durable_is_detected():
     members = [member_with("n1", (A, C)), member_with("n2", (A,)), member_with("n3", ())]
 
     together.check_commit((A,), members)
@@ -252,7 +252,7 @@ def test_what_is_committed_and_not_durable_is_noticed():
         together.check_disks((A, C), members)
 
 
-def test_a_node_that_stops_breaks_what_it_names():
+def test_node_failure_is_reported_as_the_invariant_it_names():
     assert as_broken("n1", AssertionError("S7: too much")).invariant == "S7"
     assert as_broken("n1", AssertionError("whatever")).invariant == "failure"
     assert str(as_broken("n1", IndexError("out"))) == "failure: n1 failed with IndexError: out"
@@ -261,13 +261,13 @@ def test_a_node_that_stops_breaks_what_it_names():
 # Pasts
 
 
-def test_a_new_cluster_has_one_past():
+def test_new_cluster_has_one_initial_state():
     assert [past.disks for past in initial_states(IDS, 0)] == [(Disk(), Disk(), Disk())]
 
 
 @pytest.mark.parametrize("terms", [1, 2])
 @pytest.mark.long
-def test_pasts_keep_the_rules(terms):
+def test_generated_initial_states_are_valid_raft_states(terms):
     worlds = Worlds(Space(bounds(past_terms=terms)))
     seen = {worlds.digest(world) for world in worlds.space.first_worlds()}
     for past in initial_states(IDS, terms):

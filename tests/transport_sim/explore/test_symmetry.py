@@ -1,4 +1,4 @@
-"""What makes different things one: equal members, other names, lost messages. Each must lose nothing."""
+"""State-space reductions (equal members, renamed nodes, dropped messages) must not hide any reachable state."""
 
 import pytest
 
@@ -22,7 +22,7 @@ def three_nodes():
 
 
 @pytest.mark.long
-def test_worlds_that_differ_by_names_only_are_one(two_nodes):
+def test_states_that_differ_only_in_node_names_are_merged(two_nodes):
     worlds, seen = two_nodes
     digests = {worlds.digest(world) for world in seen}
 
@@ -37,7 +37,7 @@ def test_worlds_that_differ_by_names_only_are_one(two_nodes):
 
 @pytest.mark.parametrize("explored", ["two_nodes", "three_nodes"])
 @pytest.mark.long
-def test_the_core_takes_the_same_steps_under_other_names(explored, request):
+def test_core_transitions_do_not_depend_on_node_names(explored, request):
     worlds, _ = request.getfixturevalue(explored)
     space = worlds.space
     hashes = {number: space.symmetry.each(value) for number, value in space.hashes.items()}
@@ -79,7 +79,7 @@ class Doubting(Space):
     ids=["commands", "crashes", "past"],
 )
 @pytest.mark.long
-def test_members_that_are_taken_for_equal_do_the_same(within):
+def test_members_considered_equal_have_the_same_transitions(within):
     space = Doubting(within)
     walk_all(Worlds(space), most=20_000)
     compared = 0
@@ -98,7 +98,7 @@ def test_members_that_are_taken_for_equal_do_the_same(within):
 
 
 @pytest.mark.long
-def test_lost_messages_lead_nowhere_that_delayed_ones_do_not():
+def test_dropped_messages_reach_no_states_beyond_delayed_ones():
     found = []
     for drops in (0, 2):
         worlds = Worlds(Space(bounds(nodes=2, max_timeouts=2, max_crashes=1, max_drops=drops)))

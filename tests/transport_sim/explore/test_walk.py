@@ -1,4 +1,4 @@
-"""The walk visits each world once, over however many processes, and goes on where it was."""
+"""The walk visits each state once, with any number of processes, and resumes from its checkpoint."""
 
 import os
 import signal
@@ -20,7 +20,7 @@ CHECKOUT = Path(__file__).resolve().parents[3]
 
 @pytest.mark.contract("S1", "S6", "E1")
 @pytest.mark.long
-def test_no_promise_is_broken_in_the_first_300_000_worlds():
+def test_no_violation_in_the_first_300_000_states():
     progress = Walk(Bounds(), jobs=2).run(Limits(states=300_000))
 
     assert progress.violations == []
@@ -30,7 +30,7 @@ def test_no_promise_is_broken_in_the_first_300_000_worlds():
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S8", "E1", "R1", "R3")
 @pytest.mark.long
-def test_no_promise_is_broken_whatever_an_earlier_term_has_left():
+def test_no_violation_from_diverged_initial_logs():
     progress = Walk(PARTED_LOGS, jobs=2).run()
 
     assert progress.violations == []
@@ -40,7 +40,7 @@ def test_no_promise_is_broken_whatever_an_earlier_term_has_left():
 
 @pytest.mark.contract("S2", "S3", "S4", "S5", "S7", "S8", "R2")
 @pytest.mark.long
-def test_no_promise_is_broken_on_the_way_of_a_command():
+def test_no_violation_while_one_command_is_replicated():
     progress = Walk(ONE_COMMAND, jobs=2).run(Limits(states=500_000))
 
     assert progress.violations == []
@@ -49,7 +49,7 @@ def test_no_promise_is_broken_on_the_way_of_a_command():
 
 @pytest.mark.contract("S1", "S4", "S5", "S7", "S8", "E1", "R3")
 @pytest.mark.long
-def test_no_promise_is_broken_by_two_leaders_a_command_and_a_crash():
+def test_no_violation_with_two_leaders_a_command_and_a_crash():
     progress = Walk(TWO_TERMS, jobs=2).run()
 
     assert progress.violations == []
@@ -65,7 +65,7 @@ def whole():
     return progress
 
 
-def test_a_small_space_is_seen_whole_whatever_the_number_of_processes(whole):
+def test_small_space_is_fully_explored_with_any_number_of_processes(whole):
     progress = Walk(THREE_NODES, jobs=3).run()
 
     assert progress.complete
@@ -75,7 +75,7 @@ def test_a_small_space_is_seen_whole_whatever_the_number_of_processes(whole):
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_a_walk_visits_exactly_as_many_worlds_as_it_may(jobs):
+def test_walk_stops_exactly_at_the_state_limit(jobs):
     progress = Walk(THREE_NODES, jobs).run(Limits(states=10_001))
 
     assert progress.states == 10_001
@@ -83,7 +83,7 @@ def test_a_walk_visits_exactly_as_many_worlds_as_it_may(jobs):
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_an_interrupted_walk_goes_on_where_it_was(jobs, whole, tmp_path):
+def test_interrupted_walk_resumes_from_its_checkpoint(jobs, whole, tmp_path):
     file = tmp_path / "walk"
     for states in (5_000, 23_457):
         progress = Walk(THREE_NODES, jobs, file=file).run(Limits(states=states))
@@ -94,7 +94,7 @@ def test_an_interrupted_walk_goes_on_where_it_was(jobs, whole, tmp_path):
     assert (progress.states, progress.depth, progress.complete) == (whole.states, whole.depth, True)
 
 
-def test_a_walk_that_is_done_stays_done(tmp_path):
+def test_resuming_a_complete_walk_changes_nothing(tmp_path):
     file = tmp_path / "walk"
     first = Walk(TWO_NODES, file=file).run()
 
@@ -104,12 +104,12 @@ def test_a_walk_that_is_done_stays_done(tmp_path):
     assert (again.states, again.transitions) == (first.states, first.transitions)
 
 
-def test_a_walk_ends_when_time_is_up_or_somebody_wants_it_to():
+def test_walk_stops_at_the_time_limit_or_on_request():
     assert not Walk(Bounds()).run(Limits(seconds=0.2)).complete
     assert Walk(Bounds()).run(Limits(stopped=lambda: True)).states == 1
 
 
-def test_a_kill_at_any_moment_leaves_a_walk_to_go_on_with(whole, tmp_path):
+def test_killed_walk_can_be_resumed(whole, tmp_path):
     file = tmp_path / "walk"
     Walk(THREE_NODES, file=file).run(Limits(states=2_000))
     run = (

@@ -1,4 +1,4 @@
-"""Small spaces, and a walk through them that knows nothing of digests, shares or symmetry."""
+"""Small state spaces, and a naive walk that uses no digests, sharding or symmetry."""
 
 from transport_sim.explore.bounds import Bounds
 
