@@ -1,4 +1,4 @@
-"""Histories that are linearizable, because they were made by executing operations one after the other."""
+"""Histories that are linearizable by construction: their operations were executed sequentially."""
 
 import random
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The models once more, as plainly as possible, and all orders tried one by one."""
+"""Minimal reimplementations of the models, and a brute-force linearizability checker."""
 
 import math
 

@@ -1,8 +1,8 @@
-"""Histories in short: one operation a line, as in `0 put "a" 0-1`, `1 get = "a" 2-3 stale 1.5`, `2 cas 1 2 4-?`.
+"""A compact history notation, one operation per line: `0 put "a" 0-1`, `1 get = "a" 2-3 stale 1.5`, `2 cas 1 2 4-?`.
 
-First the process, then the operation with what it writes (a cas: what it expects, and what it writes), what it was
-answered, and from when to when; `?` for never. Values are JSON without blanks. A read may end with its consistency, and
-a stale one with its age if it is known.
+Each line has the process, the operation with its arguments (for a cas, the expected and the new value), the result, and
+the start and end times; `?` means that it never returned. Values are JSON without spaces. A read may end with its
+consistency level, and a stale read with its age, if known.
 """
 
 import json

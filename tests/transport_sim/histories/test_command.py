@@ -29,7 +29,7 @@ def last(result):
     return json.loads(result.stdout.splitlines()[-1])
 
 
-def test_a_good_history(run):
+def test_linearizable_history_exits_with_code_0(run):
     result = run(history(GOOD), "--model", "kv", "--json")
 
     assert result.exit_code == 0
@@ -48,7 +48,7 @@ def test_a_good_history(run):
     assert len(result.stdout.splitlines()) == 1
 
 
-def test_a_bad_history(run):
+def test_non_linearizable_history_exits_with_code_1_and_an_explanation(run):
     result = run(history(BAD), "--model", "kv", "--json")
 
     assert result.exit_code == 1
@@ -59,7 +59,7 @@ def test_a_bad_history(run):
     assert [each["line"] for each in told["explanation"]["core"]] == [1, 2, 3]
 
 
-def test_people_see_what_is_wrong(run):
+def test_text_output_explains_the_violation(run):
     result = run(history(BAD), "--model", "kv")
 
     assert result.exit_code == 1
@@ -68,7 +68,7 @@ def test_people_see_what_is_wrong(run):
     assert "are consistent up to line 3" in result.stderr
 
 
-def test_people_see_how_much_is_not_shown(run, monkeypatch):
+def test_text_output_says_when_the_explanation_is_incomplete(run, monkeypatch):
     monkeypatch.setattr(core, "ALL_TRIES", 0)
 
     told = run(with_stale_result(executed(1, "kv", 400)), "--model", "kv").stderr
@@ -77,7 +77,7 @@ def test_people_see_how_much_is_not_shown(run, monkeypatch):
     assert "a smaller set may exist; the search took too long" in " ".join(told.split())
 
 
-def test_people_see_that_nothing_more_is_known(run, monkeypatch):
+def test_text_output_says_when_locating_the_conflict_timed_out(run, monkeypatch):
     monkeypatch.setattr(checker, "LOCATING", 0)
     monkeypatch.setattr(checker, "LOCATING_TIMES", 0)
 
@@ -87,7 +87,7 @@ def test_people_see_that_nothing_more_is_known(run, monkeypatch):
 
 
 @pytest.mark.long
-def test_an_undecided_history(run):
+def test_undecided_history_exits_with_code_3(run):
     operations = with_stale_result(executed(1, "kv", 3000, values=3, unknown=0.1))
 
     result = run(operations, "--model", "kv", "--json", "--seconds", "0.2")
@@ -97,14 +97,14 @@ def test_an_undecided_history(run):
     assert last(result)["undecided"] == ["k0"]
 
 
-def test_nothing_is_a_good_history(run):
+def test_empty_history_is_linearizable(run):
     ran = run([], "--model", "list", "--json")
 
     assert ran.exit_code == 0
     assert "The history is empty" in ran.stderr
 
 
-def test_the_allowance_of_stale_reads(run):
+def test_allowance_option_relaxes_the_age_of_stale_reads(run):
     operations = history('0 put "a" 0-1\n0 put "b" 2-3\n1 get = "a" 4-5 stale 0.9')
 
     assert run(operations, "--model", "kv").exit_code == 1
@@ -122,7 +122,7 @@ def test_the_allowance_of_stale_reads(run):
         ),
     ],
 )
-def test_what_cannot_be_read(tmp_path, content, text):
+def test_unreadable_history_exits_with_code_2(tmp_path, content, text):
     file = tmp_path / "history.ndjson"
     if content is not None:
         file.write_bytes(content)
@@ -134,21 +134,21 @@ def test_what_cannot_be_read(tmp_path, content, text):
     assert result.stdout == ""
 
 
-def test_a_folder_is_no_history(tmp_path):
+def test_directory_is_rejected_as_a_history(tmp_path):
     assert CliRunner().invoke(command, [str(tmp_path), "--model", "kv"]).exit_code == 2
 
 
 @pytest.mark.parametrize("options", [[], ["--model", "stack"], ["--model", "kv", "--seconds", "nan"]])
-def test_wrong_usage(run, options):
+def test_usage_error_exits_with_code_2(run, options):
     assert run([], *options).exit_code == 2
 
 
-def test_help_teaches():
+def test_help_shows_an_example_and_the_exit_codes():
     text = CliRunner().invoke(command, ["--help"]).output
 
     for told in ("quorate sim check history.ndjson --model kv", "Exit codes: 0", '"end": null', "3 undecided"):
         assert told in text
 
 
-def test_the_command_knows_all_models():
+def test_command_offers_all_models():
     assert set(MODELS) == set(KNOWN_MODELS)

@@ -1,4 +1,4 @@
-"""What a violation is explained by."""
+"""Explanations of linearizability violations."""
 
 import math
 from dataclasses import replace
@@ -21,7 +21,7 @@ def no_hurry(monkeypatch):
     monkeypatch.setattr(core, "ALL_TRIES_S", math.inf)
 
 
-def test_the_first_answer_that_cannot_be_explained_and_what_contradicts_it():
+def test_explanation_names_the_first_inconsistent_result_and_its_conflicts():
     operations = history("""
         0 put 9 0-1
         1 get = 9 0-1
@@ -41,7 +41,7 @@ def test_the_first_answer_that_cannot_be_explained_and_what_contradicts_it():
     assert explanation.is_minimal
 
 
-def test_a_later_read_is_not_blamed_on_an_earlier_one():
+def test_explanation_blames_the_later_of_conflicting_reads():
     operations = history("""
         0 put 1 0-9
         1 put 2 0-9
@@ -55,14 +55,14 @@ def test_a_later_read_is_not_blamed_on_an_earlier_one():
     assert [each.line for each in explanation.prefix] in ([1, 3, 2, 4], [1, 2, 3, 4])
 
 
-def test_a_value_from_nowhere_needs_no_company():
+def test_read_of_a_never_written_value_is_explained_alone():
     explanation = check(history("0 put 1 0-1\n0 get = 1 2-3\n0 get = 5 4-5\n0 get = 1 6-7"), "register").explanation
 
     assert [each.line for each in explanation.core] == [3]
 
 
 @pytest.mark.long
-def test_in_a_long_history_it_is_found_where_it_is():
+def test_violation_in_a_long_history_gets_a_small_explanation():
     operations = with_stale_result(executed(3, "register", 1000, ops=("get", "put")))
 
     explanation = check(operations, "register").explanation
@@ -72,7 +72,7 @@ def test_in_a_long_history_it_is_found_where_it_is():
     assert explanation.operation in explanation.core
 
 
-def test_the_first_key_is_explained():
+def test_first_violated_key_is_explained():
     bad = history("0 get = 5 0-1", "b") + history("1 get = 7 0-1", "a")
 
     verdict = check([replace(each, line=line) for line, each in enumerate(bad, 1)], "register")
@@ -105,7 +105,7 @@ def counted(monkeypatch):
 
 
 @pytest.mark.long
-def test_where_looking_for_the_operation_takes_too_long_there_is_no_core(stale):
+def test_explanation_has_no_core_if_locating_exceeds_its_budget(stale):
     stuck_at = check(stale, "kv").keys[0].stuck_at
     for most in (0, 2000, 4000, 8000):
         budget = Budget(most)
@@ -117,7 +117,7 @@ def test_where_looking_for_the_operation_takes_too_long_there_is_no_core(stale):
         assert explanation.operation not in explanation.prefix
 
 
-def test_what_can_be_explained_is_not_blamed_because_the_search_was_stuck_there(stale):
+def test_consistent_operation_is_not_blamed_where_the_search_got_stuck(stale):
     first = min((each for each in stale if each.end is not None), key=lambda each: each.end)
 
     explanation = Explainer(stale, "kv", 0.0, first).explain(Budget(10), math.inf)
@@ -127,7 +127,7 @@ def test_what_can_be_explained_is_not_blamed_because_the_search_was_stuck_there(
 
 
 @pytest.mark.long
-def test_looking_for_the_operation_costs_as_much_as_is_said(stale, counted, monkeypatch):
+def test_locating_the_operation_stays_within_its_budget(stale, counted, monkeypatch):
     monkeypatch.setattr(checker, "LOCATING", 100)
 
     verdict = check(stale, "kv")
@@ -138,7 +138,7 @@ def test_looking_for_the_operation_costs_as_much_as_is_said(stale, counted, monk
 
 
 @pytest.mark.long
-def test_looking_for_a_core_costs_as_much_as_is_said(stale, counted, monkeypatch):
+def test_core_search_stays_within_its_budget(stale, counted, monkeypatch):
     monkeypatch.setattr(core, "ALL_TRIES", 10_000)
 
     explanation = check(stale, "kv").explanation
@@ -149,7 +149,7 @@ def test_looking_for_a_core_costs_as_much_as_is_said(stale, counted, monkeypatch
 
 
 @pytest.mark.long
-def test_a_try_that_takes_too_long_does_not_end_the_others(stale, counted, monkeypatch):
+def test_core_search_continues_after_one_attempt_exceeds_its_budget(stale, counted, monkeypatch):
     monkeypatch.setattr(core, "TRY", 5000)
 
     explanation = check(stale, "kv").explanation
@@ -161,7 +161,7 @@ def test_a_try_that_takes_too_long_does_not_end_the_others(stale, counted, monke
 
 @pytest.mark.parametrize("most", [1, 30, 300])
 @pytest.mark.long
-def test_what_took_too_long_is_not_taken_for_a_contradiction(most, monkeypatch):
+def test_exhausted_budget_is_not_treated_as_a_contradiction(most, monkeypatch):
     operations = with_stale_result(executed(3, "register", 300, ops=("get", "put")))
     monkeypatch.setattr(core, "TRY", most)
 
@@ -171,7 +171,7 @@ def test_what_took_too_long_is_not_taken_for_a_contradiction(most, monkeypatch):
     assert Search(problem_of(history_of_them, "register"), Budget()).run().order is None
 
 
-def test_without_time_all_answers_are_the_core():
+def test_core_is_all_completed_operations_after_the_deadline():
     operations = history("0 put 1 0-1\n0 put 2 2-3\n1 put 3 3-?\n1 get = 1 4-5")
     answers = [each for each in operations if each.end is not None]
     late = Core(operations, "register", 0.0, deadline=-math.inf)

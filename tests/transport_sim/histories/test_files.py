@@ -1,4 +1,4 @@
-"""Histories in files, and what a line must be."""
+"""Reading, writing and validating history files."""
 
 import json
 
@@ -25,7 +25,7 @@ def without(fields, *names):
     return {name: value for name, value in fields.items() if name not in names}
 
 
-def test_lines_become_operations(tmp_path):
+def test_lines_are_parsed_into_operations(tmp_path):
     operations = read(tmp_path, PUT, b"", GET, CAS, {**PUT, "start": 9, "end": None})
 
     assert operations == [
@@ -51,7 +51,7 @@ def test_fields_that_do_not_apply_may_be_null(tmp_path):
 
 
 @pytest.mark.parametrize("model", sorted(MODELS))
-def test_what_was_written_is_read(tmp_path, model):
+def test_history_round_trips_through_a_file(tmp_path, model):
     operations = executed(1, model, 100, unknown=0.2, keys=3)
     file = tmp_path / "history.ndjson"
 
@@ -125,7 +125,7 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         ({**GET, "consistency": "stale", "age": -1}, "age", "-1 is not an age; seconds, 0 or more"),
     ],
 )
-def test_a_line_that_is_wrong_is_named_with_its_field(tmp_path, line, field, text):
+def test_invalid_line_is_reported_with_its_number_and_field(tmp_path, line, field, text):
     with pytest.raises(InvalidHistory, match=text) as caught:
         read(tmp_path, {**PUT, "start": 0, "end": 1}, line)
 
@@ -149,7 +149,7 @@ def test_a_line_that_is_wrong_is_named_with_its_field(tmp_path, line, field, tex
         ("counter", {**GET, "result": 0.5}, "result", "0.5 is not an integer"),
     ],
 )
-def test_each_model_has_its_values(tmp_path, model, fields, field, text):
+def test_values_are_validated_for_each_model(tmp_path, model, fields, field, text):
     if field is None:
         assert len(read(tmp_path, fields, model=model)) == 1
         return
@@ -158,20 +158,20 @@ def test_each_model_has_its_values(tmp_path, model, fields, field, text):
     assert caught.value.field == field
 
 
-def test_a_process_does_one_thing_at_a_time(tmp_path):
+def test_overlapping_operations_of_one_process_are_rejected(tmp_path):
     with pytest.raises(InvalidHistory, match="during its operation on line 1, which ends at 1.5") as caught:
         read(tmp_path, PUT, {**GET, "key": "y", "start": 1.4})
 
     assert (caught.value.line, caught.value.field) == (2, "start")
 
 
-def test_a_process_may_go_on_at_the_same_instant_and_after_what_was_never_answered(tmp_path):
+def test_process_may_continue_at_the_same_instant_or_after_an_unanswered_operation(tmp_path):
     unknown = {**PUT, "end": None}
 
     assert len(read(tmp_path, unknown, unknown, {**PUT, "start": 1.25}, {**GET, "start": 1.5})) == 4
 
 
-def test_there_is_an_end_to_lines_and_operations(tmp_path, monkeypatch):
+def test_line_length_and_operation_count_are_limited(tmp_path, monkeypatch):
     monkeypatch.setattr("transport_sim.histories.files.MAX_LINE_BYTES", 200)
     with pytest.raises(InvalidHistory, match="line 2: it is too long; at most 200 bytes"):
         read(tmp_path, PUT, {**PUT, "value": "a" * 200})
@@ -181,7 +181,7 @@ def test_there_is_an_end_to_lines_and_operations(tmp_path, monkeypatch):
 
 
 @given(st.binary(max_size=60))
-def test_whatever_a_file_holds_it_is_read_or_refused(tmp_path_factory, data):
+def test_arbitrary_bytes_are_read_or_rejected(tmp_path_factory, data):
     file = tmp_path_factory.mktemp("any") / "history"
     file.write_bytes(data)
     try:
@@ -190,7 +190,7 @@ def test_whatever_a_file_holds_it_is_read_or_refused(tmp_path_factory, data):
         assert error.line >= 1
 
 
-def test_what_is_handed_over_is_checked_too():
+def test_operations_and_model_passed_to_check_are_validated():
     with pytest.raises(InvalidHistory, match="an operation, field 'op': model kv has no 'add'"):
         check([Operation(0, "add", "x", 1)], "kv")
     with pytest.raises(InvalidHistory, match="a set is not a JSON value"):

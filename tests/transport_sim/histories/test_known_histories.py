@@ -1,4 +1,4 @@
-"""Histories of which everybody can see whether they are linearizable."""
+"""Hand-written histories whose linearizability is obvious."""
 
 from dataclasses import replace
 
@@ -357,7 +357,7 @@ def cases(table):
 
 
 @pytest.mark.parametrize(("model", "text"), cases(GOOD))
-def test_a_linearizable_history_is_found_to_be(model, text):
+def test_linearizable_history_is_accepted(model, text):
     operations = history(text)
     assert is_linearizable(model, operations), "the table is wrong"
 
@@ -368,7 +368,7 @@ def test_a_linearizable_history_is_found_to_be(model, text):
 
 
 @pytest.mark.parametrize(("model", "text"), cases(BAD))
-def test_a_history_that_is_not_linearizable_is_found_not_to_be(model, text):
+def test_non_linearizable_history_is_rejected(model, text):
     operations = history(text)
     assert not is_linearizable(model, operations), "the table is wrong"
 
@@ -392,7 +392,7 @@ def test_keys_are_checked_one_by_one():
     assert verdict.violated == ["b"]
 
 
-def test_keys_that_take_long_are_decided_after_all_others(monkeypatch):
+def test_keys_that_exceed_the_first_budget_are_decided_later(monkeypatch):
     monkeypatch.setattr(checker, "FIRST_TRY", 1)
     good = history(GOOD["register", "concurrent writes, one order for all readers"], "a")
     bad = history(BAD["register", "concurrent writes in both orders"], "b")
@@ -405,5 +405,5 @@ def test_keys_that_take_long_are_decided_after_all_others(monkeypatch):
     assert min(key.configurations for key in verdict.keys) > 1, "the first try was enough"
 
 
-def test_an_unknown_get_tells_nothing():
+def test_get_with_unknown_outcome_constrains_nothing():
     assert check(history("0 get 0-?\n0 get = null 1-2"), "register").linearizable is True

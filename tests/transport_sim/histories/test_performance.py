@@ -30,7 +30,7 @@ def decide(operations, model):
         ("counter", None, 0, 10_000),
     ],
 )
-def test_a_good_history_of_one_key(model, ops, values, most):
+def test_linearizable_history_of_one_key_takes_bounded_work(model, ops, values, most):
     verdict = decide(executed(1, model, OPERATIONS, values=values, ops=ops), model)
 
     assert verdict.linearizable is True
@@ -46,7 +46,7 @@ def test_a_good_history_of_one_key(model, ops, values, most):
         ("list", None, 0, 3_000),
     ],
 )
-def test_a_bad_history_of_one_key(model, ops, values, most):
+def test_non_linearizable_history_of_one_key_takes_bounded_work(model, ops, values, most):
     operations = with_stale_result(executed(1, model, OPERATIONS, values=values, ops=ops))
 
     verdict = decide(operations, model)
@@ -56,7 +56,7 @@ def test_a_bad_history_of_one_key(model, ops, values, most):
     assert verdict.explanation.operation.line > OPERATIONS - 200
 
 
-def test_many_keys():
+def test_history_of_many_keys_takes_bounded_work():
     verdict = decide(executed(1, "kv", OPERATIONS, keys=20), "kv")
 
     assert verdict.linearizable is True
@@ -88,7 +88,7 @@ def test_an_operation_takes_a_bounded_number_of_calls(model, is_good, max_calls)
     assert work.calls // len(operations) <= max_calls
 
 
-def test_what_takes_too_long_is_undecided():
+def test_check_that_times_out_is_undecided():
     operations = with_stale_result(executed(1, "kv", OPERATIONS, values=3, unknown=0.1))
     begun = time.monotonic()
 

@@ -1,4 +1,4 @@
-"""What holds for all histories, held against the plainest checker there is."""
+"""Properties of the checker on generated histories, compared with a brute-force checker."""
 
 import math
 from dataclasses import replace
@@ -60,7 +60,7 @@ def small_histories(draw, stale=False):
 @settings(max_examples=400)
 @given(small_histories())
 @pytest.mark.long
-def test_all_orders_tried_one_by_one_give_the_same_verdict(dive, drawn):
+def test_verdict_matches_brute_force(dive, drawn):
     model, operations = drawn
     order = Search(problem_of(operations, model), Budget(), dive).run().order
     assert (order is not None) is is_linearizable(model, operations)
@@ -69,7 +69,7 @@ def test_all_orders_tried_one_by_one_give_the_same_verdict(dive, drawn):
 @settings(max_examples=200)
 @given(small_histories(stale=True))
 @pytest.mark.long
-def test_the_same_with_stale_reads(drawn):
+def test_verdict_matches_brute_force_with_stale_reads(drawn):
     model, operations = drawn
     assert check(operations, model).linearizable is is_linearizable(model, operations)
 
@@ -99,14 +99,14 @@ def test_neither_the_clock_nor_the_names_of_processes_change_the_verdict(drawn, 
     st.sampled_from([0, 2, 10]),
     st.sampled_from([0, 0.05, 0.3]),
 )
-def test_what_was_executed_one_after_the_other_is_linearizable(seed, model, processes, values, unknown):
+def test_sequentially_executed_history_is_linearizable(seed, model, processes, values, unknown):
     operations = executed(seed, model, 120, processes=processes, values=values, unknown=unknown, keys=2)
     assert check(operations, model).linearizable is True
 
 
 @settings(max_examples=200)
 @given(small_histories())
-def test_an_order_is_a_proof(drawn):
+def test_returned_order_is_a_valid_linearization(drawn):
     model, operations = drawn
     for key in check(operations, model).keys:
         if key.linearizable:
@@ -123,7 +123,7 @@ def test_an_order_is_a_proof(drawn):
 @settings(max_examples=300)
 @given(small_histories())
 @pytest.mark.long
-def test_an_explanation_is_one(drawn):
+def test_explanation_demonstrates_the_violation(drawn):
     model, operations = drawn
     explanation = check(operations, model).explanation
     if explanation is not None:

@@ -1,4 +1,4 @@
-"""What clients do is written down while they do it."""
+"""The recorder builds a history from client operations as they run."""
 
 import pytest
 
@@ -19,7 +19,7 @@ def clock():
     return Clock()
 
 
-def test_what_is_answered_known_and_the_rest_unknown(clock, tmp_path):
+def test_recorder_marks_unanswered_operations_as_unknown(clock, tmp_path):
     recorder = Recorder(clock, "kv")
     put = recorder.begin(0, "put", "x", "a")
     clock.now = 1.0
@@ -45,7 +45,7 @@ def test_what_is_answered_known_and_the_rest_unknown(clock, tmp_path):
     assert check(recorder.operations, "kv").linearizable is True
 
 
-def test_an_operation_is_over_once(clock):
+def test_operation_cannot_be_ended_twice(clock):
     recorder = Recorder(clock, "register")
     ended, discarded = recorder.begin(0, "put", "x", 1), recorder.begin(1, "put", "x", 2)
     ended.end()
@@ -59,7 +59,7 @@ def test_an_operation_is_over_once(clock):
     assert len(recorder.operations) == 1
 
 
-def test_what_no_history_may_have_is_refused_at_once(clock):
+def test_recorder_rejects_invalid_operations_immediately(clock):
     recorder = Recorder(clock, "kv")
     with pytest.raises(InvalidHistory, match="model kv has no 'add'"):
         recorder.begin(0, "add", "x", 1)

@@ -1,4 +1,4 @@
-"""Reads that ask nobody return what the key was, and nothing older than they say; lease reads are like all others."""
+"""A stale read returns a past value no older than its reported age; a lease read must be linearizable."""
 
 import pytest
 
@@ -29,18 +29,18 @@ WRITES = """
         ("1 get = 2 30-31 lease", False),
     ],
 )
-def test_how_old_the_result_of_a_read_may_be(read, is_right):
+def test_read_result_is_no_older_than_its_consistency_allows(read, is_right):
     assert check(history(WRITES + read), "register").linearizable is is_right
 
 
-def test_a_heartbeat_may_have_been_under_way():
+def test_allowance_covers_a_heartbeat_in_flight():
     operations = history(WRITES + "1 get = 2 30-31 stale 8.9")
 
     assert check(operations, "register", allowance_s=0.05).linearizable is False
     assert check(operations, "register", allowance_s=0.2).linearizable is True
 
 
-def test_stale_reads_of_one_process_may_go_back():
+def test_stale_reads_of_one_process_need_not_be_monotonic():
     reads = """1 get = 2 30-31 stale 15
         1 get = 1 32-33 stale 30"""
 
@@ -64,5 +64,5 @@ def test_a_stale_read_does_not_see_what_its_process_writes_next():
     assert check(history("0 get = 1 0-1 stale\n0 put 1 1-2"), "register").linearizable is False
 
 
-def test_a_stale_read_may_overlap_in_hindsight():
+def test_stale_read_may_miss_the_last_write_of_its_own_process():
     assert check(history("0 put 1 0-1\n0 get = null 1-3 stale 9\n0 get = 1 4-5"), "register").linearizable is True
