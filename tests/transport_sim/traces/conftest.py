@@ -1,4 +1,4 @@
-"""What the tests of traces share."""
+"""Shared fixtures for the trace tests."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Runs programs on copies of the sources with a bug in them: what is loaded here is not."""
+"""Runs commands on a copy of the sources with a planted bug, leaving the imported modules untouched."""
 
 import json
 import os

@@ -1,6 +1,6 @@
-"""Makes plausible traces of any length: a toy cluster that elects, replicates, meets faults and breaks a promise.
+"""Generates plausible traces of any length: a toy cluster with elections, replication, faults and a violation.
 
-It is no Raft: only what is seen of one from outside, in the format of docs/trace.md.
+It does not implement Raft, only its externally visible events, in the format of docs/trace.md.
 """
 
 import argparse

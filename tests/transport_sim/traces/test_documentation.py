@@ -1,4 +1,4 @@
-"""docs/trace.md and the reader say the same."""
+"""docs/trace.md agrees with the trace reader."""
 
 import re
 from pathlib import Path
@@ -10,7 +10,7 @@ TEXT = (Path(__file__).resolve().parents[3] / "docs" / "trace.md").read_text(enc
 EXAMPLE = TEXT.split("```\n")[1]
 
 
-def test_the_example_can_be_read(tmp_path):
+def test_documented_example_is_a_valid_trace(tmp_path):
     path = tmp_path / "run.ndjson"
     path.write_text(EXAMPLE + '{"at":328204,"event":"end","events":8,"digest":"00"}\n', encoding="utf-8")
 

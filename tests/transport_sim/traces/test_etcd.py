@@ -1,4 +1,4 @@
-"""The translation for etcd's trace validation, held against the published lists of names and fields."""
+"""The translation for etcd's trace validation, checked against the published lists of names and fields."""
 
 import json
 import os
@@ -100,7 +100,7 @@ def names(events):
     return [event["name"] for event in events]
 
 
-def test_every_name_is_published(translated):
+def test_every_event_name_is_in_the_published_list(translated):
     found = {line["event"]["name"] for line in translated}
 
     assert set(NAMES) <= PUBLISHED
@@ -125,7 +125,7 @@ def test_every_line_has_the_published_fields(translated):
         assert all(isinstance(half, list) for half in event["conf"])
 
 
-def test_messages_have_the_published_fields_and_travel_as_their_type_does(translated):
+def test_messages_have_the_published_fields_and_matching_event_names(translated):
     messages = [line["event"] for line in translated if "msg" in line["event"]]
 
     assert len(messages) > 500
@@ -135,12 +135,12 @@ def test_messages_have_the_published_fields_and_travel_as_their_type_does(transl
         assert event["nid"] == event["msg"]["from" if event["name"].startswith("Send") else "to"]
 
 
-def test_all_but_messages_have_none(translated):
+def test_only_send_and_receive_events_have_a_message(translated):
     for line in translated:
         assert ("msg" in line["event"]) == line["event"]["name"].startswith(("Send", "Receive"))
 
 
-def test_what_is_received_was_sent_and_handed_over_before(translated):
+def test_received_message_follows_its_send_and_ready_events(translated):
     sent, waiting = [], {}
     for line in translated:
         event = line["event"]
@@ -153,7 +153,7 @@ def test_what_is_received_was_sent_and_handed_over_before(translated):
 
 
 @pytest.mark.system
-def test_the_scripts_of_etcd_keep_the_order(translated, trace, tmp_path):
+def test_sorting_as_in_etcds_scripts_keeps_the_order(translated, trace, tmp_path):
     with opened(trace) as reader:
         lines = list(translate(reader))
     path = tmp_path / "etcd.ndjson"
@@ -165,7 +165,7 @@ def test_the_scripts_of_etcd_keep_the_order(translated, trace, tmp_path):
     assert ran.stdout.splitlines(keepends=True) == lines
 
 
-def test_a_start_waits_for_its_configuration(story):
+def test_init_state_is_emitted_once_the_configuration_is_known(story):
     (first,) = story()
 
     assert first["name"] == "InitState"
@@ -185,7 +185,7 @@ def test_a_candidate_votes_for_itself_once_that_is_durable(story):
     assert events[1]["state"] == {"term": 1, "vote": "1", "commit": 0}
 
 
-def test_a_pre_candidate_is_a_follower_and_its_questions_are_left_out(story):
+def test_pre_candidate_maps_to_follower_and_pre_votes_are_omitted(story):
     message = {"type": "PreVoteRequest", "term": 1, "campaign": 9, "last_index": 0, "last_term": 0}
 
     events = story(
@@ -197,7 +197,7 @@ def test_a_pre_candidate_is_a_follower_and_its_questions_are_left_out(story):
     assert names(events) == ["InitState"]
 
 
-def test_a_leader_replicates_entry_by_entry_from_the_log_before(story):
+def test_leader_emits_one_replicate_event_per_entry_with_the_prior_log_length(story):
     events = story(
         {"event": "state", "node": "a", "term": 1, "vote": "a", "role": "leader", "leader": "a"},
         {"event": "state", "node": "a", "last_index": 2, "last_term": 1},
@@ -208,7 +208,7 @@ def test_a_leader_replicates_entry_by_entry_from_the_log_before(story):
     assert events[4]["msg"]["index"] == 2
 
 
-def test_only_a_leader_says_what_is_committed(story):
+def test_only_the_leader_emits_commit_events(story):
     follower = story({"event": "state", "node": "a", "commit_index": 1, "last_index": 1})
     leader = story({"event": "state", "node": "a", "role": "leader", "commit_index": 1})
 
@@ -216,7 +216,7 @@ def test_only_a_leader_says_what_is_committed(story):
     assert [event["state"]["commit"] for event in leader if event["name"] == "Commit"] == [1]
 
 
-def test_a_change_of_members_is_told_with_what_changes(story):
+def test_membership_change_event_lists_the_changes(story):
     changed = CONFIGURATION | {"index": 1, "voters": ["a", "b"], "learners": ["c"]}
 
     events = story(
@@ -277,7 +277,7 @@ def test_a_message_maps_field_by_field(story, kind, fields, expected):
 @pytest.mark.parametrize(
     "kind", ["PreVoteReply", "TimeoutNow", "ReadRequest", "ReadReply", "WrongIncarnation", "SnapshotReceived"]
 )
-def test_what_the_specification_does_not_know_is_left_out(story, kind):
+def test_messages_unknown_to_the_specification_are_omitted(story, kind):
     message = {"type": kind, "term": 3}
 
     assert names(story({"event": "send", "node": "a", "to": "b", "id": 1, "message": message})) == ["InitState"]
@@ -297,7 +297,7 @@ def test_the_command_writes_the_translation(trace, translated, tmp_path):
     assert len(output.read_text(encoding="utf-8").splitlines()) == len(translated)
 
 
-def test_a_bad_trace_is_named_and_nothing_is_left_behind(tmp_path):
+def test_invalid_trace_is_reported_and_leaves_no_output(tmp_path):
     trace = tmp_path / "run.ndjson"
     trace.write_text("\n".join([*sample.lines(events=50)[:20], ""]), encoding="utf-8")
 
@@ -308,7 +308,7 @@ def test_a_bad_trace_is_named_and_nothing_is_left_behind(tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["run.ndjson"]
 
 
-def test_an_output_that_cannot_be_written_is_named(trace, tmp_path):
+def test_unwritable_output_is_reported(trace, tmp_path):
     output = tmp_path / "none" / "etcd.ndjson"
 
     ran = CliRunner().invoke(command, [str(trace), "--to", "etcd-tla", "--output", str(output)])
@@ -317,7 +317,7 @@ def test_an_output_that_cannot_be_written_is_named(trace, tmp_path):
     assert f"{output} cannot be written: No such file or directory" in ran.stderr
 
 
-def test_an_output_takes_the_place_of_no_device_and_no_folder(trace, tmp_path):
+def test_output_does_not_replace_a_device_or_directory(trace, tmp_path):
     pipe, file = tmp_path / "pipe", tmp_path / "file"
     os.mkfifo(pipe)
     file.touch()

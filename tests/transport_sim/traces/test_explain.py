@@ -35,14 +35,14 @@ def test_the_page_holds_the_whole_trace(page):
     assert [held["header"], *held["events"], held["end"]] == [json.loads(line) for line in sample.lines(events=2_000)]
 
 
-def test_nothing_in_a_trace_is_markup(page):
+def test_trace_content_is_escaped(page):
     # The sample's violation tries: "</script><b>& that is no markup".
     assert page.count("</script>") == 2
     assert "that is no markup" in page
     assert "<" not in between(page, 'id="trace">', "</script>")
 
 
-def test_the_title_is_no_markup_either(tmp_path):
+def test_title_is_escaped(tmp_path):
     header, *events = sample.lines(events=50)
     path = tmp_path / "run.ndjson"
     header = header.replace('"seed":7', '"seed":"</title><script>alert(1)</script>"')
@@ -53,7 +53,7 @@ def test_the_title_is_no_markup_either(tmp_path):
     assert "<script>alert" not in (tmp_path / "run.html").read_text(encoding="utf-8")
 
 
-def test_the_page_allows_itself_its_own_script_and_style_and_no_network(page):
+def test_content_security_policy_allows_only_the_pages_own_script_and_style(page):
     policy = between(page, 'http-equiv="Content-Security-Policy" content="', '"')
     script = between(page, '<script type="module">', "</script>")
     style = between(page, "<style>", "</style>")
@@ -64,7 +64,7 @@ def test_the_page_allows_itself_its_own_script_and_style_and_no_network(page):
     assert not re.search(r"https?://|url\(|@import|\bimport\(", script + style)
 
 
-def test_the_script_has_every_module_once_behind_what_it_imports():
+def test_bundle_has_each_module_once_after_its_imports():
     script = bundle()
     first_lines = [part.read_text(encoding="utf-8").splitlines()[0] for part in MODULES]
 
@@ -72,7 +72,7 @@ def test_the_script_has_every_module_once_behind_what_it_imports():
     assert not re.search(r"^(import|export) ", script, re.MULTILINE)
 
 
-def test_names_at_the_top_of_the_modules_are_unique():
+def test_top_level_names_are_unique_across_modules():
     names = re.findall(r"^(?:const|let|class|function\*?) (\w+)", bundle(), re.MULTILINE)
 
     assert {name: count for name, count in Counter(names).items() if count > 1} == {}
@@ -113,7 +113,7 @@ LINES = [
 
 
 @pytest.mark.parametrize("colours", palettes(), ids=["light", "dark"])
-def test_texts_and_lines_stand_out(colours):
+def test_text_and_lines_have_enough_contrast(colours):
     texts = {pair: contrast(colours[pair[0]], colours[pair[1]]) for pair in TEXTS}
     lines = {pair: contrast(colours[pair[0]], colours[pair[1]]) for pair in LINES}
 
@@ -133,14 +133,14 @@ def test_the_command_writes_the_page(trace, tmp_path):
     assert json.loads(ran.stdout.splitlines()[-1]) == {"page": str(page), "events": 2000, "bytes": page.stat().st_size}
 
 
-def test_without_output_the_page_lies_beside_the_trace(tmp_path):
+def test_page_is_written_next_to_the_trace_by_default(tmp_path):
     trace = sample.write(tmp_path / "run.ndjson", events=50)
 
     assert CliRunner().invoke(command, [str(trace)]).exit_code == 0
     assert (tmp_path / "run.html").exists()
 
 
-def test_a_bad_trace_is_named_and_leaves_the_old_page_alone(tmp_path):
+def test_invalid_trace_is_reported_and_keeps_the_old_page(tmp_path):
     trace = tmp_path / "run.ndjson"
     trace.write_text("\n".join([*sample.lines(events=50)[:20], ""]), encoding="utf-8")
     (tmp_path / "run.html").write_text("old", encoding="utf-8")
@@ -153,14 +153,14 @@ def test_a_bad_trace_is_named_and_leaves_the_old_page_alone(tmp_path):
     assert sorted(path.name for path in tmp_path.iterdir()) == ["run.html", "run.ndjson"]
 
 
-def test_a_page_that_cannot_be_written_is_named(trace, tmp_path):
+def test_unwritable_page_is_reported(trace, tmp_path):
     ran = CliRunner().invoke(command, [str(trace), "--output", str(tmp_path / "none" / "run.html")])
 
     assert ran.exit_code == 2
     assert "run.html cannot be written: No such file or directory" in ran.stderr
 
 
-def test_a_page_takes_the_place_of_no_device_and_no_folder(trace, tmp_path):
+def test_page_does_not_replace_a_device_or_directory(trace, tmp_path):
     pipe, file = tmp_path / "pipe", tmp_path / "file"
     os.mkfifo(pipe)
     file.touch()
@@ -172,14 +172,14 @@ def test_a_page_takes_the_place_of_no_device_and_no_folder(trace, tmp_path):
     assert pipe.is_fifo()
 
 
-def test_the_trace_itself_is_no_output(trace):
+def test_output_must_not_be_the_trace_itself(trace):
     ran = CliRunner().invoke(command, [str(trace), "--output", str(trace)])
 
     assert ran.exit_code == 2
     assert "must not be the trace itself" in ran.stderr
 
 
-def test_a_page_replaces_a_link_that_leads_to_itself(trace, tmp_path):
+def test_page_replaces_a_symlink_loop(trace, tmp_path):
     (tmp_path / "loop").symlink_to(tmp_path / "loop")
 
     assert CliRunner().invoke(command, [str(trace), "--output", str(tmp_path / "loop")]).exit_code == 0

@@ -101,7 +101,7 @@ def states_after(number):
     return nodes
 
 
-def test_it_opens_at_the_broken_promise(page):
+def test_page_opens_at_the_violation(page):
     assert page.cursor == VIOLATION
     assert "S4 is broken: n3 commits another entry" in page.text("verdict")
     assert page.text("details").startswith("S4 is broken")
@@ -109,7 +109,7 @@ def test_it_opens_at_the_broken_promise(page):
     assert left < EVENTS[VIOLATION]["at"] < right
 
 
-def test_without_a_violation_it_opens_at_the_first_election(browser, tmp_path):
+def test_page_opens_at_the_first_election_without_a_violation(browser, tmp_path):
     explain(sample.write(tmp_path / "run.ndjson", events=2_000, violation=False), tmp_path / "run.html")
     page = Page(browser, tmp_path / "run.html")
 
@@ -119,7 +119,7 @@ def test_without_a_violation_it_opens_at_the_first_election(browser, tmp_path):
     assert left < EVENTS[first]["at"] < right
 
 
-def test_it_fits_the_width_of_a_phone(browser, file):
+def test_page_fits_the_width_of_a_phone(browser, file):
     resize(browser, 390, 844)
     try:
         page = Page(browser, file)
@@ -138,12 +138,12 @@ def test_it_fits_the_width_of_a_phone(browser, file):
     assert cut_off == []
 
 
-def test_what_a_trace_says_is_text_and_never_markup(page):
+def test_trace_content_is_rendered_as_text(page):
     assert "</script><b>& that is no markup" in page.text("details")
     assert page.run("return document.querySelectorAll('#details b, #events b, #verdict b').length") == 0
 
 
-def test_it_loads_nothing(page):
+def test_page_loads_no_external_resources(page):
     assert page.run("return performance.getEntriesByType('resource').length") == 0
 
 
@@ -162,7 +162,7 @@ def test_the_table_shows_every_node_as_of_the_cursor(page):
         assert {row[0]: row[2:9] for row in rows if row[0] in expected} == expected, number
 
 
-def test_scrubbing_goes_through_time(page):
+def test_scrubbing_moves_the_cursor_through_time(page):
     middle = EVENTS[VIOLATION]["at"] // 2
 
     page.run(
@@ -190,7 +190,7 @@ def test_arrow_keys_step_through_the_events(page):
     assert page.cursor <= 10
 
 
-def test_keys_go_to_elections_faults_and_the_broken_promise(page):
+def test_shortcuts_jump_to_elections_faults_and_the_violation(page):
     elections = [n for n, e in enumerate(EVENTS) if e.get("role") == "leader" and e["event"] == "state"]
     faults = [n for n, e in enumerate(EVENTS) if e["event"] == "fault"]
 
@@ -202,7 +202,7 @@ def test_keys_go_to_elections_faults_and_the_broken_promise(page):
     assert page.cursor == VIOLATION
 
 
-def test_a_message_that_is_clicked_tells_its_story(page):
+def test_clicking_a_message_shows_its_details(page):
     number = next(
         n for n, e in enumerate(EVENTS) if n > 900 and e["event"] == "send" and e["message"]["type"] == "Append"
     )
@@ -236,7 +236,7 @@ def test_a_message_that_is_clicked_tells_its_story(page):
     assert "prev_index" in details
 
 
-def test_an_arrival_leads_to_its_sending_and_back(page):
+def test_delivery_links_to_its_send_event_and_back(page):
     number = next(n for n, e in enumerate(EVENTS) if e["event"] == "deliver")
     sent = next(n for n, e in enumerate(EVENTS) if e["event"] == "send" and e["id"] == EVENTS[number]["id"])
     page.go_to(number)
@@ -247,7 +247,7 @@ def test_an_arrival_leads_to_its_sending_and_back(page):
     assert page.cursor == number
 
 
-def test_every_message_flies_as_the_trace_says(page):
+def test_drawn_messages_match_the_trace(page):
     flights = page.run(
         "const m = quorate.run.messages; return [...m.fate].map((fate, row) => [m.send[row], fate, m.end[row]])"
     )
@@ -261,7 +261,7 @@ def test_every_message_flies_as_the_trace_says(page):
             assert EVENTS[end]["id"] == EVENTS[send]["id"]
 
 
-def test_a_search_finds_what_it_says_and_goes_there(page):
+def test_search_finds_matching_events_and_jumps_to_them(page):
     expected = [n for n, e in enumerate(EVENTS) if e["event"] == "send" and e["message"]["type"] == "VoteRequest"]
     page.go_to(0)
 
@@ -277,14 +277,14 @@ def test_a_search_finds_what_it_says_and_goes_there(page):
     assert len(page.shown()) == len(EVENTS)
 
 
-def test_a_field_is_searched_for_exactly(page):
+def test_field_search_matches_exactly(page):
     page.run("quorate.filter.search('index=1 event=commit')")
 
     found = page.run("return Array.from(quorate.filter.found)")
     assert found == [n for n, e in enumerate(EVENTS) if e["event"] == "commit" and e["index"] == 1]
 
 
-def test_kinds_can_be_hidden(page):
+def test_event_kinds_can_be_hidden(page):
     before = len(page.shown())
     kinds = page.run("return Array.from(quorate.run.kinds)")
 
@@ -296,7 +296,7 @@ def test_kinds_can_be_hidden(page):
     assert len(page.shown()) == before
 
 
-def test_a_node_can_be_picked_out(page):
+def test_events_can_be_filtered_by_node(page):
     page.browser.find_element(By.CSS_SELECTOR, "#lanes .node").click()
 
     for number in page.shown():
@@ -326,7 +326,7 @@ def _origin(element):
     return ScrollOrigin.from_element(element)
 
 
-def test_it_plays(page):
+def test_space_key_plays_and_pauses(page):
     page.go_to(100)
     page.press(" ")
     assert page.by_id("play").get_attribute("aria-label") == "Pause"
@@ -344,7 +344,7 @@ def test_help_lists_the_keys(page):
     assert not page.by_id("help").is_displayed()
 
 
-def test_whoever_cannot_see_is_told(page):
+def test_page_is_accessible_to_screen_readers(page):
     page.go_to(VIOLATION)
     assert "S4 is broken" in page.by_id("announcer").get_attribute("textContent")
     nameless = page.run(
@@ -355,7 +355,7 @@ def test_whoever_cannot_see_is_told(page):
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_there_is_a_picture_in_both_schemes(page, scheme):
+def test_timeline_is_drawn_in_light_and_dark_mode(page, scheme):
     prefer(page.browser, scheme)
     page.run("quorate.view.show(0, quorate.run.lastTime)")
     page.settle()
@@ -378,7 +378,7 @@ def test_there_is_a_picture_in_both_schemes(page, scheme):
     assert len(base64.b64decode(page.browser.get_screenshot_as_base64())) > 50_000
 
 
-def test_an_exploration_is_told_by_steps(browser, tmp_path):
+def test_exploration_trace_shows_steps_instead_of_time(browser, tmp_path):
     header, *events = [json.loads(line) for line in sample.lines(events=60, nodes=3, violation=False)]
     header = {"trace": "quorate", "version": 1, "kind": "explore", "nodes": 3, "bounds": {}, "path": []} | {
         "members": header["members"],
@@ -433,7 +433,7 @@ def work_of_a_frame(page, window):
     return max(sum(calls.values()) for calls in frames)
 
 
-def test_the_work_of_a_frame_does_not_grow_with_the_trace(browser, file, tmp_path):
+def test_rendering_work_does_not_grow_with_the_trace(browser, file, tmp_path):
     """Both traces begin alike; the long one has 20,000 events, ten times as many."""
     explain(sample.write(tmp_path / "long.ndjson", events=20_000), tmp_path / "long.html")
     windows = {"whole run": "0, quorate.run.lastTime", "1 s": "1e6, 2e6", "0.1 s": "1.5e6, 1.6e6"}

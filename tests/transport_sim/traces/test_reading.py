@@ -52,7 +52,7 @@ def test_unknown_events_and_fields_pass(read):
     assert [event["event"] for event in found] == ["eclipse", "crash"]
 
 
-def test_missing_states_are_no_error_since_only_changes_are_told(read):
+def test_state_event_may_omit_unchanged_fields(read):
     assert len(read(HEADER, '{"at":1,"event":"state","node":"n1","vote":null}', END)) == 1
 
 
@@ -107,12 +107,12 @@ def test_a_malformed_line_is_named(read, line, said):
     assert f"{raised.value.file}:2: " in str(raised.value)
 
 
-def test_time_never_falls(read):
+def test_decreasing_timestamp_is_rejected(read):
     with pytest.raises(MalformedTrace, match="'at' decreases from 5 to 4"):
         read(HEADER, '{"at":5,"event":"heal"}', '{"at":4,"event":"heal"}', END)
 
 
-def test_nothing_follows_the_end(read):
+def test_line_after_the_end_event_is_rejected(read):
     with pytest.raises(MalformedTrace, match="a line after the event 'end'"):
         read(HEADER, END, '{"at":10,"event":"heal"}')
 
@@ -143,7 +143,7 @@ def test_a_trace_without_end_is_truncated(read):
         read(HEADER, '{"at":1,"event":"heal"}')
 
 
-def test_a_line_cut_off_is_truncated(read):
+def test_incomplete_last_line_is_reported_as_truncated(read):
     with pytest.raises(TruncatedTrace, match="the last line is truncated"):
         read(HEADER, '{"at":1,"event":"he', newline_at_end=False)
 
@@ -172,6 +172,6 @@ def test_a_missing_file_is_named(tmp_path):
         pass
 
 
-def test_a_folder_is_no_file(tmp_path):
+def test_directory_is_rejected_as_a_trace(tmp_path):
     with pytest.raises(TraceError), opened(tmp_path):
         pass

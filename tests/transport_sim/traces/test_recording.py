@@ -1,4 +1,4 @@
-"""What a real run records: all that docs/trace.md describes, and it adds up."""
+"""A real run records everything that docs/trace.md describes, and the events are consistent."""
 
 import json
 import re
@@ -49,14 +49,14 @@ def test_recording_does_not_change_a_run(runs):
         assert Simulation(seed, seconds=5).run() == result
 
 
-def test_the_header_tells_what_decides_the_run(runs):
+def test_header_records_the_settings_of_the_run(runs):
     for seed, (*_, header, _, _) in zip(SEEDS, runs, strict=True):
         told = {name: header.fields[name] for name in ("kind", "seed", "nodes", "seconds", "only")}
         assert told == {"kind": "run", "seed": seed, "nodes": 5, "seconds": 5.0, "only": None}
         assert [member["id"] for member in header.fields["members"]] == [f"n{number}" for number in range(1, 8)]
 
 
-def test_the_end_tells_the_digest_and_the_events(runs):
+def test_end_event_records_the_digest_and_event_count(runs):
     for _, result, _, _, _, end in runs:
         assert (end["digest"], end["events"]) == (result.digest, result.events)
 
@@ -67,7 +67,7 @@ def ask(client):
 
 
 @pytest.mark.long
-def test_every_event_of_the_document_is_reached_and_no_other(runs):
+def test_runs_emit_exactly_the_documented_events(runs):
     wanted = set(described()) - {"violation"}
     seen = {event["event"] for *_, events, end in runs for event in [*events, end]}
     Simulation(0, seconds=1, trace=lambda line: seen.add(line.get("event", "end")), clients=[ask]).run().check()
@@ -159,13 +159,13 @@ def test_every_answer_belongs_to_one_request(runs):
         assert answered
 
 
-def test_commits_are_told_once_and_in_order(runs):
+def test_commits_are_recorded_once_and_in_order(runs):
     for _, result, *_, events, _ in runs:
         commits = [event["index"] for event in events if event["event"] == "commit"]
         assert commits == list(range(1, result.commits + 1))
 
 
-def test_decisions_are_those_of_the_run_and_marked_faults_follow_theirs(runs):
+def test_recorded_decisions_match_the_run_and_precede_their_faults(runs):
     for simulation, *_, events, _ in runs:
         heal = next(number for number, event in enumerate(events) if event["event"] == "heal")
         keys = [event["key"] for event in events[:heal] if event["event"] == "decision"]
@@ -176,7 +176,7 @@ def test_decisions_are_those_of_the_run_and_marked_faults_follow_theirs(runs):
 
 
 @pytest.mark.long
-def test_lines_come_back_from_json_as_they_went(runs):
+def test_lines_round_trip_through_json(runs):
     for seed, (_, _, path, *_) in zip(SEEDS, runs, strict=True):
         lines = []
         Simulation(seed, seconds=5, trace=lines.append).run()

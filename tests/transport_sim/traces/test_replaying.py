@@ -1,4 +1,4 @@
-"""A recorded run is run again, and must do the same, line for line."""
+"""Replaying a recorded run reproduces its trace line for line."""
 
 import json
 import shutil
@@ -43,7 +43,7 @@ def with_fields(line, **fields):
     return json.dumps({**json.loads(line), **fields})
 
 
-def test_the_same_run_does_the_same(recorded):
+def test_replay_matches_the_recorded_run(recorded):
     path, result = recorded
     found = replay(path)
     assert found.divergence is None
@@ -53,7 +53,7 @@ def test_the_same_run_does_the_same(recorded):
 
 @pytest.mark.parametrize("hash_seed", ["1", "random"])
 @pytest.mark.system
-def test_another_process_with_another_hash_seed_does_the_same(recorded, hash_seed):
+def test_replay_matches_in_a_process_with_another_hash_seed(recorded, hash_seed):
     path, result = recorded
     ran = mutated.quorate(ROOT, "sim", "replay", path, "--json", hash_seed=hash_seed)
     assert ran.returncode == 0, ran.stderr
@@ -70,7 +70,7 @@ def test_two_runs_of_a_seed_are_the_same():
 
 
 @pytest.mark.contract("A4")
-def test_a_terminal_obeys_no_trace_of_strangers(changed):
+def test_control_characters_in_a_trace_are_escaped(changed):
     path = changed(lambda lines: lines.__setitem__(9, with_fields(lines[9], **{"\x1b[2J": 1})))
 
     told = CliRunner().invoke(command, [str(path)])
@@ -81,7 +81,7 @@ def test_a_terminal_obeys_no_trace_of_strangers(changed):
 
 
 @pytest.mark.parametrize("place", [2, 100, -2])
-def test_a_changed_line_is_told_with_both_versions(changed, place):
+def test_changed_line_is_reported_with_both_versions(changed, place):
     def edit(lines):
         lines[place] = with_fields(lines[place], surprise=1)
 
@@ -93,7 +93,7 @@ def test_a_changed_line_is_told_with_both_versions(changed, place):
     assert found.recorded_digest == found.digest, "the run goes on to its end, and so does reading"
 
 
-def test_true_is_not_one(changed):
+def test_comparison_distinguishes_true_from_1(changed):
     """Python takes them for equal."""
 
     def edit(lines):
@@ -103,14 +103,14 @@ def test_true_is_not_one(changed):
     assert replay(changed(edit)).divergence.recorded["message"]["granted"] == 1
 
 
-def test_a_line_written_in_another_way_is_the_same_line(changed):
+def test_comparison_ignores_key_order_and_whitespace(changed):
     def edit(lines):
         lines[5] = json.dumps(dict(reversed(json.loads(lines[5]).items())), indent=None, separators=(" , ", " : "))
 
     assert replay(changed(edit)).divergence is None
 
 
-def test_missing_lines_part_where_they_are_missing(changed):
+def test_replay_diverges_at_a_missing_line(changed):
     path = changed(lambda lines: lines.pop(-3))
     count = len(path.read_text(encoding="utf-8").splitlines())
     found = replay(path)
@@ -118,7 +118,7 @@ def test_missing_lines_part_where_they_are_missing(changed):
     assert found.divergence.recorded != found.divergence.replayed
 
 
-def test_a_trace_whose_end_comes_too_early_parts_there(changed):
+def test_replay_diverges_where_a_trace_ends_early(changed):
     def edit(lines):
         del lines[-20:-1]
 
@@ -129,7 +129,7 @@ def test_a_trace_whose_end_comes_too_early_parts_there(changed):
     assert found.divergence.replayed["event"] != "end"
 
 
-def test_a_longer_trace_parts_where_it_goes_on(changed):
+def test_replay_diverges_at_an_extra_line(changed):
     def edit(lines):
         lines.insert(-1, with_fields(lines[-2]))
 
@@ -140,7 +140,7 @@ def test_a_longer_trace_parts_where_it_goes_on(changed):
 
 
 @pytest.mark.parametrize("kept", [1, 2, 100, -1])
-def test_a_trace_without_an_end_is_no_failing_run(changed, kept):
+def test_truncated_trace_raises_instead_of_failing_the_run(changed, kept):
     """The reader meets the problem in the midst of the run, which takes every error for one of a node."""
 
     def edit(lines):
@@ -150,7 +150,7 @@ def test_a_trace_without_an_end_is_no_failing_run(changed, kept):
         replay(changed(edit))
 
 
-def test_a_malformed_line_is_told_even_behind_the_parting(changed):
+def test_malformed_line_is_reported_even_after_the_divergence(changed):
     def edit(lines):
         lines[50] = with_fields(lines[50], surprise=1)
         lines[60] = "{"
@@ -159,7 +159,7 @@ def test_a_malformed_line_is_told_even_behind_the_parting(changed):
         replay(changed(edit))
 
 
-def test_a_header_that_the_code_does_not_draw_any_more_parts_at_line_1(changed):
+def test_header_with_outdated_settings_diverges_at_line_1(changed):
     def edit(lines):
         lines[0] = with_fields(lines[0], election_timeout_ms=77)
 
@@ -215,7 +215,7 @@ def test_a_bad_header_is_a_typed_error_and_exit_code_2(changed, fields, error, c
 
 
 @pytest.mark.system
-def test_other_code_parts_where_it_does_something_else(tmp_path):
+def test_changed_code_diverges_where_its_behaviour_differs(tmp_path):
     """The trace is of our code; replayed by a copy that forgets a no-op, it parts where that would be appended."""
     folder = mutated.sources("no no-op at the start of a term", tmp_path / "sources")
     path = tmp_path / "run.ndjson"
@@ -237,7 +237,7 @@ def test_other_code_parts_where_it_does_something_else(tmp_path):
 # The command
 
 
-def test_the_command_says_where_two_part(changed):
+def test_command_reports_the_line_of_divergence(changed):
     def edit(lines):
         lines[99] = with_fields(lines[99], surprise=1)
 
@@ -262,7 +262,7 @@ def test_the_command_replays_a_seed():
 
 
 @pytest.mark.parametrize("climate", ["calm", "hostile"])  # seed 3 draws one of them at most
-def test_a_seed_is_replayed_in_the_climate_it_is_given(climate):
+def test_seed_is_replayed_with_the_given_fault_profile(climate):
     options = ["--seed", "3", "--nodes", "3", "--seconds", "1", "--climate", climate, "--json"]
     ran = CliRunner().invoke(command, options)
     assert ran.exit_code == 0
@@ -278,7 +278,7 @@ def test_a_seed_is_replayed_on_the_storage_it_is_given(storage):
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
-def test_a_trace_tells_its_storage_and_without_it_that_was_the_model(tmp_path, storage):
+def test_trace_records_its_storage_and_defaults_to_the_model(tmp_path, storage):
     path = tmp_path / "run.ndjson"
     with trace_file(path) as write:
         Simulation(3, 3, "all", 1, trace=write, storage=storage).run()
@@ -305,20 +305,20 @@ def test_a_trace_tells_its_storage_and_without_it_that_was_the_model(tmp_path, s
         (["nowhere.ndjson"], "cannot be read: No such file"),
     ],
 )
-def test_wrong_usage_is_exit_code_2(arguments, complaint):
+def test_usage_error_exits_with_code_2(arguments, complaint):
     ran = CliRunner().invoke(command, arguments)
     assert ran.exit_code == 2
     assert complaint in ran.stderr
 
 
-def test_help_teaches():
+def test_help_shows_an_example():
     ran = CliRunner().invoke(command, ["--help"])
     assert ran.exit_code == 0
     assert "quorate sim replay run.ndjson" in ran.stdout
 
 
 @pytest.mark.system
-def test_a_violation_is_told_too(tmp_path):
+def test_replay_reports_a_violation(tmp_path):
     folder = mutated.sources("vote reply before it is durable", tmp_path / "sources")
     path = tmp_path / "run.ndjson"
     assert mutated.quorate(folder, "sim", "run", "--seed", "0", "--seconds", "2", "--trace", path).returncode == 1

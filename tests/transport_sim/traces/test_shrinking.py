@@ -56,7 +56,7 @@ BUGS = [
 
 
 @pytest.mark.parametrize(("name", "nodes", "seconds", "jobs"), BUGS, ids=[bug[0] for bug in BUGS])
-def test_what_is_left_breaks_the_same_promise_and_nothing_can_be_left_out(name, nodes, seconds, jobs, tmp_path):
+def test_shrunk_run_has_the_same_violation_and_is_minimal(name, nodes, seconds, jobs, tmp_path):
     folder = mutated.sources(name, tmp_path)
     seed = mutated.failing_seed(folder, nodes, seconds)
 
@@ -79,7 +79,7 @@ def test_what_is_left_breaks_the_same_promise_and_nothing_can_be_left_out(name, 
     assert told["seen"][-1] == [others[-1]["runs"] if others else shrunk["runs"], len(decisions)]
 
 
-def test_a_run_that_breaks_nothing_cannot_be_shrunk():
+def test_run_without_a_violation_cannot_be_shrunk():
     with pytest.raises(NothingToShrink, match="seed 1 breaks no promise, so there is nothing to shrink"):
         shrink(Recipe(1, 3, (), 1.0), 1, 60, lambda runs, left: None)
 
@@ -127,7 +127,7 @@ def test_the_shrunk_run_is_recorded_and_replays(failing, tmp_path):
     assert os.listdir(tmp_path) == ["small.ndjson"]
 
 
-def test_out_of_time_the_smallest_run_so_far_is_written(failing, tmp_path):
+def test_smallest_run_so_far_is_written_on_timeout(failing, tmp_path):
     folder, path = failing
     small = tmp_path / "small.ndjson"
 
@@ -142,7 +142,7 @@ def test_out_of_time_the_smallest_run_so_far_is_written(failing, tmp_path):
     assert (replayed["same"], replayed["violation"]) == (True, "E1")
 
 
-def test_time_ends_in_the_midst_of_a_run_that_does_not_end(tmp_path):
+def test_time_limit_interrupts_a_hanging_run(tmp_path):
     """With fewer than five members this copy goes round for ever, so the first candidates have no end."""
     folder = mutated.sources("vote reply before it is durable", tmp_path / "sources")
     module = folder / "transport_sim" / "simulation.py"
@@ -164,7 +164,7 @@ def test_time_ends_in_the_midst_of_a_run_that_does_not_end(tmp_path):
         assert [event["promise"] for event in trace.events() if event["event"] == "violation"] == ["E1"]
 
 
-def test_an_interrupt_leaves_nothing(failing, tmp_path):
+def test_interrupt_leaves_no_files(failing, tmp_path):
     folder, path = failing
     environment = {**os.environ, "PYTHONPATH": str(folder)}
     arguments = ["sim", "shrink", str(path), "-o", str(tmp_path / "small.ndjson"), "--jobs", "2"]
@@ -196,7 +196,7 @@ def good(tmp_path):
     return path
 
 
-def test_a_good_run_is_exit_code_2(good, tmp_path):
+def test_run_without_a_violation_exits_with_code_2(good, tmp_path):
     ran = CliRunner().invoke(command, [str(good), "-o", str(tmp_path / "small.ndjson"), "--jobs", "1", "--json"])
     assert ran.exit_code == 2
     assert "seed 1 breaks no promise, so there is nothing to shrink" in ran.stderr
@@ -215,7 +215,7 @@ def test_a_good_run_is_exit_code_2(good, tmp_path):
         (["GOOD", "-o", "small.ndjson", "--jobs", "0"], "not in the range"),
     ],
 )
-def test_wrong_usage_is_exit_code_2_at_once(good, arguments, complaint):
+def test_usage_error_exits_immediately_with_code_2(good, arguments, complaint):
     ran = CliRunner().invoke(command, [str(good) if argument == "GOOD" else argument for argument in arguments])
     assert ran.exit_code == 2
     assert complaint in ran.stderr
@@ -232,7 +232,7 @@ def test_a_trace_that_is_cut_off_is_refused(good, tmp_path):
     assert not (tmp_path / "small.ndjson").exists()
 
 
-def test_a_trace_of_no_random_run_cannot_be_shrunk(tmp_path):
+def test_trace_without_a_seed_cannot_be_shrunk(tmp_path):
     lines = sample.lines(events=50)
     header = {**json.loads(lines[0]), "kind": "explore"}
     path = tmp_path / "explored.ndjson"
@@ -242,7 +242,7 @@ def test_a_trace_of_no_random_run_cannot_be_shrunk(tmp_path):
     assert "no seed to repeat" in ran.stderr
 
 
-def test_help_teaches():
+def test_help_shows_an_example():
     ran = CliRunner().invoke(command, ["--help"])
     assert ran.exit_code == 0
     assert "quorate sim shrink run.ndjson --output small.ndjson" in ran.stdout

@@ -1,4 +1,4 @@
-"""A trace is there under its name only when it is whole."""
+"""A trace file appears under its final name only when it is complete."""
 
 import os
 import resource
@@ -10,7 +10,7 @@ from transport_sim import Simulation
 from transport_sim.traces.writing import UnwritableTrace, check_writable, trace_file
 
 
-def test_the_file_appears_when_it_is_whole(tmp_path):
+def test_file_appears_only_when_complete(tmp_path):
     path = tmp_path / "run.ndjson"
     with trace_file(path) as write:
         write({"at": 1, "text": "é"})
@@ -21,7 +21,7 @@ def test_the_file_appears_when_it_is_whole(tmp_path):
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt, SystemExit, ValueError])
 @pytest.mark.parametrize("before", [None, "what was there\n"])
-def test_interrupted_writing_leaves_what_was_there(tmp_path, error, before):
+def test_interrupted_write_keeps_the_existing_file(tmp_path, error, before):
     path = tmp_path / "run.ndjson"
     if before is not None:
         path.write_text(before)
@@ -33,7 +33,7 @@ def test_interrupted_writing_leaves_what_was_there(tmp_path, error, before):
 
 
 @pytest.mark.parametrize("check", [check_writable, lambda path: trace_file(path).__enter__()])
-def test_what_cannot_be_written_is_told_at_once(tmp_path, check):
+def test_unwritable_path_is_reported_immediately(tmp_path, check):
     (tmp_path / "file").touch()
     os.mkfifo(tmp_path / "pipe")
     places = {
@@ -49,7 +49,7 @@ def test_what_cannot_be_written_is_told_at_once(tmp_path, check):
     assert sorted(os.listdir(tmp_path)) == ["file", "pipe"]
 
 
-def test_a_check_touches_nothing(tmp_path):
+def test_writability_check_changes_no_files(tmp_path):
     path = tmp_path / "run.ndjson"
     check_writable(path)
     assert os.listdir(tmp_path) == []
@@ -59,7 +59,7 @@ def test_a_check_touches_nothing(tmp_path):
 
 
 @pytest.mark.long
-def test_a_full_disk_is_no_failure_of_the_run(tmp_path):
+def test_full_disk_does_not_fail_the_run(tmp_path):
     """A limit on the size of files stands for the disk: what is beyond it cannot be written."""
     path = tmp_path / "run.ndjson"
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
