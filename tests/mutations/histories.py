@@ -6,7 +6,7 @@ from .mutation import Mutation, in_actors, in_core
 
 SILENCE = (
     "tests/transport_sim/test_scenarios_quiescence.py"
-    "::test_who_hears_a_deposed_leader_after_its_silence_does_not_call_itself_current"
+    "::test_follower_of_a_deposed_quiescent_leader_does_not_understate_staleness"
 )
 
 HISTORIES = (

@@ -10,9 +10,9 @@ def _in_core(name: str, file: str, before: str, after: str, test: str) -> Mutati
 
 
 SCENARIOS = "tests/transport_sim/test_scenarios_progress.py"
-ONE_IN_TROUBLE = f"{SCENARIOS}::test_one_machine_in_trouble_holds_nobody_up"
+ONE_IN_TROUBLE = f"{SCENARIOS}::test_one_faulty_member_does_not_block_progress"
 ALL_SLOW = f"{SCENARIOS}::test_slow_disks_make_a_cluster_slow_and_do_not_stop_it"
-WANTED = f"{SCENARIOS}::test_leadership_does_not_go_round_because_who_is_wanted_most_has_a_slow_disk"
+WANTED = f"{SCENARIOS}::test_preferred_member_with_a_slow_disk_causes_no_leadership_flapping"
 
 NEXT_FOLLOWER = "            last = self.sendable_to(follower)\n"
 

@@ -1,4 +1,4 @@
-"""Hypothesis plays the adversary of a simulated cluster: any order of whatever can be done to it or asked of it."""
+"""Hypothesis drives a simulated cluster with arbitrary sequences of faults and requests."""
 
 import os
 from collections import Counter

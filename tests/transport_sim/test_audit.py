@@ -1,4 +1,4 @@
-"""What nodes tell their users and observers is held against what is true."""
+"""What nodes report to their callers and observers is checked against the actual state."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from transport_sim.scenario import Scenario
 
 
 @pytest.mark.contract("M1")
-def test_whoever_asks_for_a_change_is_answered_though_the_next_one_comes_in_the_same_turn():
+def test_two_membership_changes_in_one_batch_both_succeed():
     with Scenario(3) as cluster:
         cluster.elect("n1")
         leader = cluster.node("n1")

@@ -1,4 +1,4 @@
-"""What another process cannot import is sent by value, and works there as here."""
+"""Objects that another process cannot import are pickled by value, and behave the same there."""
 
 import dataclasses
 import enum
@@ -136,7 +136,7 @@ def use_introspection():
 
 @pytest.mark.parametrize("function", [use_dataclass, use_tuples, use_inheritance, use_closures(), use_introspection])
 @pytest.mark.system
-def test_another_process_gets_the_same(function):
+def test_function_gives_the_same_result_in_another_process(function):
     ran = subprocess.run(
         [sys.executable, "-c", CALL],
         input=dumps(function),
@@ -160,6 +160,6 @@ def test_dumps_leaves_the_registry_of_cloudpickle_unchanged():
     assert cloudpickle.list_registry_pickle_by_value() == set()
 
 
-def test_what_can_be_imported_is_sent_by_name():
+def test_importable_objects_are_pickled_by_name():
     assert len(dumps(Path)) < 60
     assert pickle.loads(dumps(dataclasses.replace)) is dataclasses.replace

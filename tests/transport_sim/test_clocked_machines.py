@@ -1,4 +1,4 @@
-"""Machines of users that keep the log time in their state: right ones pass, and wrong ones do not."""
+"""User machines that keep log time in their state: correct ones pass, and faulty ones are detected."""
 
 import pytest
 
@@ -71,7 +71,7 @@ def runs(machine, seeds):
 @pytest.mark.parametrize("machine", [Clocked, Alarm])
 @pytest.mark.contract("S5")
 @pytest.mark.system
-def test_time_may_be_part_of_the_state(machine):
+def test_machine_may_keep_log_time_in_its_state(machine):
     results = [result.check() for result in runs(machine, range(25))]
     assert sum(result.snapshots_installed for result in results) > 5
 
@@ -81,7 +81,7 @@ def test_time_may_be_part_of_the_state(machine):
     [(Forgetful, "Forgetful.restore does not restore what snapshot saved"), (Counting, "Counting is not determin")],
 )
 @pytest.mark.system
-def test_a_time_that_differs_between_members_is_found(machine, told):
+def test_time_that_differs_between_members_is_detected(machine, told):
     violation = next(result.violation for result in runs(machine, range(40)) if result.violation is not None)
     assert violation.invariant == "machine"
     assert told in violation.message

@@ -44,7 +44,7 @@ def recorded(machine, client):
     return result, lines
 
 
-def test_traces_show_what_clients_ask_and_get():
+def test_traces_show_client_commands_and_results():
     result, lines = recorded(Described, plain)
     result.check()
     asked = [(line["client"], line["what"], line["command"]) for line in lines if line.get("event") == "call"]
@@ -57,7 +57,7 @@ def test_traces_show_what_clients_ask_and_get():
 
 
 @pytest.mark.long
-def test_without_a_description_that_works_the_bytes_are_shown_and_shortened():
+def test_commands_without_a_working_description_are_shown_as_truncated_bytes():
     for machine in (Queue, Misdescribed):
         result, lines = recorded(machine, submit)
         result.check()

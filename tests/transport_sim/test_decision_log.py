@@ -1,4 +1,4 @@
-"""The decisions of a run: independent of each other, each with a key, and each may be kept from being carried out."""
+"""The random decisions of a run are independent, each has a key, and each can be suppressed."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def test_forks_do_not_depend_on_the_order_in_which_they_are_made():
     assert len({tuple(numbers) for numbers in first.values()}) == len(names)
 
 
-def test_forks_do_not_depend_on_what_others_draw():
+def test_fork_does_not_depend_on_draws_from_other_forks():
     calm, busy = RandomSource(7), RandomSource(7)
     other = busy.fork("other")
     assert busy.strikes("drop") and other.acts("command")
@@ -43,14 +43,14 @@ def test_forks_do_not_depend_on_what_others_draw():
     assert found == expected
 
 
-def test_seeds_and_names_give_streams_of_their_own():
+def test_each_seed_and_name_gives_a_distinct_stream():
     streams = {
         tuple(first_of(RandomSource(seed).fork(name), 4)) for seed in range(30) for name in ("", "n1", "n2", "disk n1")
     }
     assert len(streams) == 120
 
 
-def test_a_key_tells_kind_owner_and_number():
+def test_decision_key_has_kind_owner_and_number():
     decision_log = DecisionLog()
     rng = RandomSource(1, decision_log)
     link, other = rng.fork("n1>n2"), rng.fork("n2>n1")
@@ -61,7 +61,7 @@ def test_a_key_tells_kind_owner_and_number():
     assert decision_log.faults == {"drop": 2}
 
 
-def test_only_what_is_named_is_carried_out_and_numbers_count_on():
+def test_only_listed_decisions_take_effect_and_numbering_continues():
     decision_log = DecisionLog(only=["drop a 2"])
     rng = RandomSource(1, decision_log, "a")
     assert [rng.strikes("drop") for _ in range(3)] == [False, True, False]
@@ -82,7 +82,7 @@ def test_keys_are_unique_within_a_run(seed):
 
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.long
-def test_all_keys_give_the_same_run(seed):
+def test_replay_with_all_keys_gives_the_same_run(seed):
     simulation, result, lines = run(seed)
     again, same, same_lines = run(seed, only=simulation.decisions)
     assert same == result
@@ -91,7 +91,7 @@ def test_all_keys_give_the_same_run(seed):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_no_keys_give_a_run_without_faults_and_commands_until_it_heals(seed):
+def test_replay_without_keys_has_no_faults_or_commands_before_healing(seed):
     simulation, result, lines = run(seed, only=[])
     heal = next(number for number, line in enumerate(lines) if line.get("event") == "heal")
     seen = {line.get("event") for line in lines[:heal]}

@@ -1,4 +1,4 @@
-"""A run is a pure function of its settings: in whichever process, with whatever hash seed."""
+"""A run is a pure function of its settings, in any process and with any hash seed."""
 
 import os
 import subprocess
@@ -33,12 +33,12 @@ def test_a_seed_gives_the_same_digest_in_different_processes():
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
-def test_a_second_run_in_one_process_is_the_same_too(storage):
+def test_seed_gives_the_same_result_twice_in_one_process(storage):
     assert Simulation(3, seconds=5, storage=storage).run() == Simulation(3, seconds=5, storage=storage).run()
 
 
 @pytest.mark.long
-def test_seeds_differ():
+def test_different_seeds_give_different_digests():
     assert len({Simulation(seed, seconds=2).run().digest for seed in range(5)}) == 5
 
 

@@ -34,7 +34,7 @@ def make(speed=None, seed=1):
     return scheduler, disk, reported, durable
 
 
-def test_a_write_becomes_durable_later_and_is_reported_then():
+def test_write_is_reported_once_it_is_durable():
     scheduler, disk, reported, _ = make()
     disk.write(Write(1, 3, "n2", (entry(1),)))
     assert disk.load().term == 0
@@ -45,7 +45,7 @@ def test_a_write_becomes_durable_later_and_is_reported_then():
     assert reported == [1]
 
 
-def test_entries_replace_everything_from_the_first_of_them_on():
+def test_written_entries_replace_the_log_from_their_first_index():
     scheduler, disk, _, _ = make(DiskSpeed(hasty=0.0))
     disk.write(Write(1, 1, None, (entry(1), entry(2), entry(3))))
     disk.write(Write(2, None, None, (entry(2, term=2),)))
@@ -54,7 +54,7 @@ def test_entries_replace_everything_from_the_first_of_them_on():
     assert disk.load().term == 1
 
 
-def test_hasty_writes_are_reported_early_but_become_durable_in_order():
+def test_writes_reported_early_still_become_durable_in_order():
     scheduler, disk, reported, durable = make(DiskSpeed(hasty=0.5))
     for number in range(1, 101):
         disk.write(Write(number, None, None, (entry(number),)))
@@ -64,7 +64,7 @@ def test_hasty_writes_are_reported_early_but_become_durable_in_order():
     assert durable == list(range(1, 101))
 
 
-def test_a_stalled_disk_finishes_nothing_for_a_while():
+def test_stalled_disk_completes_no_write_during_the_stall():
     scheduler, disk, reported, _ = make(DiskSpeed(hasty=0.0))
     disk.stall(500_000)
     disk.write(Write(1, 1, None, ()))
@@ -135,7 +135,7 @@ def test_after_a_write_has_failed_nothing_is_reported_as_durable():
 
 
 @pytest.mark.contract("D2")
-def test_space_is_promised_before_it_is_used_and_no_more_when_the_disk_is_full():
+def test_space_is_reserved_before_use_unless_the_disk_is_full():
     node = Node(reserve_bytes=200, hasty=0.0)
     assert node.disk_space == [(200, False)]
     for index in range(1, 5):
@@ -157,7 +157,7 @@ def test_space_is_promised_before_it_is_used_and_no_more_when_the_disk_is_full()
 
 
 @pytest.mark.contract("D2")
-def test_a_command_that_no_space_was_promised_for_is_found_out():
+def test_command_without_reserved_space_is_detected():
     node = Node(reserve_bytes=200, hasty=0.0)
     node.write(1, *[entry(index) for index in range(1, 7)])
     with pytest.raises(InvariantError, match="D2: with command 7 the log needs 231 bytes, but 200 were reserved"):
@@ -165,7 +165,7 @@ def test_a_command_that_no_space_was_promised_for_is_found_out():
 
 
 @pytest.mark.contract("D2")
-def test_what_exceeds_even_the_reserve_waits_for_space_and_is_lost_in_a_crash():
+def test_write_beyond_the_reserve_waits_for_space_and_is_lost_in_a_crash():
     node = Node(reserve_bytes=200, hasty=0.0)
     node.disk.space.fill()
     noops = [Entry(index, index, NOOP, b"") for index in range(1, 50)]
@@ -183,7 +183,7 @@ def test_what_exceeds_even_the_reserve_waits_for_space_and_is_lost_in_a_crash():
 
 
 @given(st.integers(0, 10_000), st.integers(0, 30_000))
-def test_of_a_torn_write_a_first_part_is_kept_and_no_more(seed, crash_us):
+def test_torn_write_keeps_only_a_prefix(seed, crash_us):
     node = Node(seed, hasty=0.0)
     node.disk.tearing = 1.0
     batches = [tuple(entry(1 + 4 * number + i) for i in range(4)) for number in range(20)]
@@ -197,7 +197,7 @@ def test_of_a_torn_write_a_first_part_is_kept_and_no_more(seed, crash_us):
     assert kept == [one for batch in batches for one in batch][: len(kept)]
 
 
-def test_tears_leave_the_ballot_and_fewer_entries_than_all():
+def test_torn_write_keeps_the_hard_state_and_drops_some_entries():
     write = Write(1, 3, "n2", (entry(1, 3), entry(2, 3)))
     part = torn(write, 0.5)
     assert (part.term, part.vote, part.entries) == (3, "n2", (entry(1, 3),))
@@ -218,7 +218,7 @@ def test_torn_writes_do_happen():
     assert torn_ones > 20
 
 
-def test_who_stops_in_good_order_loses_nothing():
+def test_graceful_shutdown_loses_no_write():
     node = Node()
     node.write(1, entry(1))
     node.write(2, entry(2))
@@ -227,7 +227,7 @@ def test_who_stops_in_good_order_loses_nothing():
     assert node.disk.entries == [entry(1), entry(2)]
 
 
-def test_nobody_starts_from_what_has_rotted_and_a_new_disk_is_another():
+def test_corrupt_disk_fails_to_load_and_formatting_changes_its_incarnation():
     node = Node()
     node.write(1, entry(1), term=1)
     node.run()

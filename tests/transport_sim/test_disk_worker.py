@@ -1,4 +1,4 @@
-"""The simulated thread of a data directory."""
+"""The simulated I/O thread of a data directory."""
 
 from raft.storage.disk import SYNC
 from transport_sim.world.disk_worker import DiskWorker, Job

@@ -1,4 +1,4 @@
-"""Climates: what a seed draws, and from what."""
+"""Fault profiles, and the mix of faults that a seed draws from them."""
 
 from collections import Counter
 
@@ -10,7 +10,7 @@ from transport_sim.faults.kinds import FAULTS, KINDS
 from transport_sim.world.rng import RandomSource
 
 
-def test_all_climates_are_drawn_and_the_worst_most_often():
+def test_all_fault_profiles_are_drawn_and_the_harshest_most_often():
     drawn = Counter(draw_climate(RandomSource(seed).fork("climate")) for seed in range(2000))
     assert set(drawn) == set(CLIMATES)
     for name, climate in CLIMATES.items():
@@ -19,7 +19,7 @@ def test_all_climates_are_drawn_and_the_worst_most_often():
 
 
 @pytest.mark.parametrize("name", CLIMATES)
-def test_a_mix_is_drawn_from_its_climate_and_from_the_kinds_that_may_take_part(name):
+def test_fault_mix_respects_its_profile_and_the_enabled_kinds(name):
     climate = CLIMATES[name]
     for seed in range(50):
         profile = draw_profile(RandomSource(seed), name, KINDS)
@@ -31,7 +31,7 @@ def test_a_mix_is_drawn_from_its_climate_and_from_the_kinds_that_may_take_part(n
         assert (none.network_conditions.drop, none.busy, none.struck, none.rot, none.past) == (0.0, 0.0, (), 0.0, False)
 
 
-def test_a_kind_that_is_asked_for_alone_takes_part():
+def test_only_enabled_fault_kind_is_always_drawn():
     for seed in range(20):
         assert draw_profile(RandomSource(seed), "lan", ("bridge",)).struck == ("bridge",)
 
@@ -46,13 +46,13 @@ def test_leases_are_off_where_clocks_jump():
     assert jumped > 8
 
 
-def test_every_kind_of_fault_says_what_it_is():
+def test_every_fault_kind_has_a_description():
     assert tuple(FAULTS) == KINDS
     assert all(FAULTS.values())
     assert set(STRUCK) <= set(KINDS)
 
 
-def test_runs_differ_in_their_themes_and_many_have_none():
+def test_fault_themes_vary_between_runs_and_many_runs_have_none():
     drawn = Counter(draw_profile(RandomSource(seed), "flaky", KINDS).themes for seed in range(300))
     assert 100 < drawn[()] < 200
     assert all((theme,) in drawn for theme in THEMES)

@@ -90,7 +90,7 @@ def violations(machine, seeds=range(6), **settings):
     return [result.violation for result in results if result.violation is not None]
 
 
-def test_a_right_machine_passes():
+def test_deterministic_machine_passes():
     assert violations(Queue) == []
 
 
@@ -104,7 +104,7 @@ def test_a_right_machine_passes():
     ],
 )
 @pytest.mark.contract("S5")
-def test_what_depends_on_the_hash_seed_is_found_and_explained(machine, told):
+def test_dependence_on_the_hash_seed_is_detected_and_explained(machine, told):
     violation = violations(machine)[0]
     assert violation.invariant == "machine"
     message = violation.message
@@ -113,7 +113,7 @@ def test_what_depends_on_the_hash_seed_is_found_and_explained(machine, told):
     assert "The usual cause is the order of a set, or `hash`: sort the set, or use a dict" in message
 
 
-def test_a_few_runs_meet_several_hash_seeds():
+def test_successive_runs_use_several_hash_seeds():
     met = []
     for _ in range(7):
         assert violations(Queue, range(1)) == []
@@ -121,11 +121,11 @@ def test_a_few_runs_meet_several_hash_seeds():
     assert [met.count(seed) for seed in dict.fromkeys(met)] == [1, 2, 3, 1]
 
 
-def test_without_a_second_process_it_is_not_found():
+def test_hash_dependence_is_missed_without_a_second_process():
     assert violations(TakesAny, second_process=False) == []
 
 
-def test_machines_of_functions_and_lambdas_are_checked_too():
+def test_local_classes_and_lambdas_are_checked_too():
     choose = min
 
     class Local(Queue):
@@ -175,7 +175,7 @@ def test_typed_machines_of_test_modules_are_checked_too():
     assert "PYTHONHASHSEED" in results(Unordered)[0].violation.message
 
 
-def test_a_machine_that_cannot_be_sent_is_named_and_runs_all_the_same():
+def test_unpicklable_machine_runs_with_a_warning():
     lock = __import__("threading").Lock()
 
     class Locked(Queue):
@@ -190,7 +190,7 @@ def test_a_machine_that_cannot_be_sent_is_named_and_runs_all_the_same():
         result.check()
 
 
-def test_what_a_test_has_replaced_is_no_violation(monkeypatch):
+def test_monkeypatched_name_causes_no_violation(monkeypatch):
     """The second process imports the machine anew, with the old limit."""
     import raft.machines.kv as kv
 
@@ -204,7 +204,7 @@ def test_what_a_test_has_replaced_is_no_violation(monkeypatch):
     assert all("such as a name that a test has patched" in result.unchecked for result in results)
 
 
-def test_a_process_that_began_in_another_environment_is_no_violation(monkeypatch):
+def test_changed_environment_variable_causes_no_violation(monkeypatch):
     import os
 
     class Configured(Queue):
@@ -250,7 +250,7 @@ for seed in range(3):
 
 
 @pytest.mark.parametrize(("order", "code"), [("sorted", 0), ("list", 1)])
-def test_a_script_is_not_run_a_second_time(tmp_path, order, code):
+def test_second_process_does_not_rerun_the_main_script(tmp_path, order, code):
     script = SCRIPT.replace("ORDER", order)
     ran = subprocess.run(
         [sys.executable, "-W", "error", "-c", script],

@@ -1,4 +1,4 @@
-"""When the report that a follower is stuck is wrong."""
+"""The checker distinguishes valid from false reports that a follower is stuck."""
 
 from types import SimpleNamespace as Object
 
@@ -23,15 +23,15 @@ def report_after_an_answer(advanced_ms, followers=("n2",)):
         health.reported(host, FollowerHealth("n1", id, True))
 
 
-def test_an_answer_may_come_just_after_the_report():
+def test_response_may_arrive_just_after_a_stuck_follower_report():
     report_after_an_answer(advanced_ms=NOW_MS)
 
 
-def test_an_answer_may_come_just_after_the_reports_of_several_followers():
+def test_response_may_arrive_just_after_several_stuck_follower_reports():
     # Seed 26200414: the first report took all answers, so the second one seemed wrong.
     report_after_an_answer(advanced_ms=NOW_MS, followers=("n3", "n2"))
 
 
-def test_a_leader_that_ignores_answers_is_found():
+def test_leader_that_ignores_responses_is_detected():
     with pytest.raises(InvariantError, match="made progress 0 ms ago"):
         report_after_an_answer(advanced_ms=0)

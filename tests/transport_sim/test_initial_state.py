@@ -1,4 +1,4 @@
-"""A past is one that Raft could have had: whoever led a term had the votes of a majority, and they are spent."""
+"""Generated initial states are reachable in Raft: every past leader had a majority, whose votes cannot be reused."""
 
 import pytest
 
@@ -23,7 +23,7 @@ def past(seed, nodes):
 
 
 @pytest.mark.parametrize("nodes", [2, 3, 4, 5])
-def test_no_term_that_was_led_can_be_won_again(nodes):
+def test_term_that_had_a_leader_cannot_be_won_again(nodes):
     led = set()
     for seed in range(500):
         disks = past(seed, nodes).values()
@@ -34,7 +34,7 @@ def test_no_term_that_was_led_can_be_won_again(nodes):
     assert led == set(range(1, TERMS + 1))
 
 
-def test_entries_of_one_index_and_term_are_the_same_with_all_before_them():
+def test_initial_logs_satisfy_log_matching():
     for seed in range(500):
         prefixes = {}
         for disk in past(seed, 5).values():
@@ -45,7 +45,7 @@ def test_entries_of_one_index_and_term_are_the_same_with_all_before_them():
                 assert prefixes.setdefault((last.index, last.term), disk.entries[:length]) == disk.entries[:length]
 
 
-def test_pasts_are_of_many_kinds():
+def test_initial_states_include_longer_logs_with_older_terms():
     behind_but_longer = 0
     for seed in range(200):
         disks = list(past(seed, 3).values())
@@ -57,5 +57,5 @@ def test_pasts_are_of_many_kinds():
 
 @pytest.mark.parametrize(("seed", "nodes", "seconds"), [(533, 3, 20), (83, 3, 1), (289, 5, 1), (876, 5, 1)])
 @pytest.mark.long
-def test_seeds_that_once_began_with_an_impossible_past(seed, nodes, seconds):
+def test_seeds_that_once_drew_an_impossible_initial_state_pass(seed, nodes, seconds):
     assert Simulation(seed, nodes=nodes, seconds=seconds).run().violation is None

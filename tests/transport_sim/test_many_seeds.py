@@ -1,4 +1,4 @@
-"""Many clusters of five under all faults, 8 seconds each: every promise is held. `make nightly` has a thousand."""
+"""Many 8-second runs of five nodes under all faults find no violation. `make nightly` runs a thousand."""
 
 import json
 import os
@@ -23,7 +23,7 @@ RARE = {
 
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "E1", "E2", "E5", "E6", "R1", "R2", "R3", "R9")
-def test_many_seeds_under_all_faults():
+def test_many_seeds_pass_under_all_faults():
     command = ["nice", sys.executable, "-m", "quorate", "sim", "run", "--seeds", str(SEEDS), "--nodes", "5"]
     command += ["--faults", "all", "--seconds", "8", "--jobs", "2", "--json"]
 

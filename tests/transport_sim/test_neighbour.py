@@ -1,4 +1,4 @@
-"""A second cluster stands beside the first: what strays between the two has no effect on either."""
+"""A second cluster shares the network with the first: stray messages between them affect neither."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def run_beside(monkeypatch, origin, seed, **settings):
 
 @pytest.mark.contract("M9")
 @pytest.mark.long
-def test_messages_stray_both_ways_and_both_clusters_work(monkeypatch):
+def test_both_clusters_work_despite_stray_messages(monkeypatch):
     run, _ = run_beside(monkeypatch, BOOTSTRAPPED, 1, faults=("crash",))
 
     assert len(run.neighbour.cluster.checker.committed) > 2
@@ -28,7 +28,7 @@ def test_messages_stray_both_ways_and_both_clusters_work(monkeypatch):
 @pytest.mark.parametrize("origin", [RECOVERED, RESTORED])
 @pytest.mark.parametrize(("seed", "storage"), [(1, "model"), (2, "real")])
 @pytest.mark.long
-def test_a_cluster_made_of_the_first_goes_on_where_that_was_and_by_itself(monkeypatch, origin, seed, storage):
+def test_cluster_derived_from_the_first_continues_its_history_independently(monkeypatch, origin, seed, storage):
     run, result = run_beside(monkeypatch, origin, seed, faults=("crash",), storage=storage)
 
     assert result.situations[f"{origin}-beside-old"] == 1
@@ -44,7 +44,7 @@ def test_a_cluster_made_of_the_first_goes_on_where_that_was_and_by_itself(monkey
     assert len(second.memberships.newest.voters) == 3
 
 
-def test_the_origin_is_drawn_so_that_each_has_its_share(monkeypatch):
+def test_each_origin_of_the_second_cluster_is_drawn_in_proportion(monkeypatch):
     monkeypatch.setattr(neighbour, "SHARES", {BOOTSTRAPPED: 0.2, RECOVERED: 0.2, RESTORED: 0.2})
     origins = [Simulation(seed, nodes=1).neighbour for seed in range(60)]
 

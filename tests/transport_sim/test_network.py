@@ -31,7 +31,7 @@ class Wire:
         return [round for to, round in self.arrived if to == receiver]
 
 
-def test_a_calm_network_loses_nothing_and_keeps_the_order_of_each_link():
+def test_fault_free_network_delivers_everything_in_order_per_link():
     wire = Wire(NetworkConditions())
     wire.send(200)
     wire.scheduler.run_until(10_000_000)
@@ -39,7 +39,7 @@ def test_a_calm_network_loses_nothing_and_keeps_the_order_of_each_link():
     assert not wire.faults
 
 
-def test_a_message_does_not_follow_a_machine_that_moves_while_it_is_on_its_way():
+def test_message_in_flight_does_not_follow_a_member_that_moves():
     # Seed 25801561: such a message told a member an address that was older than the one in its list.
     wire, addresses = Wire(NetworkConditions()), {"b": "here", "c": "there"}
     wire.network.places = SimpleNamespace(finds=lambda *_: True, of=addresses.get)
@@ -95,7 +95,7 @@ def test_a_one_way_cut_leaves_the_other_direction_alone():
     assert wire.arrived == [("a", 1)]
 
 
-def test_a_cut_also_stops_what_is_on_its_way():
+def test_cut_also_drops_messages_in_flight():
     wire = Wire(NetworkConditions())
     wire.send(1)
     wire.network.cut = {("a", "b")}
@@ -103,7 +103,7 @@ def test_a_cut_also_stops_what_is_on_its_way():
     assert wire.arrived == []
 
 
-def test_healing_mends_every_link():
+def test_heal_restores_every_link():
     wire = Wire(NetworkConditions())
     wire.network.partition(["a"], ["b"])
     wire.network.heal()
@@ -112,7 +112,7 @@ def test_healing_mends_every_link():
     assert wire.arrived == [("b", 1)]
 
 
-def test_late_messages_of_worse_weather_are_known_until_they_have_arrived():
+def test_messages_delayed_by_earlier_conditions_are_tracked_until_they_arrive():
     # Seed 25801544: they kept followers from voting, in weather that was good enough to expect an election.
     wire = Wire(NetworkConditions(reorder=0.3, late_us=2_000_000))
     wire.send(200)

@@ -1,4 +1,4 @@
-"""What clients keep outside of a run is found, and put back."""
+"""Client state that outlives a run is detected and reverted."""
 
 from collections import defaultdict
 
@@ -29,7 +29,7 @@ def help_to_note(client):
     NESTED["a"].append(client)
 
 
-def test_changes_are_named_and_put_back_for_a_while():
+def test_changes_to_state_outside_a_run_are_named_and_temporarily_reverted():
     total = 0
     seen = defaultdict(int)
     untouched = {"x": 1}

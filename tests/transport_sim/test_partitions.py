@@ -1,4 +1,4 @@
-"""The shapes in which a network falls apart are those that they are called by."""
+"""Each kind of network partition has the topology that its name implies."""
 
 import pytest
 
@@ -43,7 +43,7 @@ def test_without_a_leader_a_split_is_at_random():
 
 
 @pytest.mark.parametrize("size", [3, 4, 5, 6])
-def test_a_bridge_hears_everybody_and_joins_two_halves(size):
+def test_bridge_node_connects_two_separated_halves(size):
     members = ids(size)
     for seed in SEEDS:
         links = partitions.bridge(RandomSource(seed), members)
@@ -56,7 +56,7 @@ def test_a_bridge_hears_everybody_and_joins_two_halves(size):
 
 
 @pytest.mark.parametrize("size", [4, 5, 7])
-def test_in_a_ring_each_hears_two(size):
+def test_ring_connects_each_node_to_two_others(size):
     members = ids(size)
     links = partitions.ring(RandomSource(1), members)
     for one in members:

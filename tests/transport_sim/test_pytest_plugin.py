@@ -1,4 +1,4 @@
-"""Tests of users, run by pytest as users run it."""
+"""The pytest plugin, tested by running pytest on sample user tests."""
 
 import os
 import re
@@ -102,13 +102,13 @@ def run_pytest(folder, *arguments, code=None, **environment):
     )
 
 
-def test_what_is_right_passes(tmp_path):
+def test_correct_machine_passes(tmp_path):
     ran = run_pytest(tmp_path, "--strict-markers", code=PASSING)
     assert ran.returncode == 0, ran.stdout
     assert "1 passed" in ran.stdout
 
 
-def test_a_failure_tells_how_to_see_it_again_and_it_shows_again(tmp_path):
+def test_failure_prints_a_replay_command_that_reproduces_it(tmp_path):
     first = run_pytest(tmp_path, code=FAILING)
     assert first.returncode == 1, first.stdout
     section = first.stdout.partition("- simulation -")[2]
@@ -124,7 +124,7 @@ def test_a_failure_tells_how_to_see_it_again_and_it_shows_again(tmp_path):
     assert told in again.stdout
 
 
-def test_the_command_works_from_where_pytest_was_started(tmp_path):
+def test_replay_command_works_from_the_directory_where_pytest_started(tmp_path):
     (tmp_path / "pyproject.toml").write_text("[tool.pytest.ini_options]\n")
     inner = tmp_path / "inner"
     inner.mkdir()
@@ -186,7 +186,7 @@ def test_tickets(simulation):
 """
 
 
-def test_a_seed_that_fails_only_after_others_is_told(tmp_path):
+def test_seed_that_fails_only_after_other_seeds_is_reported(tmp_path):
     ran = run_pytest(tmp_path, code=SHARED.replace("MACHINE", "Tickets"))
     assert ran.returncode == 1
     assert "seed 1 passes alone: earlier runs have changed drawn, which clients use; keep shared state" in ran.stdout
@@ -203,7 +203,7 @@ def test_a_failure_is_reduced_to_a_few_commands(tmp_path):
     assert "passes alone" not in section
 
 
-def test_the_summary_says_where_time_went_and_what_was_not_checked(tmp_path):
+def test_summary_shows_time_spent_and_skipped_checks(tmp_path):
     code = SHARED.replace("MACHINE", "Locked").replace("seeds=3", "seeds=1")
     code += """
 
@@ -227,13 +227,13 @@ class Locked(Tickets):
     ("marker", "told"),
     [("seed=3", "takes seeds, nodes, faults and seconds"), ("seeds=0", "seeds is 0; it must be an integer, 1 or more")],
 )
-def test_a_wrong_marker_is_named(tmp_path, marker, told):
+def test_invalid_marker_is_reported(tmp_path, marker, told):
     ran = run_pytest(tmp_path, code=PASSING.replace("seeds=3, nodes=3, seconds=4", marker))
     assert ran.returncode != 0
     assert told in ran.stdout
 
 
-def test_other_tests_notice_nothing(tmp_path):
+def test_plugin_does_not_affect_other_tests(tmp_path):
     code = """
 import sys
 

@@ -1,4 +1,4 @@
-"""A restored cluster beside the lost one: no revision, no fencing token and no lease is given out by both (M14)."""
+"""A restored cluster never reuses a revision, fencing token or lease id of the cluster that it replaces (M14)."""
 
 import pytest
 
@@ -51,7 +51,7 @@ def backup_of(simulation):
 
 @pytest.mark.contract("M14")
 @pytest.mark.parametrize("seed", SEEDS)
-def test_no_number_of_the_lost_cluster_is_given_out_again(seed):
+def test_restored_cluster_reuses_no_revision_token_or_lease_id(seed):
     lost, new = Holders(), Holders()
     simulation = Simulation(seed, 3, seconds=5, machine=KeyValue, clients=(lost.hold, lost.hold))
     simulation.start()

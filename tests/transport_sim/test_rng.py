@@ -21,14 +21,14 @@ def test_long_tailed_stays_within_its_bounds(seed, least, usual):
 
 
 @given(st.integers(), st.integers(2, 9))
-def test_split_gives_two_groups_with_everybody_in_one(seed, count):
+def test_split_partitions_items_into_two_non_empty_groups(seed, count):
     items = list(range(count))
     left, right = RandomSource(seed).split(items)
     assert left and right
     assert sorted(left + right) == items
 
 
-def test_certain_outcomes_draw_nothing():
+def test_certain_outcome_consumes_no_randomness():
     first, second = RandomSource(1), RandomSource(1)
     assert not first.happens(0.0)
     assert first.unit() == second.unit()

@@ -1,4 +1,4 @@
-"""A run of a user's machine says where its time went."""
+"""A run of a user's machine reports where its time was spent."""
 
 import pytest
 
@@ -70,7 +70,7 @@ def most_costly(machine, client):
 
 
 @pytest.mark.long
-def test_the_part_that_takes_longest_is_named(monkeypatch):
+def test_run_reports_its_most_expensive_part(monkeypatch):
     monkeypatch.setattr("transport_sim.world.stopwatch.time", Clock)
     assert most_costly(SlowApply, ask) == "apply"
     assert most_costly(SlowSnapshot, ask) == "snapshot"

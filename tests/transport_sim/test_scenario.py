@@ -1,4 +1,4 @@
-"""The language of scripted runs: it does what it says, exactly, and tells the story when something is otherwise."""
+"""The scenario API does exactly what the script says, and prints the event history when an expectation fails."""
 
 import pytest
 from pykka import ActorRegistry
@@ -19,12 +19,12 @@ def story(seed):
     return cluster.digest(), cluster.story
 
 
-def test_a_run_is_a_function_of_its_script():
+def test_scenario_is_deterministic():
     assert story(1) == story(1)
     assert story(1) != story(2)
 
 
-def test_nothing_happens_that_the_script_does_not_say():
+def test_scenario_injects_no_unscripted_faults_or_commands():
     with Scenario() as cluster:
         leader = cluster.elect()
         cluster.run(60_000)
@@ -34,7 +34,7 @@ def test_nothing_happens_that_the_script_does_not_say():
         assert cluster.acknowledged == []
 
 
-def test_what_is_held_arrives_when_it_is_released_and_what_is_dropped_never():
+def test_held_messages_arrive_on_release_and_dropped_ones_never():
     with Scenario() as cluster:
         cluster.elect("n1")
         lost = cluster.drop(Append, receiver="n2", matches=lambda append: bool(append.entries))
@@ -55,7 +55,7 @@ def test_what_is_held_arrives_when_it_is_released_and_what_is_dropped_never():
         assert cluster.delivered > arrived
 
 
-def test_links_are_cut_one_way_and_mended():
+def test_links_can_be_cut_one_way_and_healed():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.cut(("n1", "n2"))
@@ -68,7 +68,7 @@ def test_links_are_cut_one_way_and_mended():
         assert cluster.node("n2").role.heard_ms > beats
 
 
-def test_a_step_is_one_event_or_one_message():
+def test_scenario_can_step_by_event_or_by_message():
     with Scenario() as cluster:
         cluster.elect("n1")
         arrived = cluster.delivered
@@ -89,14 +89,14 @@ def test_messages_are_counted_by_type():
         assert cluster.traffic.sent[Heartbeat.__name__] == beats + 2 * 10
 
 
-def test_whoever_is_lost_for_good_stays_away():
+def test_permanently_lost_member_is_not_restarted():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.lose("n3")
     assert not cluster.runs("n3")
 
 
-def test_an_expectation_that_is_not_met_tells_the_story():
+def test_failed_expectation_includes_the_event_history():
     with pytest.raises(ScenarioError) as caught, Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.propose("n2"))
@@ -104,7 +104,7 @@ def test_an_expectation_that_is_not_met_tells_the_story():
     assert "n1 is leader of term" in str(caught.value)
 
 
-def test_an_error_of_another_kind_than_expected_is_noticed():
+def test_unexpected_error_type_fails_the_scenario():
     with pytest.raises(ScenarioError, match="; expected ZeroDivisionError"), Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_error(cluster.propose("n2"), ZeroDivisionError)
@@ -116,21 +116,21 @@ def test_an_expected_error_is_returned():
         assert cluster.expect_error(cluster.propose("n2"), NotLeader).leader == "n1"
 
 
-def test_to_ask_where_no_node_runs_is_a_mistake_of_the_script():
+def test_request_to_a_stopped_node_is_a_script_error():
     with pytest.raises(ScenarioError, match="no node is running there"), Scenario() as cluster:
         cluster.elect("n1")
         cluster.crash("n2")
         cluster.propose("n2")
 
 
-def test_at_the_end_all_that_was_acknowledged_must_be_there():
+def test_final_check_detects_a_lost_acknowledged_write():
     with pytest.raises(InvariantError, match="S5: acknowledged b'never proposed'") as caught, Scenario() as cluster:
         cluster.elect("n1")
         cluster.acknowledged.append((b"never proposed", 1))
     assert "n1 is leader of term" in caught.value.__notes__[0]
 
 
-def test_at_the_end_the_cluster_must_live():
+def test_final_check_detects_a_cluster_without_a_leader():
     with pytest.raises(InvariantError, match="E4: no leader within 20 election timeouts"), Scenario() as cluster:
         cluster.elect("n1")
         cluster.lose("n2", "n3")
@@ -149,7 +149,7 @@ def test_a_quorum_that_lost_its_disks_is_noticed():
         cluster.expect_success(cluster.propose())
 
 
-def test_nothing_is_left_behind():
+def test_scenario_leaks_no_actors():
     before = len(ActorRegistry.get_all())
     with Scenario() as cluster:
         cluster.elect()

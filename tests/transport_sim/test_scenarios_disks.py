@@ -1,4 +1,4 @@
-"""Disks that need longer for a sync than an election timeout (D4, E7): a cluster serves as fast as its disks do."""
+"""Disks whose sync takes longer than an election timeout (D4, E7): the cluster serves as fast as they allow."""
 
 import pytest
 
@@ -22,7 +22,7 @@ def writes_done(cluster, timeouts):
 @pytest.mark.parametrize("sync_ms", [1500, 5000])
 @pytest.mark.parametrize("nodes", [1, 3, 5])
 @pytest.mark.long
-def test_where_all_disks_are_slow_somebody_is_elected_and_stays(nodes, sync_ms):
+def test_leader_is_elected_and_stable_when_all_disks_are_slow(nodes, sync_ms):
     with Scenario(nodes, seed=nodes) as cluster:
         for id in [f"n{number + 1}" for number in range(nodes)]:
             cluster.slow_disk(id, sync_ms)
@@ -36,7 +36,7 @@ def test_where_all_disks_are_slow_somebody_is_elected_and_stays(nodes, sync_ms):
 
 @pytest.mark.contract("D4", "P1")
 @pytest.mark.parametrize("seed", range(6))
-def test_slow_disks_do_not_make_votes_split_again_and_again(seed):
+def test_slow_disks_do_not_cause_repeated_split_votes(seed):
     sync_ms = 3000
     with Scenario(5, seed=seed) as cluster:
         for number in range(5):
@@ -47,7 +47,7 @@ def test_slow_disks_do_not_make_votes_split_again_and_again(seed):
 
 @pytest.mark.contract("D4", "E12")
 @pytest.mark.long
-def test_a_member_of_higher_priority_with_a_slow_disk_does_not_send_leadership_round():
+def test_high_priority_member_with_a_slow_disk_causes_no_leadership_flapping():
     with Scenario(3, seed=5) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.change(Change("n1", VOTER, priority=5)))

@@ -1,4 +1,4 @@
-"""A leader's process ends, or seems to (E13): the others need not wait for an election timeout."""
+"""The leader's process exits, or is reported to have (E13): failover need not wait for an election timeout."""
 
 from statistics import median
 
@@ -48,7 +48,7 @@ def test_with_leases_a_killed_leader_is_replaced_in_one_term_soon_after_the_prom
 
 
 @pytest.mark.contract("E13")
-def test_a_leader_that_is_heard_stays_whatever_is_said_of_it():
+def test_reachable_leader_survives_false_reports_that_it_is_down():
     with Scenario(nodes=3) as cluster:
         cluster.elect("n1")
         asked = cluster.traffic.sent["PreVoteRequest"]
@@ -76,7 +76,7 @@ def test_a_member_that_cannot_reach_the_leader_does_not_depose_it_while_another_
 
 
 @pytest.mark.contract("E13", "L2")
-def test_a_promise_to_the_leader_is_kept_though_its_process_is_said_to_have_ended():
+def test_lease_promise_is_kept_although_the_leader_is_reported_down():
     with Scenario(nodes=3, lease_promise_ms=E) as cluster:
         cluster.elect("n1")
         cluster.run(E)
@@ -89,7 +89,7 @@ def test_a_promise_to_the_leader_is_kept_though_its_process_is_said_to_have_ende
 
 
 @pytest.mark.contract("E13")
-def test_members_that_hear_nothing_of_it_delay_the_election_no_longer_than_before():
+def test_members_unaware_of_the_leaders_exit_do_not_prolong_the_election():
     """As in a cluster that is being upgraded."""
     for seed in range(10):
         with Scenario(nodes=3, seed=seed) as cluster:

@@ -1,4 +1,4 @@
-"""State machines that raise instead of giving their snapshots: their members go on, and try again (contract N8)."""
+"""State machines whose snapshots raise: members keep running and retry (contract N8)."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def newest(cluster, id):
 
 @pytest.mark.parametrize("storage", [MODEL, REAL])
 @pytest.mark.parametrize("seed", range(4))
-def test_members_whose_snapshots_fail_serve_and_compact_their_logs_once_they_succeed(storage, seed):
+def test_members_keep_serving_while_snapshots_fail_and_compact_afterwards(storage, seed):
     with Scenario(3, seed=seed, storage=storage, **SETTINGS) as cluster:
         cluster.elect("n1")
         write(cluster, 40)
@@ -51,7 +51,7 @@ def test_members_whose_snapshots_fail_serve_and_compact_their_logs_once_they_suc
         assert all(cluster.host(id).actor.behaviour.snapshots.failure is None for id in MEMBERS)
 
 
-def test_entries_that_a_failed_snapshot_was_to_replace_still_count_for_the_next():
+def test_entries_of_a_failed_snapshot_count_towards_the_next_threshold():
     """Else a log of few large entries would grow by another `snapshot_bytes` before each attempt."""
     with Scenario(1, **{**SETTINGS, "snapshot_entries": 10_000, "snapshot_bytes": 5_000}) as cluster:
         cluster.elect("n1")
@@ -65,7 +65,7 @@ def test_entries_that_a_failed_snapshot_was_to_replace_still_count_for_the_next(
 
 @pytest.mark.parametrize("storage", [MODEL, REAL])
 @pytest.mark.long
-def test_random_faults_and_failing_snapshots_break_no_promise(storage):
+def test_no_violation_with_random_faults_and_failing_snapshots(storage):
     failed = taken = 0
     for seed in range(8):
         simulation = Simulation(seed, 3, seconds=5, storage=storage)

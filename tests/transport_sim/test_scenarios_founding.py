@@ -1,4 +1,4 @@
-"""Members that lose their disks and are started by the same command found no second cluster (contract M12)."""
+"""Members that lose their disks and restart with the same command do not bootstrap a second cluster (contract M12)."""
 
 from random import Random
 
@@ -24,7 +24,7 @@ def clusters(cluster):
 
 
 @pytest.mark.contract("M12")
-def test_two_of_three_that_lost_their_disks_wait_for_help_and_the_third_keeps_the_data():
+def test_majority_with_lost_disks_does_not_bootstrap_and_the_survivor_keeps_its_data():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_success(*[cluster.propose() for _ in range(5)])
@@ -43,7 +43,7 @@ def test_two_of_three_that_lost_their_disks_wait_for_help_and_the_third_keeps_th
 
 
 @pytest.mark.contract("M12")
-def test_one_disk_lost_leaves_a_cluster_that_goes_on_and_takes_the_member_back():
+def test_cluster_survives_one_lost_disk_and_can_add_the_member_again():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.propose())
@@ -58,7 +58,7 @@ def test_one_disk_lost_leaves_a_cluster_that_goes_on_and_takes_the_member_back()
 
 @pytest.mark.contract("M12")
 @pytest.mark.parametrize("lost", [("n1",), ("n1", "n3"), ("n1", "n2", "n3")], ids=len)
-def test_disks_that_are_lost_before_there_is_a_cluster_delay_nothing(lost):
+def test_disks_lost_before_bootstrap_do_not_block_it(lost):
     with Scenario() as cluster:
         cluster.run(300)
         lose(cluster, *lost)
@@ -68,7 +68,7 @@ def test_disks_that_are_lost_before_there_is_a_cluster_delay_nothing(lost):
 
 
 @pytest.mark.contract("M12")
-def test_a_first_member_that_is_minutes_late_joins_as_the_founder_it_is():
+def test_initial_member_that_starts_minutes_late_still_joins():
     with Scenario() as cluster:
         cluster.crash("n3")
         cluster.elect()
@@ -80,7 +80,7 @@ def test_a_first_member_that_is_minutes_late_joins_as_the_founder_it_is():
 
 
 @pytest.mark.contract("M12")
-def test_the_cluster_goes_on_beside_a_majority_of_its_founders_with_empty_disks():
+def test_cluster_continues_when_most_initial_members_restart_with_empty_disks():
     # Seed 26101862: the check of S8 took these for members that could elect a leader.
     with Scenario(nodes=3, spares=2) as cluster:
         cluster.elect("n1")
@@ -150,11 +150,11 @@ def play(seed, programs=None):
 
 @pytest.mark.contract("M12")
 @pytest.mark.parametrize("seed", range(30))
-def test_whoever_loses_a_disk_no_write_is_lost_and_there_is_one_cluster(seed):
+def test_random_disk_loss_loses_no_write_and_bootstraps_no_second_cluster(seed):
     play(seed)
 
 
 @pytest.mark.contract("M12", "M10")
 @pytest.mark.parametrize("seed", range(30))
-def test_the_same_while_programs_are_of_different_levels(seed):
+def test_random_disk_loss_is_safe_with_mixed_feature_levels(seed):
     play(seed, programs=[1, 2, 3])

@@ -36,7 +36,7 @@ def test_witness_does_not_lead_as_the_full_member_that_had_its_id(seed):
 @pytest.mark.contract("M8", "S3", "S5")
 @pytest.mark.parametrize("was_witness", [True, False])
 @pytest.mark.parametrize("kind", [Append, SnapshotChunk])
-def test_new_disk_stores_nothing_that_was_meant_for_the_other_kind(seed, kind, was_witness):
+def test_new_disk_stores_no_data_meant_for_the_other_member_kind(seed, kind, was_witness):
     settings = {"snapshot_entries": 5, "snapshot_tail_entries": 0} if kind is SnapshotChunk else {}
     with Scenario(spares=1, witnesses=["n4"] * was_witness, seed=seed, **settings) as cluster:
         cluster.elect("n1")

@@ -26,7 +26,7 @@ def write(cluster, commands, size=100):
     return {id: list(indexes) for id, indexes in taken.items()}, longest
 
 
-def test_a_state_that_grows_is_saved_ever_more_rarely_and_by_one_member_at_a_time():
+def test_growing_state_is_snapshotted_less_often_and_by_one_member_at_a_time():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
 
@@ -40,7 +40,7 @@ def test_a_state_that_grows_is_saved_ever_more_rarely_and_by_one_member_at_a_tim
         assert longest <= 8 * 20 + 5 + 5, "the log stays bounded"
 
 
-def test_a_threshold_that_was_set_holds_whatever_the_size_of_the_state():
+def test_explicit_snapshot_threshold_applies_regardless_of_state_size():
     with Scenario(3, snapshot_entries=20, snapshot_tail_entries=5) as cluster:
         cluster.elect("n1")
 
@@ -50,7 +50,7 @@ def test_a_threshold_that_was_set_holds_whatever_the_size_of_the_state():
             assert max(after - before for before, after in zip(indexes, indexes[1:], strict=False)) <= 22
 
 
-def test_a_member_that_starts_again_knows_how_large_its_snapshot_is():
+def test_restarted_member_remembers_its_snapshot_size():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
         write(cluster, 300)
@@ -72,7 +72,7 @@ def all_take_one(cluster):
     cluster.run(500)
 
 
-def test_members_of_a_very_large_state_that_are_in_step_take_turns_again():
+def test_simultaneous_snapshots_of_a_large_state_become_staggered_again():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
         write(cluster, 30, size=10_000)
@@ -99,7 +99,7 @@ def test_large_commands_after_many_small_ones_do_not_let_the_log_pass_its_bound(
 
 
 @pytest.mark.contract("D2")
-def test_on_a_full_disk_no_snapshot_waits_for_more_entries():
+def test_full_disk_does_not_postpone_a_due_snapshot():
     with Scenario(3, reserve_bytes=4096, **SETTINGS) as cluster:
         cluster.elect("n1")
         write(cluster, 300, size=500)

@@ -1,4 +1,4 @@
-"""Leadership moves because somebody wants it to: transfers (L3), disks that stand still (D4), priorities (E12)."""
+"""Deliberate leadership changes: transfers (L3), stalled disks (D4) and priorities (E12)."""
 
 import pytest
 
@@ -35,13 +35,13 @@ def test_a_rolling_restart_by_transfers_causes_no_election_timeout(lease_promise
             assert restart_one_after_the_other(cluster, transfers=True) == 0
 
 
-def test_a_rolling_restart_without_transfers_does():
+def test_rolling_restart_without_transfers_causes_election_timeouts():
     with Scenario(nodes=5) as cluster:
         assert restart_one_after_the_other(cluster, transfers=False) > 0
 
 
 @pytest.mark.contract("L3")
-def test_proposals_are_refused_while_leadership_is_transferred_and_taken_again_after():
+def test_proposals_are_refused_during_a_transfer_and_accepted_after_it():
     with Scenario() as cluster:
         cluster.elect("n1")
         lost = cluster.drop(TimeoutNow)
@@ -59,7 +59,7 @@ def test_proposals_are_refused_while_leadership_is_transferred_and_taken_again_a
 
 
 @pytest.mark.contract("L3")
-def test_the_target_is_brought_up_to_date_before_it_is_told():
+def test_transfer_target_catches_up_before_it_is_sent_timeout_now():
     with Scenario() as cluster:
         cluster.elect("n1")
         held = cluster.hold(Append, receiver="n2")
@@ -78,7 +78,7 @@ def test_the_target_is_brought_up_to_date_before_it_is_told():
 
 
 @pytest.mark.contract("L3")
-def test_an_order_to_campaign_is_obeyed_in_its_term_only():
+def test_timeout_now_is_ignored_outside_its_term():
     with Scenario() as cluster:
         cluster.elect("n1")
         held = cluster.hold(TimeoutNow, sender="n1")
@@ -99,7 +99,7 @@ def test_an_order_to_campaign_is_obeyed_in_its_term_only():
 
 
 @pytest.mark.contract("L3")
-def test_only_a_marked_request_passes_stickiness_and_promises():
+def test_transfer_vote_request_bypasses_leader_stickiness_and_lease_promises():
     """Everybody hears the leader and has promised to elect nobody; the transfer succeeds all the same, at once."""
     with Scenario(lease_promise_ms=E) as cluster:
         cluster.elect("n1")
@@ -112,7 +112,7 @@ def test_only_a_marked_request_passes_stickiness_and_promises():
 
 
 @pytest.mark.contract("L3")
-def test_a_target_that_raised_the_term_and_does_not_win_costs_one_ordinary_election():
+def test_transfer_target_that_loses_its_campaign_costs_one_ordinary_election():
     with Scenario() as cluster:
         cluster.elect("n1")
         lost = cluster.drop(VoteReply, receiver="n2")
@@ -127,7 +127,7 @@ def test_a_target_that_raised_the_term_and_does_not_win_costs_one_ordinary_elect
 
 
 @pytest.mark.contract("L3")
-def test_nobody_is_handed_to_who_could_not_lead():
+def test_transfer_to_an_ineligible_target_is_refused():
     with Scenario(nodes=3, spares=1, witnesses=["n3"]) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.add_learner("n4"))
@@ -141,7 +141,7 @@ def test_nobody_is_handed_to_who_could_not_lead():
 
 @pytest.mark.contract("D4")
 @pytest.mark.parametrize("seed", range(5))
-def test_leadership_moves_away_from_a_disk_that_stands_still(seed):
+def test_leadership_moves_away_from_a_stalled_disk(seed):
     with Scenario(seed=seed) as cluster:
         cluster.elect("n1")
         cluster.stall_disk("n1", 20 * E)
@@ -158,7 +158,7 @@ def test_leadership_moves_away_from_a_disk_that_stands_still(seed):
 
 
 @pytest.mark.contract("D4")
-def test_a_member_whose_disk_stands_still_does_not_campaign_until_a_write_is_done():
+def test_member_with_a_stalled_disk_does_not_campaign_until_a_write_completes():
     with Scenario(seed=2) as cluster:
         cluster.elect("n1")
         cluster.stall_disk("n2", 8 * E)
@@ -208,7 +208,7 @@ def test_a_leader_does_not_hand_over_to_a_member_that_lags():
 
 
 @pytest.mark.contract("E12")
-def test_a_leader_that_cannot_hand_over_tries_ever_more_rarely():
+def test_leader_backs_off_after_failed_handovers():
     with Scenario(priorities={"n3": 5}) as cluster:
         lost = cluster.drop(TimeoutNow)
         cluster.run_until(lambda: cluster.leader() is not None)
@@ -230,7 +230,7 @@ def test_a_leader_that_cannot_hand_over_tries_ever_more_rarely():
 
 
 @pytest.mark.contract("E12")
-def test_a_priority_is_no_reason_to_refuse_a_vote():
+def test_vote_is_granted_regardless_of_priority():
     """n1 is wanted least; but it alone holds what is committed besides n2, which is down."""
     with Scenario(seed=2, priorities={"n2": 5, "n3": 9}) as cluster:
         cluster.run_until(lambda: cluster.leader() is not None)
@@ -258,7 +258,7 @@ def test_a_priority_shifts_a_timeout_by_at_most_one_election_timeout():
 
 
 @pytest.mark.contract("E7", "P1")
-def test_a_candidate_that_cannot_hear_its_votes_keeps_nobody_from_campaigning():
+def test_candidate_that_receives_no_votes_does_not_block_other_campaigns():
     with Scenario(5, seed=2) as cluster:
         ids = [f"n{number}" for number in range(1, 6)]
         cluster.run_until(lambda: any(cluster.node(id).role.name == "candidate" for id in ids))

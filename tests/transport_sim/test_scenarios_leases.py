@@ -1,7 +1,7 @@
-"""Reads that must see all that was acknowledged before them, whatever clocks, pauses and partitions do (L1, L2, E10).
+"""Reads see all acknowledged writes despite clock drift, pauses and partitions (L1, L2, E10).
 
-That no read is stale is checked by the scenario itself, at every answer. So that this can be believed, each danger is
-shown to be real: without the one rule that averts it, the same script meets a stale read.
+The scenario checks every read for staleness. To show that this check works, each safeguard is also disabled once, and
+the same script must then produce a stale read.
 """
 
 import pytest
@@ -38,7 +38,7 @@ def read_by_lease_until_another_leads(cluster, old):
 
 
 @pytest.mark.contract("L1")
-def test_a_read_anywhere_sees_what_was_acknowledged_before():
+def test_read_on_any_member_sees_all_acknowledged_writes():
     with Scenario() as cluster:
         cluster.elect("n1")
         for _ in range(20):
@@ -66,7 +66,7 @@ def test_a_leader_that_is_cut_off_answers_no_read():
 
 
 @pytest.mark.contract("L1")
-def test_an_echo_of_an_earlier_round_confirms_no_later_read():
+def test_heartbeat_response_of_an_earlier_round_confirms_no_later_read():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.run(500)
@@ -85,7 +85,7 @@ def test_an_echo_of_an_earlier_round_confirms_no_later_read():
 
 
 @pytest.mark.contract("L1")
-def test_a_new_leader_reads_only_when_it_knows_what_its_predecessors_committed():
+def test_new_leader_serves_reads_only_after_committing_in_its_term():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.propose())
@@ -101,7 +101,7 @@ def test_a_new_leader_reads_only_when_it_knows_what_its_predecessors_committed()
 
 
 @pytest.mark.contract("L1")
-def test_a_reader_at_a_follower_learns_that_its_leader_is_gone():
+def test_follower_read_succeeds_after_the_leader_crashes():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.propose())
@@ -165,12 +165,12 @@ def lease_over_a_pause(seed):
 
 @pytest.mark.contract("L2")
 @pytest.mark.parametrize("seed", range(10))
-def test_a_leader_that_paused_for_longer_than_its_lease_reads_nothing_stale(seed):
+def test_leader_paused_beyond_its_lease_serves_no_stale_read(seed):
     lease_over_a_pause(seed)
 
 
 @pytest.mark.contract("L2")
-def test_without_a_look_at_the_clock_it_would(monkeypatch):
+def test_without_the_lease_expiry_check_reads_would_be_stale(monkeypatch):
     monkeypatch.setattr(Leader, "lease_holds", lambda self, now: True)
     monkeypatch.setattr(Leader, "quorum_heard_ms", lambda self, now: now)
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
@@ -197,7 +197,7 @@ def lease_while_voters_restart(seed):
 
 @pytest.mark.contract("L2", "E10")
 @pytest.mark.parametrize("seed", range(10))
-def test_a_voter_that_restarts_keeps_the_promise_that_it_may_have_given(seed):
+def test_restarted_voter_keeps_its_lease_promise(seed):
     assert len(lease_while_voters_restart(seed)) > 10
 
 
@@ -211,7 +211,7 @@ def test_a_voter_that_forgot_its_promise_would_make_reads_stale(monkeypatch):
 
 
 @pytest.mark.contract("E10")
-def test_a_restarted_voter_neither_grants_nor_campaigns_for_a_promise_period():
+def test_restarted_voter_neither_votes_nor_campaigns_for_one_promise_period():
     for seed in range(10):
         with Scenario(seed=seed, lease_promise_ms=E) as cluster:
             cluster.elect("n1")
@@ -255,7 +255,7 @@ def test_no_stale_read_in_a_partition_with_late_messages(links):
 
 
 @pytest.mark.contract("L2")
-def test_an_echo_counts_from_when_its_round_was_sent():
+def test_lease_starts_when_the_heartbeat_was_sent():
     """The echoes arrive when the promises in them are long over."""
     with Scenario(lease_promise_ms=E) as cluster:
         cluster.elect("n1")
@@ -302,17 +302,17 @@ def lease_in_a_transfer(told):
 
 
 @pytest.mark.contract("L2", "L3")
-def test_a_leader_that_has_sent_the_order_to_campaign_reads_by_no_lease_any_more():
+def test_leader_serves_no_lease_reads_after_sending_timeout_now():
     assert isinstance(lease_in_a_transfer(told=True).error, ReadFailed)
 
 
 @pytest.mark.contract("L2", "L3")
-def test_a_leader_that_forgot_its_order_would_read_what_is_stale():
+def test_leader_that_kept_its_lease_after_timeout_now_would_serve_stale_reads():
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
         lease_in_a_transfer(told=False)
 
 
-def test_both_kinds_of_reads_are_answered_while_nothing_happens():
+def test_idle_cluster_serves_lease_and_linearizable_reads():
     with Scenario(lease_promise_ms=E) as cluster:
         cluster.elect("n1")
         cluster.run(E)

@@ -1,4 +1,4 @@
-"""State machines that take long to give their snapshots, while their nodes do nothing else (contract N9)."""
+"""Slow snapshots that block their node (contract N9)."""
 
 import pytest
 
@@ -74,7 +74,7 @@ def test_long_snapshots_cost_no_election_timeout(nodes, seed, growth_percent):
 
 
 @pytest.mark.long
-def test_members_that_all_need_one_at_the_same_entry_take_it_one_after_the_other():
+def test_snapshots_due_at_the_same_entry_are_taken_one_member_at_a_time():
     """As after a raise of the machine's version, when perhaps no more commands come."""
     with Scenario(3, **SETTINGS) as cluster:
         ids = ["n1", "n2", "n3"]
@@ -98,7 +98,7 @@ def test_members_that_all_need_one_at_the_same_entry_take_it_one_after_the_other
 
 
 @pytest.mark.long
-def test_a_cluster_that_can_spare_nobody_takes_long_snapshots_all_the_same():
+def test_long_snapshots_are_taken_even_without_a_spare_voter():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
         cluster.crash("n3")
@@ -113,7 +113,7 @@ def test_a_cluster_that_can_spare_nobody_takes_long_snapshots_all_the_same():
         assert not cluster.traffic.sent["TimeoutNow"], "nobody could take over"
 
 
-def test_a_leader_that_dies_while_it_takes_one_is_replaced_like_any_other():
+def test_leader_that_crashes_during_a_snapshot_is_replaced():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
         cluster.slow_snapshots("n1", 5 * TIMEOUT_MS)
@@ -126,7 +126,7 @@ def test_a_leader_that_dies_while_it_takes_one_is_replaced_like_any_other():
 
 
 @pytest.mark.long
-def test_random_faults_and_long_snapshots_break_no_promise():
+def test_no_violation_with_random_faults_and_long_snapshots():
     long = 0
     for seed in range(10):
         simulation = Simulation(seed, 3, seconds=5)

@@ -22,7 +22,7 @@ def in_force(cluster, *ids):
 
 @pytest.mark.contract("M15")
 @pytest.mark.parametrize("seed", range(3))
-def test_the_version_rises_soon_after_the_last_member_was_upgraded_and_not_before(seed):
+def test_machine_version_rises_only_after_the_last_member_is_upgraded(seed):
     with Scenario(3, seed=seed) as cluster:
         cluster.elect()
         for id in THREE:
@@ -37,7 +37,7 @@ def test_the_version_rises_soon_after_the_last_member_was_upgraded_and_not_befor
 
 
 @pytest.mark.contract("M15")
-def test_it_rises_although_questions_and_answers_are_lost():
+def test_machine_version_rises_despite_lost_messages():
     with Scenario(3) as cluster:
         cluster.elect("n1")
         lost = cluster.drop(MachineNote)
@@ -52,7 +52,7 @@ def test_it_rises_although_questions_and_answers_are_lost():
 
 
 @pytest.mark.contract("M15")
-def test_no_log_keeps_what_an_earlier_version_applied():
+def test_entries_applied_by_an_earlier_version_are_compacted_away():
     """So a later program can leave out the earlier behaviour, and a new member gets a snapshot of the later one."""
     with Scenario(3, spares=1) as cluster:
         cluster.elect()
@@ -102,7 +102,7 @@ def test_a_member_whose_snapshot_needs_a_later_version_stops_when_it_starts():
 
 
 @pytest.mark.contract("M15")
-def test_what_a_leader_commits_in_the_turn_in_which_it_stops_is_committed():
+def test_entry_committed_in_the_batch_that_stops_the_leader_stays_committed():
     # Seed 25501339: the checks missed that turn, and blamed the follower that had heard of the commit.
     with Scenario(3, commit_delay_ms=0) as cluster:
         cluster.elect("n1")
@@ -131,7 +131,7 @@ class Other(KeyValue):
 
 @pytest.mark.contract("M15")
 @pytest.mark.parametrize("is_leader", [False, True])
-def test_a_member_with_another_machine_stops_and_says_so(is_leader):
+def test_member_with_a_different_state_machine_stops_with_an_error(is_leader):
     with (
         pytest.raises(InvariantError, match="the cluster runs version 1 of KeyValue, and this member runs Other"),
         Scenario(3, machine=[KeyValue, Other]) as cluster,
@@ -146,7 +146,7 @@ def test_a_member_with_another_machine_stops_and_says_so(is_leader):
 
 @pytest.mark.contract("M16")
 @pytest.mark.parametrize("wrong", ["n1", "n3"])
-def test_a_member_with_another_state_stops_and_says_so(wrong):
+def test_member_with_diverged_state_stops_with_an_error(wrong):
     with (
         pytest.raises(InvariantError, match=f"{wrong}.*state of this member differs") as raised,
         Scenario(3, machine=KeyValue) as cluster,
@@ -162,7 +162,7 @@ def test_a_member_with_another_state_stops_and_says_so(wrong):
 
 
 @pytest.mark.contract("M16")
-def test_equal_states_are_compared_again_and_again_and_put_nothing_else_into_the_log():
+def test_repeated_comparisons_of_equal_states_append_no_extra_entries():
     with Scenario(3, machine=KeyValue) as cluster:
         cluster.elect("n1")
         reports = cluster.hold(DigestReport)
@@ -197,7 +197,7 @@ def test_states_are_compared_on_a_timer_only_after_writes():
 
 
 @pytest.mark.contract("M16")
-def test_a_start_asks_for_one_comparison_and_repeats_no_old_ones(monkeypatch):
+def test_restart_requests_one_state_comparison_and_repeats_no_old_ones(monkeypatch):
     with Scenario(3, machine=KeyValue, compare_ms=3000) as cluster:
         cluster.elect("n1")
         for _ in range(5):

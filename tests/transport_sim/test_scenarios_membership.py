@@ -1,4 +1,4 @@
-"""Changes of membership as the thesis tells them (section 4), each with the mishap that makes it hard."""
+"""Membership changes from chapter 4 of the Raft thesis, each with the failure that makes it hard."""
 
 import pytest
 
@@ -99,7 +99,7 @@ def crash_during(change, seed, events):
 @pytest.mark.contract("M1")
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.long
-def test_a_successor_finishes_what_the_leader_began_wherever_it_crashes(change):
+def test_next_leader_completes_a_change_after_a_crash_at_any_point(change):
     for seed in (1, 2):
         runs = []
         while not runs or not runs[-1][0]:
@@ -114,7 +114,7 @@ def test_a_successor_finishes_what_the_leader_began_wherever_it_crashes(change):
 
 
 @pytest.mark.contract("M2")
-def test_a_leader_that_has_committed_nothing_in_its_term_changes_nobody():
+def test_leader_refuses_changes_until_it_has_committed_in_its_term():
     with Scenario() as cluster:
         old = cluster.elect()
         held = cluster.hold(Append)
@@ -129,7 +129,7 @@ def test_a_leader_that_has_committed_nothing_in_its_term_changes_nobody():
 
 
 @pytest.mark.contract("M2")
-def test_a_change_is_refused_while_another_is_under_way_and_says_which():
+def test_change_is_refused_with_the_index_of_the_one_in_progress():
     with Scenario(spares=2) as cluster:
         cluster.elect("n1")
         held = cluster.hold(Append, receiver="n4")
@@ -150,7 +150,7 @@ def test_a_change_is_refused_while_another_is_under_way_and_says_which():
 
 
 @pytest.mark.contract("M2")
-def test_a_refusal_never_names_a_change_that_is_done():
+def test_refusal_never_names_a_completed_change():
     with Scenario(spares=1) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.add("n4"))
@@ -173,7 +173,7 @@ def test_only_the_leader_changes_members():
 
 
 @pytest.mark.contract("M3")
-def test_a_configuration_that_is_taken_back_gives_way_to_the_one_before():
+def test_truncated_configuration_entry_reverts_to_the_previous_configuration():
     with Scenario() as cluster:
         cluster.elect("n1")
         asked = cluster.remove("n3")
@@ -191,7 +191,7 @@ def test_a_configuration_that_is_taken_back_gives_way_to_the_one_before():
 
 
 @pytest.mark.contract("M3", "M7")
-def test_what_waits_for_a_quorum_is_committed_when_the_quorum_shrinks():
+def test_pending_entries_commit_when_the_quorum_shrinks():
     with Scenario(nodes=4) as cluster:
         cluster.elect("n1")
         cluster.crash("n3", "n4")
@@ -203,7 +203,7 @@ def test_what_waits_for_a_quorum_is_committed_when_the_quorum_shrinks():
 
 
 @pytest.mark.contract("M3")
-def test_a_joint_configuration_needs_both_halves():
+def test_joint_configuration_needs_a_majority_of_both_voter_sets():
     """The new voters alone, and the old ones alone, would each be a majority of their half only."""
     with Scenario(spares=2) as cluster:
         cluster.elect("n1")
@@ -225,7 +225,7 @@ def test_a_joint_configuration_needs_both_halves():
 
 
 @pytest.mark.contract("M4")
-def test_a_server_with_an_empty_log_catches_up_before_it_counts():
+def test_new_member_catches_up_before_it_becomes_a_voter():
     with Scenario(spares=1) as cluster:
         cluster.elect("n1")
         cluster.expect_success(*[cluster.propose(size=100) for _ in range(50)])
@@ -262,7 +262,7 @@ def test_promotion_is_refused_with_a_reason_when_the_learner_never_catches_up():
 
 
 @pytest.mark.contract("M4")
-def test_a_learner_is_given_time_from_when_its_promotion_is_asked_for():
+def test_catch_up_timeout_starts_when_promotion_is_requested():
     with Scenario(spares=1) as cluster:
         cluster.elect("n1")
         lost = cluster.drop(Append, receiver="n4")
@@ -273,7 +273,7 @@ def test_a_learner_is_given_time_from_when_its_promotion_is_asked_for():
 
 
 @pytest.mark.contract("M4")
-def test_a_learner_never_counts():
+def test_learner_never_counts_towards_the_quorum():
     with Scenario(spares=1) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.add_learner("n4"))
@@ -341,7 +341,7 @@ def test_a_leader_that_is_removed_does_not_count_itself():
 
 
 @pytest.mark.contract("M5", "M3")
-def test_a_promoted_learner_that_has_not_heard_of_it_votes_when_asked():
+def test_learner_unaware_of_its_promotion_votes_when_asked():
     with Scenario(spares=1) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.add_learner("n4"))
@@ -363,7 +363,7 @@ def test_a_promoted_learner_that_has_not_heard_of_it_votes_when_asked():
 
 @pytest.mark.contract("E6")
 @pytest.mark.parametrize("seed", range(5))
-def test_a_removed_server_that_does_not_know_it_deposes_nobody(seed):
+def test_member_unaware_of_its_removal_does_not_depose_the_leader(seed):
     with Scenario(seed=seed, feature_level=1) as cluster:  # from level 2 on it is told
         cluster.elect("n1")
         cluster.isolate("n3")
@@ -411,7 +411,7 @@ def test_a_node_with_an_empty_disk_under_its_old_id_is_refused_until_it_is_added
 
 
 @pytest.mark.contract("M5", "M6")
-def test_who_joins_follows_a_leader_that_is_bound_anew_only_at_the_end_of_its_log():
+def test_joining_member_follows_a_leader_whose_new_incarnation_is_late_in_the_log():
     """What n4 receives first says that n1 is another incarnation than the one that sends it."""
     with Scenario(spares=1, max_append_entries=1) as cluster:
         cluster.elect("n2")
@@ -429,7 +429,7 @@ def test_who_joins_follows_a_leader_that_is_bound_anew_only_at_the_end_of_its_lo
 
 
 @pytest.mark.contract("M6")
-def test_a_node_that_has_forgotten_its_vote_elects_nobody():
+def test_member_that_lost_its_vote_with_its_disk_cannot_elect_a_second_leader():
     """n3 votes for n2 and forgets it. Its second vote, in the same term, would make n1 a second leader."""
     with Scenario(seed=3) as cluster:
         cluster.elect("n1")
@@ -448,7 +448,7 @@ def test_a_node_that_has_forgotten_its_vote_elects_nobody():
 
 
 @pytest.mark.contract("M6")
-def test_the_last_voter_stays():
+def test_last_full_voter_cannot_be_removed_or_demoted():
     with Scenario(nodes=3, witnesses=["n3"]) as cluster:
         cluster.elect("n1")
         cluster.expect_error(cluster.remove("n1", "n2"), LastVoter)
@@ -456,7 +456,7 @@ def test_the_last_voter_stays():
 
 
 @pytest.mark.contract("M6")
-def test_to_add_or_remove_again_changes_nothing():
+def test_add_and_remove_are_idempotent():
     with Scenario(spares=1) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.add("n4"))
@@ -528,7 +528,7 @@ def test_the_configuration_comes_with_an_installed_snapshot_and_outlives_a_resta
 
 
 @pytest.mark.contract("N5", "M3")
-def test_an_installed_configuration_is_in_force_at_once():
+def test_installed_configuration_takes_effect_immediately():
     with Scenario(spares=1, snapshot_entries=5, snapshot_tail_entries=0) as cluster:
         cluster.elect("n1")
         cluster.isolate("n3")

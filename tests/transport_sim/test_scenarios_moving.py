@@ -1,4 +1,4 @@
-"""Machines that start elsewhere, with their disks (contract M11), step by step and with all checks on."""
+"""Members that restart at another address with the same disk (contract M11), scripted and with all checks enabled."""
 
 import pytest
 
@@ -21,7 +21,7 @@ def settle(cluster):
 
 @pytest.mark.parametrize("swap", [False, True], ids=["new places", "swapped"])
 @pytest.mark.parametrize("count", [1, 2, 3, 5])
-def test_any_number_moves_and_a_leader_has_it_written_down(count, swap):
+def test_leader_records_the_new_addresses_of_any_number_of_members(count, swap):
     with Scenario(nodes=5, may_move=True) as cluster:
         settle(cluster)
         changes = len(cluster.configurations(cluster.leader()))
@@ -35,7 +35,7 @@ def test_any_number_moves_and_a_leader_has_it_written_down(count, swap):
         settle(cluster)
 
 
-def test_a_witness_and_a_learner_that_never_speak_first_are_found():
+def test_moved_witness_and_learner_are_found_although_they_only_respond():
     with Scenario(nodes=3, spares=1, witnesses=["n3"], may_move=True) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.add_learner("n4"))
@@ -46,7 +46,7 @@ def test_a_witness_and_a_learner_that_never_speak_first_are_found():
         settle(cluster)
 
 
-def test_who_returns_to_where_it_was_is_found_though_lists_still_have_the_place_between():
+def test_member_back_at_its_old_address_is_found_despite_outdated_lists():
     with Scenario(nodes=3, may_move=True) as cluster:
         settle(cluster)
         cluster.move("n1", "n2", "n3", swap=True)
@@ -61,7 +61,7 @@ def test_who_returns_to_where_it_was_is_found_though_lists_still_have_the_place_
 STEP_BY_STEP = {"max_append_entries": 1, "window_messages": 1}  # who catches up has each old configuration for a while
 
 
-def test_who_joins_and_reads_in_the_log_that_another_is_where_the_leader_is_answers_it_all_the_same():
+def test_joining_member_answers_a_leader_whose_address_the_log_gives_to_another():
     with Scenario(nodes=3, spares=1, may_move=True, **STEP_BY_STEP) as cluster:
         settle(cluster)
         cluster.move("n1", "n2", "n3", swap=True)
@@ -70,7 +70,7 @@ def test_who_joins_and_reads_in_the_log_that_another_is_where_the_leader_is_answ
         cluster.expect_success(cluster.add("n4"))
 
 
-def test_who_was_down_while_others_changed_places_answers_the_leader_all_the_same():
+def test_member_that_was_down_during_an_address_swap_answers_the_leader():
     with Scenario(nodes=5, may_move=True, **STEP_BY_STEP) as cluster:
         settle(cluster)
         cluster.crash("n5")

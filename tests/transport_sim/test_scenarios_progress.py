@@ -1,7 +1,6 @@
-"""Whoever is able to do the work does it, whatever is wrong with the others (contract P1, P2).
+"""The cluster makes progress while a quorum is healthy, whatever happens to the other members (contract P1, P2).
 
-What the cluster owes is checked by the simulator itself, all the time. These tests bring the conditions about, and make
-sure that they lasted.
+The simulator checks progress continuously. These tests set up the conditions and verify that they lasted.
 """
 
 import pytest
@@ -54,7 +53,7 @@ def write_on(cluster, every, slowest=0.0):
 @pytest.mark.parametrize("trouble", TROUBLES)
 @pytest.mark.parametrize(("nodes", "witnesses"), [(3, ()), (3, ("n3",)), (5, ("n4", "n5"))])
 @pytest.mark.long
-def test_one_machine_in_trouble_holds_nobody_up(nodes, witnesses, trouble, victim):
+def test_one_faulty_member_does_not_block_progress(nodes, witnesses, trouble, victim):
     with Scenario(nodes, witnesses=witnesses, seed=3, reserve_bytes=2000) as cluster:
         cluster.elect("n1")
         TROUBLES[trouble](cluster, victim)
@@ -81,7 +80,7 @@ def test_slow_disks_make_a_cluster_slow_and_do_not_stop_it(nodes, slow):
 @pytest.mark.contract("P1", "P2")
 @pytest.mark.parametrize("slow", [1.5, 5])
 @pytest.mark.long
-def test_a_leader_is_elected_where_every_vote_takes_long_to_write(slow):
+def test_leader_is_elected_when_every_vote_is_slow_to_persist(slow):
     with Scenario(3, seed=3) as cluster:
         for id in ("n1", "n2", "n3"):
             cluster.slow_disk(id, slow * cluster.election_timeout_ms)
@@ -94,7 +93,7 @@ def test_a_leader_is_elected_where_every_vote_takes_long_to_write(slow):
 @pytest.mark.parametrize("slow", [0.4, 1.5, 5])
 @pytest.mark.parametrize("every", [0.5, 5])
 @pytest.mark.long
-def test_leadership_does_not_go_round_because_who_is_wanted_most_has_a_slow_disk(slow, every):
+def test_preferred_member_with_a_slow_disk_causes_no_leadership_flapping(slow, every):
     with Scenario(3, seed=5, priorities={"n1": 5}) as cluster:
         cluster.elect("n1")
         cluster.slow_disk("n1", slow * cluster.election_timeout_ms)
@@ -107,7 +106,7 @@ def lose(cluster, is_lost):
 
 
 @pytest.mark.contract("P1")
-def test_it_is_noticed_when_nothing_gets_further():
+def test_checker_detects_stalled_commits():
     with (
         pytest.raises(InvariantError, match="commits nothing after entry") as found,
         Scenario(3) as cluster,
@@ -120,7 +119,7 @@ def test_it_is_noticed_when_nothing_gets_further():
 
 
 @pytest.mark.contract("P1")
-def test_it_is_noticed_when_nobody_is_elected():
+def test_checker_detects_that_no_leader_is_elected():
     with pytest.raises(InvariantError, match="none of them leads") as found, Scenario(3) as cluster:
         lose(cluster, lambda sender, message: isinstance(message, VoteReply))
         write_on(cluster, 1)
@@ -129,7 +128,7 @@ def test_it_is_noticed_when_nobody_is_elected():
 
 
 @pytest.mark.contract("P2")
-def test_it_is_noticed_when_somebody_is_elected_without_need():
+def test_checker_detects_an_unnecessary_election():
     with pytest.raises(InvariantError, match="although nothing has changed") as found, Scenario(3) as cluster:
         cluster.elect("n1")
         write_on(cluster, 1)

@@ -1,4 +1,4 @@
-"""An idle cluster that is allowed to be silent (L4): it is, it notices a dead leader, it wakes when needed."""
+"""Quiescence (L4): an idle cluster goes silent, still detects a dead leader, and wakes on demand."""
 
 import pytest
 
@@ -22,7 +22,7 @@ def messages_of_a_minute(cluster):
 
 
 @pytest.mark.contract("L4")
-def test_an_idle_cluster_is_silent():
+def test_idle_cluster_goes_quiescent():
     with quiet() as cluster:
         cluster.elect()
         cluster.run(2 * BEATS_OFF * E)
@@ -38,7 +38,7 @@ def test_an_idle_cluster_is_silent():
 
 @pytest.mark.contract("L4")
 @pytest.mark.parametrize("seed", range(5))
-def test_a_dead_leader_is_noticed_in_the_end(seed):
+def test_dead_leader_is_eventually_detected(seed):
     with quiet(seed=seed) as cluster:
         old = cluster.elect()
         cluster.run(2 * BEATS_OFF * E)
@@ -52,7 +52,7 @@ def test_a_dead_leader_is_noticed_in_the_end(seed):
 
 @pytest.mark.contract("L4")
 @pytest.mark.parametrize("ask", [lambda cluster, id: cluster.propose(id), lambda cluster, id: cluster.read(id)])
-def test_whoever_asks_at_any_member_makes_a_dead_leader_noticed_soon(ask):
+def test_request_to_any_member_speeds_up_detection_of_a_dead_leader(ask):
     for seed in range(5):
         with quiet(seed=seed) as cluster:
             old = cluster.elect()
@@ -96,7 +96,7 @@ def test_a_read_wakes_the_leader_and_is_answered_at_once(at):
 
 
 @pytest.mark.contract("L4")
-def test_a_quiescent_follower_helps_nobody_to_depose_its_leader():
+def test_quiescent_follower_does_not_help_to_depose_its_leader():
     with quiet() as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
@@ -112,7 +112,7 @@ def test_a_quiescent_follower_helps_nobody_to_depose_its_leader():
 
 @pytest.mark.contract("L4", "P2")
 @pytest.mark.parametrize("seed", range(3))
-def test_a_leader_is_not_deposed_because_the_last_news_of_a_commit_was_lost(seed):
+def test_lost_commit_notification_does_not_depose_the_leader(seed):
     with quiet(seed=seed) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
@@ -130,7 +130,7 @@ def test_a_leader_is_not_deposed_because_the_last_news_of_a_commit_was_lost(seed
 
 @pytest.mark.contract("L4", "P2")
 @pytest.mark.parametrize("seed", range(5))
-def test_one_lost_round_of_heartbeats_deposes_no_leader_that_falls_silent(seed):
+def test_one_lost_heartbeat_round_before_quiescence_does_not_depose_the_leader(seed):
     with quiet(seed=seed) as cluster:
         cluster.elect("n1")
         term = cluster.node("n1").term
@@ -145,7 +145,7 @@ def test_one_lost_round_of_heartbeats_deposes_no_leader_that_falls_silent(seed):
 
 @pytest.mark.contract("L4", "P2")
 @pytest.mark.parametrize("seed", range(5))
-def test_a_silent_leader_is_not_deposed_because_others_are_asked_for_what_only_it_can_do(seed):
+def test_proposals_sent_to_followers_do_not_depose_a_quiescent_leader(seed):
     with quiet(seed=seed) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E + 4 * E)
@@ -160,7 +160,7 @@ def test_a_silent_leader_is_not_deposed_because_others_are_asked_for_what_only_i
 
 @pytest.mark.contract("L4", "E5")
 @pytest.mark.parametrize("seed", range(5))
-def test_a_silent_leader_is_not_deposed_by_a_member_that_cannot_reach_it(seed):
+def test_quiescent_leader_is_not_deposed_by_a_member_that_cannot_reach_it(seed):
     with quiet(seed=seed) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E + 4 * E)
@@ -174,7 +174,7 @@ def test_a_silent_leader_is_not_deposed_by_a_member_that_cannot_reach_it(seed):
 
 
 @pytest.mark.contract("L4")
-def test_a_lease_ends_while_the_leader_is_silent():
+def test_lease_expires_while_the_leader_is_quiescent():
     with quiet(lease_promise_ms=E) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E + 3 * E)
@@ -188,7 +188,7 @@ def test_a_lease_ends_while_the_leader_is_silent():
 
 
 @pytest.mark.contract("L4")
-def test_a_leader_that_is_not_heard_steps_down_counted_in_beats():
+def test_quiescent_leader_steps_down_after_unanswered_heartbeat_rounds():
     with quiet() as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
@@ -202,7 +202,7 @@ def test_a_leader_that_is_not_heard_steps_down_counted_in_beats():
 
 
 @pytest.mark.contract("L5")
-def test_who_hears_a_deposed_leader_after_its_silence_does_not_call_itself_current():
+def test_follower_of_a_deposed_quiescent_leader_does_not_understate_staleness():
     with quiet(nodes=5) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
@@ -225,7 +225,7 @@ def test_who_hears_a_deposed_leader_after_its_silence_does_not_call_itself_curre
 
 
 @pytest.mark.contract("L5")
-def test_a_silent_cluster_is_at_most_two_silences_old():
+def test_staleness_is_at_most_two_quiescent_periods():
     with quiet() as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
@@ -238,7 +238,7 @@ def test_a_silent_cluster_is_at_most_two_silences_old():
 
 
 @pytest.mark.contract("E5")
-def test_a_command_gives_no_new_time_to_a_silent_leader_that_has_stood_still_for_too_long():
+def test_proposal_does_not_extend_the_quorum_deadline_of_a_paused_quiescent_leader():
     # Seed 25802188: the command came before the overdue alarm, and woke the leader as if all were well.
     with quiet() as cluster:
         cluster.elect("n1")

@@ -1,4 +1,4 @@
-"""Members that were removed while they were away come back, are told, and disturb nobody (contract M13)."""
+"""Members that were removed while away are notified on return, and do not disrupt the cluster (contract M13)."""
 
 from random import Random
 
@@ -16,7 +16,7 @@ ALL_NEW = {f"n{number}": 3 for number in range(1, 7)}
 @pytest.mark.parametrize("away", ["down", "cut off"])
 @pytest.mark.parametrize("quiescent", [0, 10], ids=["beating", "quiescent"])
 @pytest.mark.long
-def test_who_was_removed_meanwhile_is_told_when_it_comes_back(away, quiescent):
+def test_member_removed_while_away_is_notified_on_return(away, quiescent):
     with Scenario(4, programs=ALL_NEW, quiescent_timeouts=quiescent) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.propose())
@@ -41,7 +41,7 @@ def test_who_was_removed_meanwhile_is_told_when_it_comes_back(away, quiescent):
 
 
 @pytest.mark.contract("M13")
-def test_nobody_is_told_while_an_older_program_takes_part():
+def test_removal_is_not_notified_while_a_member_runs_an_older_release():
     with Scenario(4, programs={**ALL_NEW, "n2": 1}) as cluster:
         cluster.elect("n1")
         told = cluster.drop(NotMember)
@@ -102,5 +102,5 @@ def play(seed):
 
 @pytest.mark.contract("M13")
 @pytest.mark.parametrize("seed", range(30))
-def test_no_member_is_ever_silenced(seed):
+def test_current_member_is_never_marked_as_removed(seed):
     play(seed)

@@ -1,4 +1,4 @@
-"""Members whose state machines take long to restore: they go on meanwhile (contract N7)."""
+"""Members keep participating while their state machine slowly restores a snapshot (contract N7)."""
 
 import pytest
 
@@ -43,7 +43,7 @@ def begin_to_restore(cluster, id):
 
 @pytest.mark.contract("M4", "N6", "N7")
 @pytest.mark.long
-def test_a_new_voter_that_restores_for_long_is_waited_for_and_stores_all_writes_meanwhile():
+def test_new_voter_with_a_slow_restore_is_awaited_and_stores_writes_meanwhile():
     with Scenario(3, spares=1, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.slow_restores("n4", LONG_MS)
@@ -71,7 +71,7 @@ def test_a_new_voter_that_restores_for_long_is_waited_for_and_stores_all_writes_
 
 
 @pytest.mark.contract("M4", "N7")
-def test_a_new_voter_that_gets_no_further_with_restoring_is_given_up():
+def test_adding_a_voter_fails_if_its_restore_stalls():
     with Scenario(3, spares=1, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.slow_restores("n4", 1000 * LONG_MS)
@@ -87,7 +87,7 @@ def test_a_new_voter_that_gets_no_further_with_restoring_is_given_up():
 
 
 @pytest.mark.contract("M4", "N7")
-def test_a_new_voter_that_dies_again_and_again_while_it_restores_is_given_up():
+def test_adding_a_voter_fails_if_it_keeps_crashing_during_restore():
     with Scenario(3, spares=1, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.slow_restores("n4", 5 * SETTINGS["election_timeout_ms"])
@@ -123,7 +123,7 @@ def test_a_voter_that_restores_after_a_restart_counts_for_commits_and_votes():
 
 
 @pytest.mark.contract("N7")
-def test_whoever_restores_does_not_lead_and_serves_no_reads():
+def test_restoring_member_does_not_lead_or_serve_reads():
     with Scenario(3, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.run(200)
@@ -146,7 +146,7 @@ def test_whoever_restores_does_not_lead_and_serves_no_reads():
 
 @pytest.mark.contract("L3", "N7")
 @pytest.mark.long
-def test_nobody_hands_over_to_a_member_that_restores():
+def test_leadership_is_not_handed_to_a_restoring_member():
     with Scenario(3, priorities={"n2": 5}, **SETTINGS) as cluster:
         with_a_snapshot(cluster, 60)
         cluster.run_until(lambda: cluster.leader() == "n2")
@@ -177,7 +177,7 @@ def test_a_member_can_be_handed_leadership_as_soon_as_it_has_applied_a_snapshot(
 
 
 @pytest.mark.contract("L3", "N7")
-def test_a_member_that_says_that_it_restores_is_handed_nothing():
+def test_transfer_to_a_restoring_member_is_refused():
     with Scenario(3, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         leave_behind(cluster, "n3")
@@ -192,7 +192,7 @@ def test_a_member_that_says_that_it_restores_is_handed_nothing():
 
 @pytest.mark.contract("N3", "N7")
 @pytest.mark.parametrize("storage", ["model", "real"])
-def test_a_crash_in_the_middle_of_restoring_is_recovered_from(storage):
+def test_member_recovers_from_a_crash_during_restore(storage):
     with Scenario(3, storage=storage, **SETTINGS) as cluster:
         with_a_snapshot(cluster, 60)
         leave_behind(cluster, "n3")

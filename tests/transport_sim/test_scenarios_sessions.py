@@ -1,4 +1,4 @@
-"""Limits of client sessions that stand in the log, and clients that come and go, under the simulator's checks (C5)."""
+"""Replicated session limits and short-lived clients, under the simulator's checks (C5)."""
 
 import pytest
 
@@ -36,7 +36,7 @@ def ask(cluster, data):
     return answers[0]
 
 
-def test_each_leader_puts_its_limits_in_force_for_all_once_a_term():
+def test_each_leader_replicates_its_session_limits_once_per_term():
     with Scenario(3, programs=TWO, wanted_limits=OWN) as cluster:
         for id, sessions in (("n1", 101), ("n3", 103), ("n2", 102)):
             cluster.elect(id)
@@ -49,7 +49,7 @@ def test_each_leader_puts_its_limits_in_force_for_all_once_a_term():
         assert terms[-1] == cluster.node("n2").term
 
 
-def test_a_leader_with_the_limits_in_force_has_nothing_to_tell():
+def test_new_leader_does_not_repeat_unchanged_session_limits():
     with Scenario(3, programs=TWO) as cluster:
         cluster.elect("n1")
         cluster.run_until(lambda: told(cluster))
@@ -59,7 +59,7 @@ def test_a_leader_with_the_limits_in_force_has_nothing_to_tell():
         assert len(told(cluster)) == 1
 
 
-def test_limits_come_into_the_log_when_the_last_member_was_upgraded_and_not_before():
+def test_session_limits_are_replicated_only_after_the_last_member_is_upgraded():
     with Scenario(3, programs=ONE, wanted_limits=OWN) as cluster:
         cluster.elect()
         session = ask(cluster, register()).value
@@ -76,7 +76,7 @@ def test_limits_come_into_the_log_when_the_last_member_was_upgraded_and_not_befo
         assert ask(cluster, in_session(session, 2, 2, b"after")).outcome == EXPIRED
 
 
-def test_limits_that_a_client_of_an_older_member_has_put_into_the_log_are_none():
+def test_session_limits_proposed_by_a_client_through_an_older_member_are_invalid():
     with Scenario(3, programs={"n1": 1, "n2": 2, "n3": 2}) as cluster:
         cluster.elect("n1")
 
@@ -88,7 +88,7 @@ def test_limits_that_a_client_of_an_older_member_has_put_into_the_log_are_none()
 
 @pytest.mark.contract("C1")
 @pytest.mark.long
-def test_exactly_once_holds_where_sessions_are_closed_pushed_out_and_lose_replies(monkeypatch):
+def test_exactly_once_holds_with_closed_and_evicted_sessions_and_lost_replies(monkeypatch):
     monkeypatch.setattr(Config, "program_level", 2)
     wanted = {"session-closed", "session-expired", "reply-dropped", "command-repeated"}
     reached = set()

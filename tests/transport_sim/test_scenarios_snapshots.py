@@ -11,7 +11,7 @@ CHUNK_BYTES = 100
 
 @pytest.mark.contract("N3", "N6")
 @pytest.mark.long
-def test_a_snapshot_that_takes_longer_than_two_snapshots_are_apart_arrives_all_the_same():
+def test_snapshot_transfer_completes_although_slower_than_the_snapshot_interval():
     settings = {"snapshot_entries": 100, "snapshot_tail_entries": 20, "snapshot_chunk_bytes": 8}
     with Scenario(seed=3, election_timeout_ms=300, heartbeat_interval_ms=50, **settings) as cluster:
         cluster.elect("n1")
@@ -109,7 +109,7 @@ SETTINGS = {"snapshot_entries": 100, "snapshot_tail_entries": 0, "snapshot_chunk
 
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize(("successor", "goes_on"), [("n4", True), ("n2", False)])
-def test_a_download_goes_on_with_another_leader_if_it_has_the_same_bytes(successor, goes_on):
+def test_download_resumes_from_a_new_leader_with_an_identical_snapshot(successor, goes_on):
     with Scenario(5, seed=4, **SETTINGS) as cluster:
         downloads = with_a_late_member(cluster, "n1", "n5")
         whole = downloads.run_until_half()
@@ -128,7 +128,7 @@ def test_a_download_goes_on_with_another_leader_if_it_has_the_same_bytes(success
 
 
 @pytest.mark.contract("N2")
-def test_a_download_goes_on_after_a_restart_from_what_the_disk_has_kept():
+def test_download_resumes_from_disk_after_a_restart():
     with Scenario(5, seed=4, **SETTINGS) as cluster:
         downloads = with_a_late_member(cluster, "n1", "n5")
         whole = downloads.run_until_half()
@@ -145,7 +145,7 @@ def test_a_download_goes_on_after_a_restart_from_what_the_disk_has_kept():
 
 
 @pytest.mark.contract("N2")
-def test_a_download_comes_to_an_end_though_leaders_change_faster_than_it_takes():
+def test_download_completes_despite_frequent_leader_changes():
     with Scenario(5, seed=4, **SETTINGS) as cluster:
         downloads = with_a_late_member(cluster, "n1", "n5")
         whole = len(cluster.host("n1").disk.snapshots[-1][1])
@@ -160,7 +160,7 @@ def test_a_download_comes_to_an_end_though_leaders_change_faster_than_it_takes()
 
 
 @pytest.mark.contract("N2", "N3")
-def test_what_is_not_what_was_sent_is_not_installed_but_sent_anew():
+def test_corrupt_snapshot_is_resent_instead_of_installed():
     with Scenario(5, seed=4, **SETTINGS) as cluster:
         downloads = with_a_late_member(cluster, "n1", "n5")
         downloads.run_until_half()
@@ -173,7 +173,7 @@ def test_what_is_not_what_was_sent_is_not_installed_but_sent_anew():
 
 
 @pytest.mark.contract("S4", "N3")
-def test_entries_that_come_late_while_a_snapshot_is_installed_are_not_acknowledged_and_then_dropped():
+def test_late_entries_are_not_acknowledged_and_then_dropped_by_a_snapshot_install():
     with Scenario(3, snapshot_entries=5, snapshot_tail_entries=0) as cluster:
         # Arrange: n3 is about to install a snapshot; appends that were sent before it go further, and come only now.
         cluster.elect("n1")

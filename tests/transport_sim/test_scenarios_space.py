@@ -1,4 +1,4 @@
-"""Full disks in a cluster: one after the other, a majority, all, and in the middle of other trouble (contract D2)."""
+"""Full disks on one member, a majority or all members, alone and combined with other faults (contract D2)."""
 
 import pytest
 
@@ -47,7 +47,7 @@ def test_a_leader_with_a_full_disk_hands_over_and_comes_back_as_a_follower():
         assert not no_room(cluster)
 
 
-def test_without_space_anywhere_commands_are_refused_and_all_else_goes_on():
+def test_cluster_with_all_disks_full_refuses_commands_but_keeps_running():
     with Scenario(3, reserve_bytes=RESERVE_BYTES) as cluster:
         cluster.elect("n1")
         for id in ("n1", "n2", "n3"):

@@ -1,4 +1,4 @@
-"""Rolling upgrades under the simulator's checks: programs of several levels, joins, crashes, snapshots (M10)."""
+"""Rolling upgrades under the simulator's checks: mixed feature levels, joins, crashes and snapshots (M10)."""
 
 from contextlib import closing
 
@@ -30,7 +30,7 @@ THREE = ("n1", "n2", "n3")
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_the_level_rises_soon_after_the_last_member_was_upgraded_and_not_before(seed):
+def test_feature_level_rises_only_after_the_last_member_is_upgraded(seed):
     with Scenario(3, seed=seed, programs=all_of(1, *THREE)) as cluster:
         cluster.elect()
         for id in THREE:
@@ -46,7 +46,7 @@ def test_the_level_rises_soon_after_the_last_member_was_upgraded_and_not_before(
         )
 
 
-def test_a_member_behind_a_snapshot_has_the_level_from_it():
+def test_lagging_member_learns_the_feature_level_from_a_snapshot():
     with Scenario(3, programs=all_of(2, *THREE), snapshot_entries=10, snapshot_tail_entries=0) as cluster:
         cluster.elect("n1")
         cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
@@ -63,7 +63,7 @@ def test_a_member_behind_a_snapshot_has_the_level_from_it():
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_machine_with_an_older_program_joins_when_it_has_the_right_one(seed):
+def test_member_with_an_older_release_joins_once_it_is_upgraded(seed):
     with Scenario(3, spares=1, seed=seed, programs={**all_of(2, *THREE), "n4": 1}) as cluster:
         cluster.elect("n1")
         cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
@@ -78,7 +78,7 @@ def test_a_machine_with_an_older_program_joins_when_it_has_the_right_one(seed):
         cluster.run_until(lambda: levels(cluster, "n4") == [2])
 
 
-def test_what_an_old_machine_told_does_not_count_for_the_new_one_of_the_same_id():
+def test_level_reported_by_an_old_incarnation_does_not_count_for_the_new_one():
     # n3 tells that it supports level 2, and is lost; a new machine with an older program takes its place and its id.
     with Scenario(3, programs={"n1": 2, "n2": 1, "n3": 1}) as cluster:
         cluster.elect("n1")
@@ -114,7 +114,7 @@ def test_an_upgrade_whose_leader_is_lost_is_finished_by_its_successor():
         cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
 
 
-def test_a_joining_machine_that_cannot_tell_its_level_is_given_up():
+def test_adding_a_member_fails_if_it_never_reports_its_level():
     with Scenario(3, spares=1, programs={**all_of(2, *THREE), "n4": 2}) as cluster:
         cluster.elect("n1")
         cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
@@ -148,7 +148,7 @@ def test_random_runs_upgrade_their_members():
 
 
 @pytest.mark.long
-def test_members_whose_programs_differ_keep_their_disks_when_they_start_again():
+def test_mixed_version_runs_never_draw_the_sync_policy_never():
     # Whose program is too old stops. Seed 81005: with its disk it would lose the incarnation that it was added by.
     for seed in range(2_000):
         with closing(Simulation(seed, 3, seconds=1, faults=("rolling-restart",))) as run:
@@ -156,7 +156,7 @@ def test_members_whose_programs_differ_keep_their_disks_when_they_start_again():
 
 
 @pytest.mark.parametrize("place", ["log", "snapshot"])
-def test_a_node_that_stops_for_a_level_and_has_stored_it_is_noticed(place):
+def test_checker_detects_a_node_that_stored_an_unsupported_level(place):
     with Scenario(3, feature_level=1) as cluster:
         cluster.elect()
         host = cluster.host("n2")
@@ -171,7 +171,7 @@ def test_a_node_that_stops_for_a_level_and_has_stored_it_is_noticed(place):
         del host.disk.entries[host.node.log.last_index :], host.disk.snapshots[:]
 
 
-def test_a_cluster_whose_level_does_not_rise_is_noticed(monkeypatch):
+def test_checker_detects_a_feature_level_that_does_not_rise(monkeypatch):
     monkeypatch.setattr(Upgrade, "advance", lambda upgrade, now: None)
 
     with (

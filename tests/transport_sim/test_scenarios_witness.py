@@ -1,4 +1,4 @@
-"""Two full members and a witness (M8): what may be lost for good, and what must be waited for."""
+"""Two full members and a witness (M8): which permanent losses the cluster survives, and when it must wait."""
 
 import pytest
 
@@ -50,7 +50,7 @@ def lose_at(events, victim, seed, slow, writes=6):
 @pytest.mark.parametrize("victim", ["n1", "n2", "n3"])
 @pytest.mark.parametrize("slow", SLOW_DISKS, ids=lambda slow: "slow: " + (" ".join(slow) or "none"))
 @pytest.mark.long
-def test_in_normal_mode_any_one_machine_may_be_lost_for_good_at_any_moment(victim, slow):
+def test_normal_mode_survives_the_permanent_loss_of_any_member_at_any_time(victim, slow):
     events = 0
     while lose_at(events, victim, 1 + events % 3, slow):
         events += 1
@@ -71,7 +71,7 @@ def test_a_witness_is_sent_only_what_full_members_have_committed():
 
 
 @pytest.mark.contract("M8")
-def test_a_witness_stores_no_command_and_serves_nobody():
+def test_witness_stores_no_commands_and_serves_no_clients():
     with three() as cluster:
         cluster.expect_success(*[cluster.propose(size=200) for _ in range(20)])
         cluster.run(E)
@@ -99,7 +99,7 @@ def test_a_witness_never_campaigns():
 
 
 @pytest.mark.contract("M8")
-def test_in_degraded_mode_the_one_full_member_is_waited_for():
+def test_degraded_mode_waits_for_the_only_up_to_date_full_member():
     with three() as cluster:
         cluster.crash("n2")
         write = cluster.propose()
@@ -136,7 +136,7 @@ def test_the_mode_is_normal_again_when_the_other_full_member_has_caught_up():
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_whenever_the_mode_is_normal_again_the_leader_may_be_lost():
+def test_leader_loss_is_survived_as_soon_as_normal_mode_returns():
     """After each event since the other full member came back, if only the mode is normal."""
     normal = 0
     for events in range(60):
@@ -157,7 +157,7 @@ def test_whenever_the_mode_is_normal_again_the_leader_may_be_lost():
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_a_new_leader_is_in_normal_mode_only_when_it_may_be_lost():
+def test_new_leader_enters_normal_mode_only_when_its_loss_is_survivable():
     """What n1 and the witness acknowledged is new to n2, and n1 crashes and leads again; only then n2 is heard."""
     normal = 0
     for events in range(120):
@@ -232,7 +232,7 @@ def is_blocked(seed):
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_without_modes_a_fast_witness_would_block_nearly_every_election(monkeypatch):
+def test_without_degraded_mode_a_fast_witness_would_block_nearly_every_election(monkeypatch):
     seeds = range(100)
     with_modes = sum(is_blocked(seed) for seed in seeds)
     monkeypatch.setattr(WitnessMode, "limit", lambda self: self._leader.node.log.last_index)

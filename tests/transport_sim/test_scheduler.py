@@ -20,7 +20,7 @@ def test_actions_of_one_time_run_in_the_order_they_were_scheduled():
     assert ran == ["first", "second", "third"]
 
 
-def test_a_time_that_has_passed_means_now():
+def test_action_scheduled_in_the_past_runs_now():
     scheduler = Scheduler()
     scheduler.run_until(100)
     seen = []
@@ -29,7 +29,7 @@ def test_a_time_that_has_passed_means_now():
     assert seen == [100]
 
 
-def test_what_lies_beyond_the_end_waits():
+def test_actions_after_the_end_time_stay_pending():
     scheduler = Scheduler()
     ran = []
     scheduler.at(11, ran.append, "later")
@@ -39,7 +39,7 @@ def test_what_lies_beyond_the_end_waits():
     assert ran == ["later"]
 
 
-def test_sequels_end_the_event_that_caused_them():
+def test_follow_up_actions_run_within_the_event_that_caused_them():
     scheduler = Scheduler()
     ran = []
 
@@ -54,7 +54,7 @@ def test_sequels_end_the_event_that_caused_them():
     assert scheduler.events == 2
 
 
-def test_done_stops_the_run_at_once():
+def test_stop_condition_ends_the_run_immediately():
     scheduler = Scheduler()
     ran = []
     scheduler.at(1, ran.append, 1)

@@ -1,4 +1,4 @@
-"""The simulator's clients with sessions: they meet everything that sessions are for, and their checks can fail."""
+"""The simulator's session clients exercise every session feature, and their checks can fail."""
 
 from collections import Counter
 
@@ -47,7 +47,7 @@ def replies(monkeypatch):
 
 @pytest.mark.contract("N4")
 @pytest.mark.long
-def test_clients_meet_every_answer_and_send_again_what_is_in_doubt(replies):
+def test_clients_see_every_reply_kind_and_retry_unknown_outcomes(replies):
     retries = installs = 0
     for seed in range(30):
         simulation = Simulation(seed, seconds=10)
@@ -71,7 +71,7 @@ def test_without_faults_commands_of_sessions_are_acknowledged_too():
 
 
 @pytest.mark.long
-def test_the_client_of_users_has_its_commands_done_through_restarts(monkeypatch):
+def test_real_client_completes_its_commands_across_restarts(monkeypatch):
     monkeypatch.setattr(simulation, "PRODUCT_CLIENT_SHARE", 1.0)
     run = Simulation(1, nodes=3, faults=("crash", "drop"), seconds=5)
 
@@ -85,7 +85,7 @@ def test_the_client_of_users_has_its_commands_done_through_restarts(monkeypatch)
 
 @pytest.mark.contract("C3", "L1", "L2", "L5")
 @pytest.mark.long
-def test_what_the_client_of_users_reads_is_judged_with_all_else(monkeypatch):
+def test_reads_of_the_real_client_are_part_of_the_checked_history(monkeypatch):
     monkeypatch.setattr(simulation, "PRODUCT_CLIENT_SHARE", 1.0)
     run = Simulation(2, nodes=3, faults=("partition", "drop"), seconds=5)
 
@@ -126,7 +126,7 @@ def client():
     return client
 
 
-def test_a_command_in_doubt_is_sent_again_as_it_was_and_counted_once(client):
+def test_command_with_unknown_outcome_is_resent_unchanged_and_counted_once(client):
     first = client.proposals[-1][0]
 
     for _ in range(3):
@@ -137,7 +137,7 @@ def test_a_command_in_doubt_is_sent_again_as_it_was_and_counted_once(client):
     assert client.retries == 1
 
 
-def test_another_answer_to_a_retry_is_noticed(client):
+def test_different_reply_to_a_retry_is_detected(client):
     client.answer(None, Reply(APPLIED, b"t"))
 
     client.answer(None, Reply(APPLIED, b"t"))
@@ -145,7 +145,7 @@ def test_another_answer_to_a_retry_is_noticed(client):
         client.answer(None, Reply(APPLIED, b"f"))
 
 
-def test_a_client_that_is_told_it_has_an_answer_knows_better(client):
+def test_answered_reply_to_a_waiting_client_is_detected(client):
     with pytest.raises(
         InvariantError, match="C1: .* got the reply Reply.'answered', None. while its client waits for the result"
     ):
@@ -173,13 +173,13 @@ def applied(limits, *log):
     return model.applied
 
 
-def test_the_model_applies_once():
+def test_model_applies_a_duplicate_command_once():
     log = [(0, register()), (0, in_session(1, 1, 1, b"a")), (0, in_session(1, 1, 1, b"a"))]
 
     assert applied({}, *log) == [b"a"]
 
 
-def test_the_model_forgets_a_session_when_log_time_says_so():
+def test_model_expires_sessions_by_log_time():
     log = [(0, register()), (10, in_session(1, 1, 1, b"a")), (20, in_session(1, 2, 1, b"b"))]
 
     assert applied({"timeout_ms": 10}, *log) == [b"a", b"b"]

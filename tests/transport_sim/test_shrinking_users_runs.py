@@ -1,4 +1,4 @@
-"""Failing runs of users' machines are reduced to what is needed, and told in words."""
+"""Failing runs of user machines are shrunk to a minimal case and described in text."""
 
 import math
 import os
@@ -64,7 +64,7 @@ def failing(machine=Wrong, **settings):
 
 
 @pytest.mark.system
-def test_few_commands_are_left_and_told_as_the_machine_describes_them():
+def test_shrunk_run_has_few_commands_described_by_the_machine():
     whole = failing(faults="latency,drop")
 
     small = shrink(whole)
@@ -95,13 +95,13 @@ def test_a_long_replay_is_shown_without_its_keys():
 
 
 @pytest.mark.system
-def test_a_run_that_does_not_fail_is_refused():
+def test_run_without_a_violation_cannot_be_shrunk():
     simulation = Simulation(1, 3, seconds=1, machine=Locks, clients=[work])
     with pytest.raises(NothingToShrink, match="seed 1 breaks no promise"):
         shrink(simulation)
 
 
-def test_clients_that_ask_again_at_once_do_not_keep_a_run_from_ending():
+def test_clients_that_retry_immediately_do_not_hang_a_run():
     from actors import Unavailable
 
     tries = []
@@ -117,7 +117,7 @@ def test_clients_that_ask_again_at_once_do_not_keep_a_run_from_ending():
     assert 10 < len(tries) < 200
 
 
-def test_a_long_story_shows_its_end():
+def test_long_event_history_is_truncated_to_its_end():
     lines = [{"at": number, "event": "crash", "node": "n1"} for number in range(MAX_LINES + 5)]
     told = story([{"trace": "quorate"}, *lines, {"at": 99, "event": "violation"}, {"at": 99, "event": "heal"}])
     assert told[0] == "(5 earlier events)"
@@ -134,7 +134,7 @@ def forked(function, tasks, timeout_s=math.inf, until=math.inf):
 
 
 @pytest.mark.system
-def test_forks_answer_in_order_and_change_nothing_here():
+def test_forked_tasks_return_in_order_and_do_not_affect_the_parent():
     seen = []
 
     def work(number):
@@ -147,7 +147,7 @@ def test_forks_answer_in_order_and_change_nothing_here():
 
 
 @pytest.mark.system
-def test_every_task_of_a_fork_gets_an_answer():
+def test_forked_task_that_hangs_dies_or_raises_still_gets_a_result():
     def work(task):
         if task == "hangs":
             time.sleep(60)
@@ -168,7 +168,7 @@ def test_every_task_of_a_fork_gets_an_answer():
         forked(work, ["hangs"], until=time.monotonic() + 0.1)
 
 
-def test_without_forks_this_process_does_the_work(monkeypatch):
+def test_tasks_run_in_process_where_fork_is_unavailable(monkeypatch):
     monkeypatch.setattr("transport_sim.workers.CAN_FORK", False)
     here = []
     assert forked(lambda task: here.append(task) or task, [1, 2]) == [1, 2]

@@ -1,4 +1,4 @@
-"""The machine on the page about tests of one's own fails when it is wrong; tests/docs runs it as it is."""
+"""The example in the simulation guide fails if its machine has a bug; tests/docs runs it unmodified."""
 
 import os
 import re
@@ -26,7 +26,7 @@ def run(folder, *command):
 
 
 @pytest.mark.system
-def test_the_piece_with_the_invariant_fails_when_the_machine_is_wrong(tmp_path):
+def test_invariant_example_fails_when_the_machine_has_a_bug(tmp_path):
     (right,) = [piece for piece in PIECES if "invariant=never_negative\n" in piece]
     wrong = right.replace("if self.balance + amount < 0:", "if False:")
     ran = run(tmp_path, "-c", wrong)

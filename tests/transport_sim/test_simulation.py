@@ -16,12 +16,12 @@ def test_any_number_of_nodes_works(nodes):
 
 @pytest.mark.parametrize("climate", CLIMATES)
 @pytest.mark.parametrize("seed", range(2))
-def test_every_climate_is_survived(climate, seed):
+def test_no_violation_under_any_fault_profile(climate, seed):
     assert Simulation(seed, seconds=5, climate=climate).run().violation is None
 
 
 @pytest.mark.long
-def test_a_run_is_the_same_whether_its_climate_is_drawn_or_given():
+def test_run_is_the_same_whether_its_fault_profile_is_drawn_or_given():
     simulation = Simulation(5, seconds=3)
     lines = []
     result = simulation.run()
@@ -30,7 +30,7 @@ def test_a_run_is_the_same_whether_its_climate_is_drawn_or_given():
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_in_a_calm_climate_nothing_strikes(seed):
+def test_calm_profile_injects_no_disruptive_faults(seed):
     faults = Simulation(seed, seconds=5, climate="calm").run().faults
     assert not set(faults) & {*STRUCK, "worst-moment", "bit-rot", "torn-write", "usurper", "restart"}
 
@@ -53,7 +53,7 @@ def test_without_faults_there_is_one_election_and_no_fault():
 
 
 @pytest.mark.long
-def test_all_kinds_of_faults_strike():
+def test_all_fault_kinds_are_injected():
     kinds = {
         "drop", "duplicate", "reorder", "cut", "partition", "one-way", "bridge", "ring", "crash", "rolling-restart",
         "restart", "worst-moment", "lost-write", "late", "pause", "usurper", "busy", "stall", "clock-jump",
@@ -64,7 +64,7 @@ def test_all_kinds_of_faults_strike():
         kinds -= set(Simulation(next(seeds), climate="hostile", seconds=8).run().faults)
 
 
-def test_kinds_are_parsed():
+def test_fault_kinds_are_parsed():
     assert parse_kinds("all") == KINDS
     assert parse_kinds("none") == ()
     assert parse_kinds("drop, crash") == ("drop", "crash")
@@ -75,7 +75,7 @@ def test_kinds_are_parsed():
 
 
 @pytest.mark.long
-def test_nothing_is_left_behind():
+def test_simulation_leaks_no_actors():
     from pykka import ActorRegistry
 
     before = len(ActorRegistry.get_all())

@@ -1,4 +1,4 @@
-"""Situations are recognized when they come about, and not when they only nearly do."""
+"""Coverage counters ("situations") fire when their situation occurs, and not on a near miss."""
 
 import pytest
 
@@ -14,17 +14,17 @@ def reached(cluster):
     return cluster._cluster.situations.reached
 
 
-def test_a_situation_that_is_not_on_the_list_is_refused():
+def test_unknown_situation_is_rejected():
     with pytest.raises(ValueError, match="unknown situation 'rain': add it to SITUATIONS"):
         Situations().reach("rain")
 
 
-def test_every_situation_says_what_it_is():
+def test_every_situation_has_a_description():
     assert len(SITUATIONS) >= 20
     assert all(len(text) > 20 for text in SITUATIONS.values())
 
 
-def test_an_undisturbed_cluster_comes_to_hardly_any():
+def test_undisturbed_cluster_reaches_no_situation():
     with Scenario(3) as cluster:
         cluster.elect()
         cluster.expect_success(*[cluster.propose() for _ in range(5)])
@@ -32,14 +32,14 @@ def test_an_undisturbed_cluster_comes_to_hardly_any():
 
 
 @pytest.mark.long
-def test_a_run_counts_what_it_comes_to_and_only_what_is_on_the_list():
+def test_run_counts_only_known_situations():
     result = Simulation(3, seconds=10).run()
     assert result.situations
     assert set(result.situations) <= set(SITUATIONS)
     assert result == Simulation(3, seconds=10).run()
 
 
-def test_a_cut_off_leader_steps_down_loses_its_entries_and_hears_of_it():
+def test_isolated_leader_stepping_down_and_losing_entries_is_counted():
     with Scenario(3) as cluster:
         old = cluster.elect()
         cluster.expect_success(cluster.propose())
@@ -58,7 +58,7 @@ def test_a_cut_off_leader_steps_down_loses_its_entries_and_hears_of_it():
         assert reached(cluster)["truncation-of-several"] == 1
 
 
-def test_an_entry_that_a_successor_commits():
+def test_entry_committed_by_a_successor_is_counted():
     with Scenario(3) as cluster:
         old = cluster.elect()
         cluster.expect_success(cluster.propose())
@@ -75,7 +75,7 @@ def test_an_entry_that_a_successor_commits():
         assert reached(cluster)["successor-committed-entry"] == 1
 
 
-def test_a_vote_that_is_remembered_after_a_restart():
+def test_vote_remembered_after_a_restart_is_counted():
     with Scenario(5) as cluster:
         leader = cluster.elect()
         cluster.expect_success(cluster.propose())
@@ -93,7 +93,7 @@ def test_a_vote_that_is_remembered_after_a_restart():
         assert reached(cluster)["vote-remembered"] == 1
 
 
-def test_a_removed_leader_hands_over():
+def test_handover_by_a_removed_leader_is_counted():
     with Scenario(3, spares=1) as cluster:
         leader = cluster.elect()
         cluster.expect_success(cluster.propose())
@@ -106,7 +106,7 @@ def test_a_removed_leader_hands_over():
         assert reached(cluster)["transfer-failed"] == 0
 
 
-def test_a_leader_that_is_lost_in_a_joint_configuration():
+def test_leader_loss_in_a_joint_configuration_is_counted():
     with Scenario(3, spares=2) as cluster:
         leader = cluster.elect()
         others = [id for id in ("n1", "n2", "n3") if id != leader]
@@ -117,7 +117,7 @@ def test_a_leader_that_is_lost_in_a_joint_configuration():
         assert reached(cluster)["leader-lost-when-joint"] == 1
 
 
-def test_an_append_that_comes_while_a_snapshot_is_installed():
+def test_append_during_a_snapshot_install_is_counted():
     with Scenario(3, snapshot_entries=5, snapshot_tail_entries=0) as cluster:
         cluster.elect("n1")
         cluster.isolate("n3")
@@ -132,7 +132,7 @@ def test_an_append_that_comes_while_a_snapshot_is_installed():
         cluster.slow_disk("n3", 0.1)
 
 
-def test_a_crash_behind_a_write_that_has_overtaken_an_earlier_one():
+def test_crash_after_out_of_order_write_completion_is_counted():
     with Scenario(3) as cluster:
         cluster.elect("n1")
         disk = cluster.host("n1").disk
@@ -147,7 +147,7 @@ def test_a_crash_behind_a_write_that_has_overtaken_an_earlier_one():
         assert reached(cluster)["crash-behind-overtaken"] == 1
 
 
-def test_a_lease_read_just_before_the_lease_ends():
+def test_lease_read_just_before_expiry_is_counted():
     with Scenario(3, lease_promise_ms=500) as cluster:
         leader = cluster.elect("n1")
         cluster.run(500)

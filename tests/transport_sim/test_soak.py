@@ -1,4 +1,4 @@
-"""A soak: it can be cut off at any moment and goes on where it was, and nothing that it found is lost."""
+"""A soak can be interrupted at any time and resumed without losing its findings."""
 
 import json
 import os
@@ -52,7 +52,7 @@ def state_of(directory):
     return json.loads((directory / "state.json").read_text(encoding="utf-8"))
 
 
-def test_sums_are_those_of_the_runs(tmp_path):
+def test_soak_totals_match_the_individual_runs(tmp_path):
     progress = soak_until(tmp_path / "soak", 12, first_seed=3)
 
     results = [run_seed((seed, PLAN, None, None))[0] for seed in range(3, 12)]
@@ -64,7 +64,7 @@ def test_sums_are_those_of_the_runs(tmp_path):
     assert progress.failures == ()
 
 
-def test_taken_up_again_it_goes_on_and_adds_up(tmp_path):
+def test_resumed_soak_matches_an_uninterrupted_one(tmp_path):
     whole = soak_until(tmp_path / "whole", 15, jobs=1)
     soak_until(tmp_path / "parts", 4)
     soak_until(tmp_path / "parts", 9, jobs=1)
@@ -79,7 +79,7 @@ def test_taken_up_again_it_goes_on_and_adds_up(tmp_path):
     assert (told["next_seed"], told["events"], told["digest"]) == (15, whole.summary.events, whole.summary.digest)
 
 
-def test_progress_survives_as_it_was_saved(tmp_path):
+def test_progress_round_trips_through_the_journal(tmp_path):
     result, busy_seconds = run_seed((7, PLAN, None, None))
     failure = Failure(Violation(7, "S1", "two leaders", "n1"), "quorate …", "seed-7.ndjson", None)
     result.violation = failure.violation
@@ -91,7 +91,7 @@ def test_progress_survives_as_it_was_saved(tmp_path):
 
 
 @pytest.mark.contract("A1")
-def test_a_lock_of_somebody_else_keeps_its_content(tmp_path):
+def test_existing_lock_file_keeps_its_content(tmp_path):
     (tmp_path / ".lock").write_text("mine", encoding="utf-8")
     with Journal(tmp_path) as journal:
         journal.save(Progress(PLAN, 0, 3))
@@ -110,7 +110,7 @@ def test_a_lock_of_somebody_else_keeps_its_content(tmp_path):
         (Plan(5, PLAN.faults, 2), None, "nodes was 3, is now 5; seconds was 0.5, is now 2.0"),
     ],
 )
-def test_other_settings_are_refused(tmp_path, plan, first_seed, told):
+def test_resuming_with_other_settings_is_rejected(tmp_path, plan, first_seed, told):
     with Journal(tmp_path) as journal:
         journal.save(Progress(PLAN, 0, 3))
         with pytest.raises(OtherSettings) as caught:
@@ -120,7 +120,7 @@ def test_other_settings_are_refused(tmp_path, plan, first_seed, told):
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "7", "{}", '{"soak":"quorate","version":1}', "\xff", "[" * 100_000])
-def test_what_is_no_state_is_refused(tmp_path, text):
+def test_invalid_state_file_is_rejected(tmp_path, text):
     (tmp_path / "state.json").write_bytes(text.encode("latin-1"))
     with (
         Journal(tmp_path) as journal,
@@ -139,7 +139,7 @@ def test_every_field_of_the_state_is_needed(tmp_path):
                 journal.load(PLAN, None)
 
 
-def test_a_state_that_cannot_be_written_leaves_the_one_before(tmp_path):
+def test_failed_save_keeps_the_previous_state(tmp_path):
     """A limit on the size of files stands for a full disk."""
     before = Progress(PLAN, 0, 3)
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
@@ -164,13 +164,13 @@ def test_two_soaks_do_not_share_a_directory(tmp_path):
         pass  # it is free again
 
 
-def test_a_directory_that_cannot_be_made_is_told(tmp_path):
+def test_directory_that_cannot_be_created_is_reported(tmp_path):
     (tmp_path / "file").touch()
     with pytest.raises(UnusableDirectory, match="cannot be used: Not a directory"), Journal(tmp_path / "file" / "soak"):
         pass
 
 
-def test_killed_at_any_moment_it_goes_on(tmp_path):
+def test_soak_resumes_after_a_kill_at_any_time(tmp_path):
     """Each time it is killed a little later, saving as often as it can; no run is lost, and none is counted twice."""
     program = (
         "import sys; from pathlib import Path\n"
@@ -212,7 +212,7 @@ def ends_after(folder, failures):
     module.write_text(source)
 
 
-def test_a_violation_is_found_and_kept_with_all_that_it_takes_to_see_it_again(tmp_path):
+def test_violation_is_saved_with_everything_needed_to_reproduce_it(tmp_path):
     folder = mutated.sources("no no-op at the start of a term", tmp_path / "sources")
     directory = tmp_path / "my soak"
     settings = ["--nodes", "3", "--seconds", "3", "--state", directory]
@@ -247,7 +247,7 @@ def test_a_violation_is_found_and_kept_with_all_that_it_takes_to_see_it_again(tm
     assert len(mutated.told(later)["violations"]) == 3
 
 
-def test_a_run_that_never_ends_is_reported_and_the_soak_goes_on(tmp_path):
+def test_hanging_run_is_reported_and_the_soak_continues(tmp_path):
     folder = mutated.sources("vote reply before it is durable", tmp_path / "sources")
     module = folder / "transport_sim" / "simulation.py"
     begin = "        self.seed = seed\n"
@@ -277,7 +277,7 @@ def test_a_run_that_never_ends_is_reported_and_the_soak_goes_on(tmp_path):
 
 
 @pytest.mark.parametrize(("signal_number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_an_interrupt_saves_first(tmp_path, signal_number, code):
+def test_interrupt_saves_progress_before_exiting(tmp_path, signal_number, code):
     directory = tmp_path / "soak"
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     process = subprocess.Popen(
@@ -301,7 +301,7 @@ def test_an_interrupt_saves_first(tmp_path, signal_number, code):
         assert "run the same command to resume" in errors
 
 
-def test_when_the_time_is_over_and_nothing_broke_it_is_exit_code_0(tmp_path):
+def test_clean_soak_exits_with_code_0(tmp_path):
     ran = run(ROOT, *FAST, "--minutes", "0.04", "--state", tmp_path / "soak")
     assert ran.returncode == 0, ran.stderr
     (line,) = ran.stdout.splitlines()
@@ -327,7 +327,7 @@ def test_when_the_time_is_over_and_nothing_broke_it_is_exit_code_0(tmp_path):
         (["--state", "OTHER", "--nodes", "5"], "nodes was 3, is now 5"),
     ],
 )
-def test_wrong_usage_is_exit_code_2(tmp_path, arguments, complaint):
+def test_usage_error_exits_with_code_2(tmp_path, arguments, complaint):
     (tmp_path / "file").touch()
     with Journal(tmp_path / "other") as journal:
         journal.save(Progress(PLAN, 0, 3))
@@ -339,17 +339,17 @@ def test_wrong_usage_is_exit_code_2(tmp_path, arguments, complaint):
     assert ran.stdout == ""
 
 
-def test_help_teaches():
+def test_help_shows_an_example():
     ran = CliRunner().invoke(command, ["--help"])
     assert ran.exit_code == 0
     assert "quorate sim soak --minutes 60" in ran.stdout
 
 
-def test_the_files_of_a_soak_are_those_that_are_told(tmp_path):
+def test_clean_soak_writes_only_the_lock_and_state_files(tmp_path):
     soak_until(tmp_path, 3)
     assert sorted(path.name for path in Path(tmp_path).iterdir()) == [".lock", "state.json"]
 
 
-def test_the_command_knows_every_climate():
+def test_command_offers_every_fault_profile():
     (option,) = [option for option in command.params if option.name == "climate"]
     assert list(option.type.choices) == list(CLIMATES)

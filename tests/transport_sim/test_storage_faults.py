@@ -1,4 +1,4 @@
-"""What a node does when its disk fails, and what becomes of a machine whose disk has rotted."""
+"""How a node handles disk failures, and how a member with a corrupt disk is replaced."""
 
 import pytest
 
@@ -23,7 +23,7 @@ def test_a_sync_that_fails_stops_the_node_and_another_leads():
         cluster.expect_leader("n1", "n2", "n3")
 
 
-def test_a_node_that_would_go_on_is_found_out():
+def test_checker_detects_a_node_running_after_a_disk_failure():
     with (
         pytest.raises(InvariantError, match="D2: n1 keeps running although"),
         Scenario() as cluster,
@@ -37,7 +37,7 @@ def test_a_node_that_would_go_on_is_found_out():
         cluster.run(1000)
 
 
-def test_time_that_goes_back_is_found_out():
+def test_checker_detects_node_time_going_backwards():
     with pytest.raises(InvariantError, match="E9: time went back from"), Scenario() as cluster:
         cluster.elect("n1")
         node = cluster.node("n2")
@@ -53,7 +53,7 @@ def test_time_that_goes_back_is_found_out():
 
 
 @pytest.mark.contract("E9")
-def test_a_clock_that_jumps_rings_the_alarm_at_once_and_one_that_steps_back_waits():
+def test_forward_clock_jump_fires_the_timer_and_a_backward_jump_delays_it():
     with Scenario() as cluster:
         leader = cluster.elect()
         cluster.run(500)
@@ -82,14 +82,14 @@ def test_a_damaged_disk_keeps_its_node_down():
 
 
 @pytest.mark.long
-def test_a_snapshot_of_many_small_pieces_arrives_once_messages_are_lost_no_more():
+def test_snapshot_of_many_small_chunks_arrives_once_message_loss_stops():
     # Its 528 pieces take longer than leaders last while one message of ten is lost.
     assert Simulation(1912, nodes=3).run().violation is None
 
 
 @pytest.mark.contract("M6")
 @pytest.mark.long
-def test_machines_whose_disks_rot_are_replaced():
+def test_members_with_corrupt_disks_are_replaced():
     replaced = back = 0
     for seed in range(60):
         simulation = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", sync="always", storage="model")

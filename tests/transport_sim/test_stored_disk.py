@@ -1,4 +1,4 @@
-"""The real storage on a simulated disk: what it must find after every crash is known, and a bug of it is seen."""
+"""The real storage on a simulated disk: recovery is checked after every crash, and storage bugs are detected."""
 
 from collections import Counter
 
@@ -98,7 +98,7 @@ def grown(seed=1):
     return node
 
 
-def test_a_write_becomes_durable_later_and_is_reported_then():
+def test_write_is_reported_once_it_is_durable():
     node = Node()
     node.disk.write(Write(1, 3, "n2", (entry(1, 3),)))
     assert node.disk.entries == node.told == []
@@ -107,7 +107,7 @@ def test_a_write_becomes_durable_later_and_is_reported_then():
     assert (restored.term, restored.vote, restored.entries) == (3, "n2", (entry(1, 3),))
 
 
-def test_what_is_written_meanwhile_becomes_one_batch():
+def test_writes_queued_during_a_sync_form_one_batch():
     node = Node()
     for number in range(1, 21):
         node.write(number, entry(number), term=1 if number == 1 else None)
@@ -118,7 +118,7 @@ def test_what_is_written_meanwhile_becomes_one_batch():
     assert node.restart().entries == tuple(entry(index) for index in range(1, 21))
 
 
-def test_an_idle_disk_says_how_far_it_is_durable():
+def test_idle_disk_writes_a_durability_mark():
     node = Node()
     node.write(1, entry(1), term=1)
     node.run(IDLE_US // 2)
@@ -129,7 +129,7 @@ def test_an_idle_disk_says_how_far_it_is_durable():
 
 @pytest.mark.contract("D3", "D5")
 @given(st.integers(0, 10_000), st.integers(0, 30_000))
-def test_a_crash_at_any_time_keeps_what_was_reported_and_a_first_part_of_the_rest(seed, crash_us):
+def test_crash_keeps_all_reported_writes_and_a_prefix_of_the_rest(seed, crash_us):
     node = Node(seed)
     node.disk.tearing = 0.7
     for number in range(1, 21):
@@ -148,7 +148,7 @@ def test_a_crash_at_any_time_keeps_what_was_reported_and_a_first_part_of_the_res
     assert node.told == [], "a disk reports nothing of before the crash"
 
 
-def test_who_stops_in_good_order_loses_nothing():
+def test_graceful_shutdown_loses_no_write():
     node = Node()
     for number in range(1, 10):
         node.write(number, entry(number), term=1 if number == 1 else None)
@@ -157,7 +157,7 @@ def test_who_stops_in_good_order_loses_nothing():
     assert len(node.disk.load().entries) == 9
 
 
-def test_a_stalled_disk_begins_nothing_for_a_while():
+def test_stalled_disk_starts_no_write_during_the_stall():
     node = Node()
     node.disk.stall(500_000)
     node.write(1, term=1)
@@ -165,7 +165,7 @@ def test_a_stalled_disk_begins_nothing_for_a_while():
     assert node.numbers() == [1]
 
 
-def test_something_happens_in_the_middle_of_what_it_waits_for():
+def test_interrupt_fires_during_the_chosen_file_operation():
     node = Node()
     seen = []
     node.disk.interrupt(RENAME, 0.5, lambda: seen.append([job.saved is not None for job in node.disk._worker.jobs]))
@@ -198,7 +198,7 @@ def test_after_a_failure_nothing_is_reported_as_durable():
 
 @pytest.mark.contract("D2")
 @pytest.mark.parametrize("seed", range(4))
-def test_a_full_disk_takes_what_was_promised_and_goes_on_when_there_is_space(seed):
+def test_full_disk_accepts_reserved_writes_and_resumes_when_space_is_freed(seed):
     node = Node(seed)
     node.write(1, entry(1), term=1)
     node.run()
@@ -226,7 +226,7 @@ def test_a_full_disk_takes_what_was_promised_and_goes_on_when_there_is_space(see
 
 
 @pytest.mark.contract("D2")
-def test_a_command_that_no_space_was_promised_for_is_found_out():
+def test_command_without_reserved_space_is_detected():
     node = Node()
     with pytest.raises(InvariantError, match="D2: with command 1 the log needs"):
         node.write(1, entry(1, size=max(SEGMENT_BYTES)))
@@ -256,7 +256,7 @@ def test_snapshots_are_saved_read_received_and_installed():
 
 @pytest.mark.contract("D1")
 @pytest.mark.long
-def test_what_rots_is_named_or_costs_nothing():
+def test_bit_rot_is_reported_or_harmless():
     seen = Counter()
     for number in range(60):
         node = grown(number % 4)
@@ -277,7 +277,7 @@ def test_what_rots_is_named_or_costs_nothing():
 
 
 @pytest.mark.contract("D1")
-def test_all_of_the_log_takes_the_place_of_the_only_snapshot_when_that_rots():
+def test_full_log_replaces_the_only_snapshot_if_that_is_corrupt():
     node = Node()
     node.write(1, *[entry(index) for index in range(1, 11)], term=1)
     node.run()
@@ -293,7 +293,7 @@ def test_all_of_the_log_takes_the_place_of_the_only_snapshot_when_that_rots():
     assert (restored.base, restored.snapshot, len(restored.entries)) == ((0, 0), None, 10)
 
 
-def test_an_older_snapshot_that_has_rotted_breaks_the_disk_when_it_is_read():
+def test_reading_a_corrupt_older_snapshot_fails_the_disk():
     node = grown()
     older = node.disk.snapshots[0][0]
     name = min(name for name in node.disk.files.names() if name.endswith(".snap"))
@@ -305,7 +305,7 @@ def test_an_older_snapshot_that_has_rotted_breaks_the_disk_when_it_is_read():
     assert node.disk.has_failed
 
 
-def test_a_new_disk_is_another():
+def test_formatted_disk_is_empty_and_has_a_new_incarnation():
     node = grown()
     incarnation = node.disk.incarnation
     node.disk.crash()
@@ -322,7 +322,7 @@ def without_sync(flush):
     return lambda log, sync: [operation for operation in flush(log, sync) if operation[0] != SYNC]
 
 
-def test_a_batch_that_is_reported_and_not_synced_is_missed(monkeypatch):
+def test_checker_detects_a_reported_but_unsynced_batch_after_a_crash(monkeypatch):
     monkeypatch.setattr(StoredDisk, "_suppose_crash", lambda disk, operation: None)
     monkeypatch.setattr(Log, "flush", without_sync(Log.flush))
     broken = 0
@@ -339,7 +339,7 @@ def test_a_batch_that_is_reported_and_not_synced_is_missed(monkeypatch):
     assert broken > 2
 
 
-def test_crashes_are_supposed_where_none_happens(monkeypatch):
+def test_hypothetical_crashes_detect_a_missing_sync(monkeypatch):
     monkeypatch.setattr(Log, "flush", without_sync(Log.flush))
     with pytest.raises(InvariantError, match=r"D[15]: n1 "):
         for seed in range(8):
@@ -349,7 +349,7 @@ def test_crashes_are_supposed_where_none_happens(monkeypatch):
                 node.run(20_000)
 
 
-def test_an_operation_on_a_file_that_is_not_there_is_no_failure_of_the_disk(monkeypatch):
+def test_operation_on_a_missing_file_raises_instead_of_failing_the_disk(monkeypatch):
     node = Node()
     monkeypatch.setattr(Log, "flush", lambda log, sync: [(SYNC, "nothing")])
     node.write(1, entry(1), term=1)
@@ -386,7 +386,7 @@ def found(monkeypatch):
 
 @pytest.mark.contract("D1", "D3", "D5")
 @pytest.mark.long
-def test_clusters_on_the_real_storage_keep_every_promise(found):
+def test_no_violation_on_the_real_storage(found):
     faults = Counter()
     seeds = iter(range(30))
     while not ({"crash", "torn-write", "disk-error", "disk-full", "lost-write"} <= set(faults) and all(found.values())):
@@ -398,7 +398,7 @@ def test_clusters_on_the_real_storage_keep_every_promise(found):
 
 
 @pytest.mark.long
-def test_the_storage_of_a_quarter_of_all_runs_is_real_and_of_the_others_as_it_was():
+def test_a_quarter_of_runs_use_the_real_storage_and_the_rest_the_model():
     drawn = {seed: Simulation(seed, nodes=3, seconds=1).cluster.setting for seed in range(200)}
     assert 30 < sum(setting.storage == "real" for setting in drawn.values()) < 70
     for seed in range(5):
@@ -410,7 +410,7 @@ def test_the_storage_of_a_quarter_of_all_runs_is_real_and_of_the_others_as_it_wa
 
 
 @pytest.mark.contract("D5")
-def test_a_cluster_whose_power_fails_everywhere_goes_on_where_it_was():
+def test_cluster_recovers_from_power_loss_on_all_members():
     with Scenario(3, storage="real", snapshot_entries=10, snapshot_tail_entries=0) as cluster:
         cluster.elect()
         for _ in range(3):
@@ -449,7 +449,7 @@ def test_a_member_without_space_for_a_snapshot_votes_and_receives_it_when_there_
 
 @pytest.mark.contract("M6")
 @pytest.mark.long
-def test_machines_whose_disks_rot_on_the_real_storage_are_replaced():
+def test_members_with_corrupt_disks_on_the_real_storage_are_replaced():
     replaced = rotten = 0
     for seed in range(60):
         result = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", storage="real").run()

@@ -1,4 +1,4 @@
-"""What each sync policy promises when processes are killed and machines lose power (contract D6), and no more."""
+"""The guarantees and limits of each sync policy under process kills and power loss (contract D6)."""
 
 import itertools
 
@@ -60,7 +60,7 @@ def settled(cluster, count=5):
 # Interval: processes
 
 
-def test_at_intervals_a_process_that_is_killed_loses_nothing():
+def test_interval_sync_loses_nothing_when_a_process_is_killed():
     with Scenario(sync=LONG) as cluster:
         last = settled(cluster)
         cluster.kill(*IDS)
@@ -72,7 +72,7 @@ def test_at_intervals_a_process_that_is_killed_loses_nothing():
 # Interval: power
 
 
-def test_at_intervals_one_power_loss_may_lose_an_acknowledged_write_of_the_last_interval():
+def test_interval_sync_may_lose_a_recent_acknowledged_write_in_one_power_loss():
     # Fewer than a quorum: the member that lost it and the one that never had it elect each other.
     with (
         pytest.raises(CommittedLost, match=r"D6: n3 leads term 2 without the committed entry \d+"),
@@ -179,7 +179,7 @@ def test_a_witness_may_hold_what_a_power_loss_took_from_the_only_full_voter():
 
 @pytest.mark.contract("S4", "S8")
 @pytest.mark.parametrize("sync", ["always", LONG])
-def test_a_write_that_is_lost_without_any_power_loss_is_no_matter_of_policy(sync, monkeypatch):
+def test_write_lost_without_a_power_loss_is_a_violation(sync, monkeypatch):
     monkeypatch.setattr(evidence, "_check_vote", lambda *_: None)  # it would report the vote, before anything is lost
     with (
         pytest.raises(InvariantError, match="S4: n3 leads term [0-9]+ without") as broken,
@@ -196,7 +196,7 @@ def test_a_write_that_is_lost_without_any_power_loss_is_no_matter_of_policy(sync
     assert not isinstance(broken.value, CommittedLost)
 
 
-def test_what_is_older_than_an_interval_outlasts_the_power_loss_of_all():
+def test_write_older_than_the_interval_survives_power_loss_on_all_members():
     with Scenario(sync="interval(100)") as cluster:
         last = settled(cluster)
         cluster.run(150)
@@ -206,7 +206,7 @@ def test_what_is_older_than_an_interval_outlasts_the_power_loss_of_all():
         cluster.elect()
 
 
-def test_a_write_that_a_quorum_has_synced_outlasts_the_power_loss_of_the_others():
+def test_write_synced_by_a_quorum_survives_power_loss_on_the_others():
     with Scenario(nodes=5, sync=LONG) as cluster:
         cluster.elect("n1")
         cluster.expect_success(*[cluster.propose() for _ in range(5)])
@@ -222,7 +222,7 @@ def test_a_write_that_a_quorum_has_synced_outlasts_the_power_loss_of_the_others(
 
 
 @pytest.mark.contract("S6")
-def test_terms_and_votes_outlast_every_power_loss():
+def test_terms_and_votes_survive_every_power_loss():
     with Scenario(sync=LONG) as cluster:
         settled(cluster)
         for _ in range(5):
@@ -253,7 +253,7 @@ def test_a_former_sole_voter_does_not_elect_itself_after_a_power_loss():
 
 
 @pytest.mark.contract("R2")
-def test_at_intervals_who_has_lost_its_tail_is_caught_up_and_counts_on():
+def test_interval_sync_member_that_lost_its_log_tail_catches_up_and_counts_again():
     with Scenario(sync=LONG) as cluster:
         seen = watched(cluster)
         last = settled(cluster)
@@ -269,7 +269,7 @@ def test_at_intervals_who_has_lost_its_tail_is_caught_up_and_counts_on():
         assert cluster.node("n1").leading.progress["n2"].match_index == last + 1
 
 
-def test_a_late_refusal_is_never_taken_for_a_loss():
+def test_delayed_append_rejection_is_not_mistaken_for_lost_entries():
     with Scenario(max_append_entries=1) as cluster:
         seen = watched(cluster)
         settled(cluster)
@@ -289,7 +289,7 @@ def test_a_late_refusal_is_never_taken_for_a_loss():
 
 
 @pytest.mark.contract("M6")
-def test_where_nothing_may_be_lost_who_has_lost_something_counts_no_more_until_it_is_added_again():
+def test_member_that_lost_entries_is_excluded_until_added_again_if_loss_is_forbidden():
     with Scenario(sync=LONG, may_lose_acknowledged=0) as cluster:
         seen = watched(cluster)
         last = settled(cluster)
@@ -322,7 +322,7 @@ def test_where_nothing_may_be_lost_who_has_lost_something_counts_no_more_until_i
 
 
 @pytest.mark.contract("M6")
-def test_without_syncs_who_starts_again_is_somebody_else_and_is_refused_until_added_again():
+def test_without_sync_a_restarted_member_is_a_new_incarnation_and_must_be_added_again():
     with Scenario(sync="never") as cluster:
         settled(cluster)
         before = cluster.host("n2").disk.incarnation
@@ -341,7 +341,7 @@ def test_without_syncs_who_starts_again_is_somebody_else_and_is_refused_until_ad
 # Random runs
 
 
-def test_most_runs_sync_always_and_the_others_draw_from_what_is_theirs_alone():
+def test_sync_policies_are_drawn_in_the_configured_proportions():
     drawn = [_draw_policy(RandomSource(seed).fork("setting").fork("policy")) for seed in range(2000)]
 
     assert sum(policy is NEVER for policy in drawn) == pytest.approx(2000 * FORGETTING, rel=0.3)
@@ -362,7 +362,7 @@ def test_a_run_is_the_same_whether_its_policy_is_drawn_or_given(seed, kind):
 
 
 @pytest.mark.system
-def test_machines_of_users_meet_other_policies_only_when_they_are_asked_for():
+def test_user_machines_run_with_other_sync_policies_only_on_request():
     lines = []
     Simulation(0, 3, seconds=1, machine=KeyValue, trace=lines.append).run().check()
     assert lines[0]["sync"] == "always"
@@ -382,14 +382,14 @@ def run(seed, sync, power_loss=None, **options):
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_at_intervals_random_crashes_of_processes_break_no_promise(seed):
+def test_interval_sync_has_no_violation_under_random_process_crashes(seed):
     result = run(seed, "interval(1000)", power_loss=0.0, storage="model")  # the real one loses a little power at least
     assert result.faults["power-loss"] == 0
     assert result.lost is None
 
 
 @pytest.mark.long
-def test_at_intervals_random_power_losses_take_no_more_than_they_may():
+def test_interval_sync_bounds_data_loss_under_random_power_losses():
     losses = lost = 0
     for seed in range(30):
         result = run(seed, "interval(1000)", power_loss=1.0)
@@ -401,7 +401,7 @@ def test_at_intervals_random_power_losses_take_no_more_than_they_may():
 
 
 @pytest.mark.long
-def test_at_intervals_the_real_storage_loses_no_more_than_it_may():
+def test_interval_sync_bounds_data_loss_on_the_real_storage():
     losses = lost = 0
     for seed in range(16):
         result = run(seed, ("interval(50)", "interval(1000)")[seed % 2], storage="real")
@@ -412,7 +412,7 @@ def test_at_intervals_the_real_storage_loses_no_more_than_it_may():
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
-def test_an_interval_is_drawn_for_either_storage_and_told_by_the_command_that_runs_it_again(storage):
+def test_interval_is_drawn_for_either_storage_and_shown_in_the_replay_command(storage):
     for seed in itertools.count():
         simulation = Simulation(seed, nodes=3, seconds=1)
         setting = simulation.cluster.setting
@@ -425,7 +425,7 @@ def test_an_interval_is_drawn_for_either_storage_and_told_by_the_command_that_ru
 
 
 @pytest.mark.long
-def test_without_syncs_random_crashes_lose_machines_and_nothing_that_was_committed():
+def test_without_sync_random_crashes_lose_disks_but_no_committed_entry():
     lost = 0
     for seed in range(20):
         result = run(seed, "never")
@@ -476,7 +476,7 @@ class Disk:
         return [entry.index for entry in self.disk.entries]
 
 
-def test_power_loss_takes_what_was_written_in_the_last_interval(make):
+def test_power_loss_discards_the_writes_of_the_last_interval(make):
     disk = make("interval(50)")
     disk.write(1)
     disk.run(60)
@@ -487,7 +487,7 @@ def test_power_loss_takes_what_was_written_in_the_last_interval(make):
     assert disk.cut == [1]
 
 
-def test_what_waits_is_synced_an_interval_after_the_first_of_it(make):
+def test_pending_writes_are_synced_one_interval_after_the_oldest(make):
     disk = make("interval(50)")
     disk.write(1)
     disk.run(40)
@@ -497,7 +497,7 @@ def test_what_waits_is_synced_an_interval_after_the_first_of_it(make):
     assert disk.left() == [1, 2]
 
 
-def test_a_process_that_crashes_leaves_all_that_was_reported(make):
+def test_process_crash_keeps_all_reported_writes(make):
     disk = make("interval(50)")
     disk.write(1)
 
@@ -506,7 +506,7 @@ def test_a_process_that_crashes_leaves_all_that_was_reported(make):
 
 
 @pytest.mark.parametrize(("indexes", "term"), [((), 3), ((2,), None)], ids=["ballot", "truncation"])
-def test_ballots_and_truncations_are_synced_with_all_before_them(indexes, term, make):
+def test_hard_state_and_truncations_are_synced_with_all_earlier_writes(indexes, term, make):
     disk = make("interval(50)")
     disk.write(1)
     disk.write(2)
@@ -525,7 +525,7 @@ def test_a_configuration_entry_is_synced_with_all_before_it(make):
     assert disk.left() == [1, 2]
 
 
-def test_who_takes_what_was_synced_is_found_out():
+def test_checker_detects_power_loss_discarding_a_synced_entry():
     with (
         pytest.raises(InvariantError, match=r"D6: power loss took entry \d of n2, which was synced"),
         Scenario(sync=LONG) as cluster,

@@ -1,5 +1,8 @@
-"""The key-value store with transactions and leases under faults: no transaction is ever seen half done, every lease
-ends on all members at once, and a machine whose time is its own is found out."""
+"""Transactions and leases of the key-value store under faults.
+
+Transactions are atomic, leases expire on all members at the same entry, and a machine that uses its own clock is
+detected.
+"""
 
 import pytest
 
@@ -111,7 +114,7 @@ def test_a_lock_that_outlives_its_lease_is_found():
     assert "the lock outlives its lease" in str(simulation(1, HalfLocked).run().violation)
 
 
-def test_leases_end_in_simulated_runs():
+def test_leases_expire_in_simulated_runs():
     """What the tests above are about does come about."""
     ended = []
 

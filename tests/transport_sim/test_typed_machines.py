@@ -45,7 +45,7 @@ def runs(machine, *clients, invariant=None, seeds=6):
 
 
 @pytest.mark.system
-def test_calls_are_yielded_and_the_machine_holds():
+def test_typed_calls_can_be_yielded_and_keep_the_invariant():
     runs(Stock, one_at_a_time, one_at_a_time, invariant=adds_up)
 
 
@@ -80,7 +80,7 @@ def test_a_bug_of_the_machine_is_found():
         runs(Forgetful, one_at_a_time, one_at_a_time, invariant=adds_up, seeds=30)
 
 
-def test_a_refusal_that_the_process_does_not_expect_is_a_finding():
+def test_uncaught_refusal_in_a_client_process_fails_the_simulation():
     def greedy(client):
         yield Stock.on(client).reserve("ann", count=11)
 
@@ -103,7 +103,7 @@ class New(Second):
 
 
 @pytest.mark.long
-def test_a_rolling_upgrade_brings_what_is_new_to_every_member_at_once():
+def test_rolling_upgrade_enables_new_features_on_all_members_at_once():
     seen = set()
 
     def use(client):

@@ -1,4 +1,4 @@
-"""Versions of a user's machine in the simulator: mistakes are named as such, and each upgrade comes to its end."""
+"""Versioned user machines in the simulator: versioning mistakes are reported as such, and every upgrade completes."""
 
 import pytest
 
@@ -86,7 +86,7 @@ def found(*versions, clients=(count, count)):
     raise AssertionError("nothing was found")
 
 
-def test_forgotten_old_behaviour_is_told_with_both_versions_and_results():
+def test_changed_old_behaviour_is_reported_with_both_versions_and_results():
     message = found(First, Forgets)
     assert "two versions of Forgets behave differently: command 1, add(name='a')" in message
     assert "after the same commands: 1 and 2; " in message or "after the same commands: 2 and 1; " in message
@@ -96,13 +96,13 @@ def test_forgotten_old_behaviour_is_told_with_both_versions_and_results():
 
 
 @pytest.mark.long
-def test_snapshots_of_two_versions_that_differ_are_told_as_such():
+def test_snapshots_that_differ_between_versions_are_reported():
     message = found(First, Saves)
     assert f"version 2 (Saves in {__name__})" in message
     assert "see version_in_force and Since" in message
 
 
-def test_an_exception_of_a_version_that_is_not_in_force_says_so():
+def test_exception_names_the_running_and_the_active_version():
     assert ", which runs version 2 while version 1 is in force, raises ValueError: no" in found(First, Raises)
 
 
@@ -119,7 +119,7 @@ def test_versions_must_rise(versions):
 @pytest.mark.contract("M15")
 @pytest.mark.parametrize("versions", [(First, Second), (First, Second, Third)])
 @pytest.mark.long
-def test_at_the_end_every_member_runs_the_last_version_and_it_is_in_force(versions):
+def test_every_member_ends_on_the_last_version_and_it_is_active(versions):
     def is_upgraded(counter):
         return type(counter) is versions[-1] and counter.version_in_force == versions[-1].version
 
@@ -129,7 +129,7 @@ def test_at_the_end_every_member_runs_the_last_version_and_it_is_in_force(versio
         ).run().check()
 
 
-def test_a_replay_tells_versions_of_one_name_apart():
+def test_replay_command_distinguishes_versions_with_the_same_class_name():
     later = type("First", (Second,), {"__module__": "later"})
     replay = Simulation(1, seconds=1, machine=[First, later], clients=[count], second_process=False).run().replay
     assert f"machine=[{__name__}.First, later.First], clients=[count]" in replay

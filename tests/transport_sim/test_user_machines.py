@@ -1,4 +1,4 @@
-"""Users test their own state machine in the simulator: what is right passes, and what is wrong is found and named."""
+"""User state machines in the simulator: correct ones pass, and bugs are detected and explained."""
 
 import random
 import time
@@ -61,7 +61,7 @@ def found(machine, clients=(trade, trade), seeds=range(40), **settings):
     raise AssertionError("nothing was found")
 
 
-def test_a_right_machine_passes():
+def test_correct_machine_passes():
     acknowledged = snapshots = 0
     for simulation in simulations(Account, invariant=never_negative, at_end=never_negative):
         snapshots += simulation.run().check().snapshots_installed
@@ -77,7 +77,7 @@ def test_a_run_is_decided_by_its_seed():
     assert [run.events for run in runs[0]] == [run.events for run in runs[1]]
 
 
-def test_a_broken_invariant_is_found_with_the_replay():
+def test_broken_invariant_is_reported_with_a_replay_command():
     class Generous(Account):
         def apply(self, command):
             self.balance += -10 if command == b"withdraw 10" else 10
@@ -95,7 +95,7 @@ def test_a_broken_invariant_is_found_with_the_replay():
     assert isinstance(failed.value.__cause__, AssertionError)
 
 
-def test_a_condition_may_also_return_false():
+def test_invariant_or_final_check_may_fail_by_returning_false():
     violation = found(Account, invariant=lambda account: account.balance > 80)
     assert violation.invariant == "invariant"
     violation = found(Account, at_end=lambda account: account.balance == 12345)
@@ -182,7 +182,7 @@ def test_a_machine_that_breaks_its_contract_is_named(machine, told):
     assert told in violation.message
 
 
-def test_nondeterminism_names_who_differs_and_where():
+def test_nondeterminism_report_names_the_members_and_the_command():
     message = found(Chancy).message
     assert " has different results on " in message
     assert "b'" in message
@@ -209,7 +209,7 @@ def test_a_machine_without_snapshots_runs_too():
 
 
 @pytest.mark.long
-def test_commands_are_bytes_of_any_kind_also_in_snapshots():
+def test_arbitrary_bytes_work_as_commands_and_in_snapshots():
     class Diary:
         def __init__(self):
             self.lines = []
@@ -234,7 +234,7 @@ def test_commands_are_bytes_of_any_kind_also_in_snapshots():
 
 @pytest.mark.contract("C1")
 @pytest.mark.long
-def test_calls_take_effect_once_and_answers_are_those_of_their_commands():
+def test_calls_take_effect_once_and_return_their_own_results():
     class Tally:
         def __init__(self):
             self.counts = {}
@@ -269,7 +269,7 @@ def test_calls_take_effect_once_and_answers_are_those_of_their_commands():
 
 
 @pytest.mark.long
-def test_what_goes_wrong_is_raised_into_the_process():
+def test_cluster_errors_are_raised_in_the_client_process():
     seen = {}
 
     def ask(client):
@@ -292,7 +292,7 @@ def test_what_goes_wrong_is_raised_into_the_process():
 
 
 @pytest.mark.long
-def test_reads_of_every_consistency():
+def test_clients_can_read_at_every_consistency_level():
     seen = []
 
     def look(client):
@@ -313,7 +313,7 @@ def test_reads_of_every_consistency():
 
 
 @pytest.mark.system
-def test_the_seed_decides_what_a_process_leaves_to_chance():
+def test_client_randomness_is_determined_by_the_seed():
     drawn = []
 
     def draw(client):
@@ -394,14 +394,14 @@ def _clings_to_life(client):
         (_clings_to_life, "generator ignored GeneratorExit"),
     ],
 )
-def test_what_a_process_raises_is_a_finding(process, told):
+def test_exception_in_a_client_process_is_a_violation(process, told):
     violation = Simulation(1, 3, seconds=8, machine=Account, clients=[process]).run().violation
     assert violation.invariant == "client"
     assert told in violation.message
 
 
 @pytest.mark.system
-def test_results_that_cannot_be_kept_are_told():
+def test_unstorable_result_raises_result_not_kept():
     class Odd(Account):
         def apply(self, command):
             return object()
@@ -414,7 +414,7 @@ def test_results_that_cannot_be_kept_are_told():
         simulation.run().check()
 
 
-def test_a_command_that_is_too_large_is_refused_into_the_process():
+def test_oversized_command_raises_in_the_client_process():
     def ask(client):
         with pytest.raises(EntryTooLarge):
             yield client.call(bytes(9 << 20))
@@ -476,7 +476,7 @@ def test_shrinking_can_leave_commands_out():
 
 
 @pytest.mark.system
-def test_a_trace_of_a_machine_of_users_is_read_but_not_replayed_without_it(tmp_path):
+def test_trace_of_a_user_machine_can_be_read_but_not_replayed_without_it(tmp_path):
     from transport_sim.replay.replaying import replay
     from transport_sim.traces.reading import MalformedTrace, opened
     from transport_sim.traces.writing import trace_file
@@ -493,7 +493,7 @@ def test_a_trace_of_a_machine_of_users_is_read_but_not_replayed_without_it(tmp_p
         replay(path)
 
 
-def test_a_failure_after_a_new_start_of_its_process_says_so():
+def test_failure_report_mentions_that_the_client_process_was_restarted():
     def once(client):
         if client.shared.setdefault("begun", client.now) < client.now:
             raise AssertionError("somebody was here before")
@@ -516,6 +516,6 @@ class Hoarding(Account):
 
 
 @pytest.mark.system
-def test_what_snapshots_lack_is_a_cause_only_after_a_restore():
+def test_incomplete_snapshot_is_suggested_as_a_cause_only_after_a_restore():
     assert "or on something that a snapshot lacks" in found(Hoarding).message
     assert "a snapshot lacks" not in found(Chancy).message

@@ -1,4 +1,4 @@
-"""Clients of a simulation wait for their state machine, as they do outside of it."""
+"""Simulated clients can wait on their state machine, as real clients do."""
 
 import pytest
 
@@ -58,7 +58,7 @@ def simulate(seed, clients, machine=Mailbox, **settings):
 
 
 @pytest.mark.system
-def test_no_letter_is_lost_or_read_twice_under_faults():
+def test_waiting_reader_gets_each_message_exactly_once_under_faults():
     read = crashes = 0
     for seed in range(10):
         result, client = simulate(seed, [write, read_all], faults="crash,latency,drop")
@@ -70,7 +70,7 @@ def test_no_letter_is_lost_or_read_twice_under_faults():
 
 
 @pytest.mark.system
-def test_an_answer_that_never_comes_ends_with_the_timeout():
+def test_wait_returns_none_on_timeout():
     told = []
 
     def wait(client):
@@ -83,7 +83,7 @@ def test_an_answer_that_never_comes_ends_with_the_timeout():
     assert 0.5 <= told[1] < 0.6
 
 
-def test_a_run_is_the_same_again_with_clients_that_wait():
+def test_run_with_waiting_clients_is_deterministic():
     assert simulate(3, [write, read_all])[0] == simulate(3, [write, read_all])[0]
 
 
@@ -98,7 +98,7 @@ def test_an_error_of_the_watcher_is_raised_in_the_client():
     assert client.shared["done"]
 
 
-def test_a_machine_that_forgets_who_waits_is_found():
+def test_watcher_that_misses_a_wakeup_is_detected():
     def impatient(client):
         seen = 0
         while True:
@@ -126,7 +126,7 @@ def test_without_a_watcher_clients_cannot_wait():
 
 
 @pytest.mark.system
-def test_what_clients_share_is_new_in_each_run():
+def test_shared_client_state_is_reset_for_each_run():
     seen = []
 
     def note(client):

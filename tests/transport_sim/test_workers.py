@@ -1,4 +1,4 @@
-"""Processes that work through tasks: in order, whatever becomes of one of them."""
+"""The worker pool returns results in task order, even if a worker hangs or dies."""
 
 import os
 import signal
@@ -39,13 +39,13 @@ def warm_up(workers):
 
 
 @pytest.mark.parametrize("jobs", [1, 2, 3])
-def test_answers_come_in_the_order_of_the_tasks(jobs):
+def test_results_are_returned_in_task_order(jobs):
     tasks = [("sleep", seconds) for seconds in (0.3, 0.0, 0.1, 0.0, 0.2, 0.0)]
     with Workers(work, jobs) as workers:
         assert list(workers.answers(tasks)) == [0.3, 0.0, 0.1, 0.0, 0.2, 0.0]
 
 
-def test_tasks_without_an_end_are_taken_as_they_are_needed():
+def test_endless_task_iterator_is_consumed_lazily():
     taken = []
 
     def tasks():
@@ -59,7 +59,7 @@ def test_tasks_without_an_end_are_taken_as_they_are_needed():
     assert len(taken) <= 5 + MAX_AHEAD
 
 
-def test_one_that_hangs_is_given_up_and_the_others_go_on_meanwhile():
+def test_hung_worker_times_out_while_the_others_continue():
     with Workers(work, 2, timeout_s=1.5) as workers:
         warm_up(workers)
         answers = workers.answers([("spin", 0)] + [("time", 0)] * 5)
@@ -69,13 +69,13 @@ def test_one_that_hangs_is_given_up_and_the_others_go_on_meanwhile():
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_one_that_dies_is_replaced_and_only_its_task_is_lost(jobs):
+def test_dead_worker_is_replaced_and_only_its_task_is_lost(jobs):
     with Workers(work, jobs) as workers:
         answers = list(workers.answers([("say", 1), ("die", signal.SIGKILL), ("say", 2), ("say", 3)]))
     assert answers == [1, NoAnswer("the worker process exited with code -9", hangs=False), 2, 3]
 
 
-def test_one_that_dies_while_it_has_nothing_to_do_is_replaced():
+def test_worker_that_dies_while_idle_is_replaced():
     with Workers(work, 1) as workers:
         (pid,) = workers.answers([("pid", None)])
         os.kill(pid, signal.SIGKILL)
@@ -84,7 +84,7 @@ def test_one_that_dies_while_it_has_nothing_to_do_is_replaced():
     assert second == 2
 
 
-def test_an_error_is_told_by_the_process_and_counts_as_its_end(capfd):
+def test_exception_in_a_task_is_printed_and_exits_the_worker(capfd):
     with Workers(work, 1) as workers:
         assert list(workers.answers([("raise", "oh no"), ("say", 2)])) == [
             NoAnswer("the worker process exited with code 1", hangs=False),
@@ -93,7 +93,7 @@ def test_an_error_is_told_by_the_process_and_counts_as_its_end(capfd):
     assert "oh no" in capfd.readouterr().err
 
 
-def test_who_stops_listening_goes_on_with_other_tasks():
+def test_pool_is_reusable_after_results_are_abandoned():
     with Workers(work, 2) as workers:
         for answer in workers.answers([("say", 1), ("sleep", 0.3), ("sleep", 0.3), ("say", 2)]):
             assert answer == 1
@@ -101,7 +101,7 @@ def test_who_stops_listening_goes_on_with_other_tasks():
         assert list(workers.answers([("say", "a"), ("say", "b")])) == ["a", "b"]
 
 
-def test_one_that_still_hangs_from_before_is_given_up_too():
+def test_worker_still_hung_on_an_earlier_task_is_replaced():
     with Workers(work, 1, timeout_s=0.5) as workers:
         warm_up(workers)
         with pytest.raises(TimeIsUpError):
@@ -109,7 +109,7 @@ def test_one_that_still_hangs_from_before_is_given_up_too():
         assert list(workers.answers([("say", 1)])) == [1]
 
 
-def test_time_ends_in_the_midst_of_a_task():
+def test_deadline_expires_during_a_task():
     with Workers(work, 2) as workers:
         warm_up(workers)
         until = time.monotonic() + 1
@@ -121,7 +121,7 @@ def test_time_ends_in_the_midst_of_a_task():
 
 
 @pytest.mark.parametrize("fork", [False, True])
-def test_none_of_them_outlives_this_process(fork, tmp_path):
+def test_workers_do_not_outlive_their_parent(fork, tmp_path):
     """Not even one that works: its parent is killed and can end nobody."""
     program = (
         "import sys; from tests.transport_sim.test_workers import work; from transport_sim.workers import Workers\n"

@@ -1,4 +1,4 @@
-"""The histories of random runs are linearizable, and what is wrong with a history is found (contract C3)."""
+"""The histories of random runs are linearizable, and invalid histories are detected (contract C3)."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def test_histories_of_runs_under_faults_are_linearizable():
 
 
 @pytest.mark.long
-def test_a_history_is_written_as_it_was(tmp_path):
+def test_written_history_matches_the_recorded_one(tmp_path):
     from transport_sim.soaking.runner import Plan, run_seeds
 
     path = tmp_path / "history.ndjson"
@@ -104,7 +104,7 @@ WRONG = {
 
 @pytest.mark.parametrize("name", WRONG)
 @pytest.mark.contract("C3")
-def test_what_is_not_linearizable_is_found(name):
+def test_non_linearizable_history_is_detected(name):
     model, operations = WRONG[name]
     with pytest.raises(InvariantError, match="C3: the [0-9]+ operations on key 'k'"):
         judge(operations, model, CALM_S)
@@ -120,7 +120,7 @@ def test_what_is_not_linearizable_is_found(name):
         ("counter", [did(1, "add", 0.0, None, value=1), did(2, "get", 5.0, 6.0, result=None)]),
     ],
 )
-def test_what_may_be_passes(model, operations):
+def test_valid_history_passes(model, operations):
     assert judge(operations, model, CALM_S) == 0
 
 
@@ -147,6 +147,6 @@ def test_outdated_reads_are_found_in_the_history_of_a_run(monkeypatch):
 
 
 @pytest.mark.long
-def test_a_slow_clock_tells_ages_that_are_too_small():
+def test_slow_clock_that_understates_staleness_causes_no_violation():
     # A member that was removed reads for 15 seconds, of which its clock counts 12.6.
     assert Simulation(2197).run().violation is None
