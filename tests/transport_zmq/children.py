@@ -1,6 +1,6 @@
-"""Children of the test process that are waited for, and listened to, while greenlets run.
+"""Child processes that tests can wait for and read from without blocking other greenlets.
 
-They are started by the standard library: gevent's `subprocess` takes the exit codes of all children of the process.
+They use the standard library's `subprocess`, because gevent's reaps the exit codes of all children of the process.
 """
 
 import subprocess

@@ -1,4 +1,4 @@
-"""The two clients behind the same calls, so that a test says once what both do."""
+"""One interface over the blocking and async clients, so that each test covers both."""
 
 import asyncio
 import inspect

@@ -1,6 +1,6 @@
-"""A process too busy to read while whoever sends to it goes away: python -m tests.transport_zmq.held_up node|client
+"""A process too busy to read while its sender disconnects: python -m tests.transport_zmq.held_up node|client
 
-Its exit code is 0 when it has lived through that.
+It exits with code 0 if it survives.
 """
 
 import socket

@@ -1,4 +1,4 @@
-"""State machines of tests."""
+"""State machines for tests."""
 
 from raft.machines.kv import DONE, KeyValue, Result
 from raft.machines.kv_commands import get

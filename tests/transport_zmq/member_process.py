@@ -1,4 +1,4 @@
-"""One member as a process of its own, told what to do by lines of JSON; run by `test_processes.py`.
+"""One member in its own process, controlled by JSON lines; run by `test_processes.py`.
 
 python -m tests.transport_zmq.member_process n1 FOLDER [SECRET ALLOWED]
 """

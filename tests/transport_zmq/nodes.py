@@ -1,4 +1,4 @@
-"""Real nodes over real sockets: what a daemon will put together, as small as tests need it."""
+"""Real nodes over real sockets: a minimal version of what the daemon assembles."""
 
 from functools import partial
 

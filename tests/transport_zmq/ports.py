@@ -1,4 +1,4 @@
-"""Transports without nodes behind them, and sockets that speak to them as anybody could."""
+"""Transports without nodes behind them, and raw sockets that send them arbitrary frames."""
 
 import gevent
 import zmq

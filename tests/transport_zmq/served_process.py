@@ -1,4 +1,4 @@
-"""One member with a client port as a process of its own; it ends with its standard input.
+"""One member with a client port in its own process; it exits when its standard input closes.
 
 python -m tests.transport_zmq.served_process n1 FOLDER PEERS CLIENTS, both JSON objects of addresses by member.
 """

@@ -1,4 +1,4 @@
-"""A link of limited rate to a port of this machine."""
+"""A rate-limited link to a local port."""
 
 import socket
 

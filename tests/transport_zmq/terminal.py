@@ -1,4 +1,4 @@
-"""A terminal, as far as a program can tell: a real pseudo-terminal, whose screen is what was written to it."""
+"""A pseudo-terminal that captures what a command writes to it."""
 
 import os
 import sys

@@ -34,7 +34,7 @@ def test_an_address_is_host_and_port(text, host, port):
         "[::1:7000",
     ],
 )
-def test_what_is_no_address_is_refused(text):
+def test_invalid_address_is_rejected(text):
     with pytest.raises(InvalidAddress, match="write host:port"):
         Address.parse(text)
 
@@ -52,7 +52,7 @@ def test_what_is_no_address_is_refused(text):
         ("localhost.example:1", False, False),
     ],
 )
-def test_an_address_knows_who_can_reach_it(text, loopback, literal):
+def test_loopback_and_literal_addresses_are_recognized(text, loopback, literal):
     address = Address.parse(text)
 
     assert (address.is_loopback, address.is_literal) == (loopback, literal)

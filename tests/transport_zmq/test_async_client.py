@@ -1,4 +1,4 @@
-"""What is asyncio's of the asyncio client, against real nodes; test_client.py has what it does like the other one."""
+"""Behaviour specific to the asyncio client, against real nodes; test_client.py covers what both clients share."""
 
 import asyncio
 
@@ -43,7 +43,7 @@ def restart(nodes):
 
 
 @pytest.mark.contract("C1")
-def test_512_calls_at_once_travel_together_and_each_counts_once(tmp_path, closing):
+def test_512_concurrent_calls_are_batched_and_each_applied_once(tmp_path, closing):
     nodes = cluster(closing, tmp_path, machine=CountingStore)
     front = closing(InAsyncio(endpoints_of(nodes), machine=CountingStore))
     front.put("k", "0")
@@ -62,7 +62,7 @@ def test_512_calls_at_once_travel_together_and_each_counts_once(tmp_path, closin
     assert statistics.frames_sent - before < 2 * 512 / 8  # fewer on a quick machine
 
 
-def test_the_loop_runs_while_calls_wait_and_nothing_of_gevent_runs_in_its_thread(front):
+def test_calls_do_not_block_the_loop_or_run_gevent_in_its_thread(front):
     async def use():
         ticks, done = 0, asyncio.Event()
 
@@ -85,7 +85,7 @@ def test_the_loop_runs_while_calls_wait_and_nothing_of_gevent_runs_in_its_thread
 
 
 @pytest.mark.contract("C1", "C2")
-def test_cancelled_tasks_leave_room_in_the_window_and_take_effect_once_at_most(nodes, front):
+def test_cancelled_calls_free_their_window_slots_and_apply_at_most_once(nodes, front):
     counted = [int(front.propose(b"+total").value)]
     followers = [node for node in nodes if node is not leading(nodes)]
     for node in followers:
@@ -113,7 +113,7 @@ def test_cancelled_tasks_leave_room_in_the_window_and_take_effect_once_at_most(n
     assert counted[-1] <= len(counted) + WINDOW, "none of those who waited for room was sent"
 
 
-def test_who_is_cancelled_while_the_session_opens_or_a_leader_is_looked_for_holds_up_nobody(nodes, front):
+def test_cancellation_during_session_open_or_leader_search_blocks_no_other_call(nodes, front):
     wait_until(lambda: front.status()[0].node is not None)
     for node in nodes:
         node.port.close()  # nobody can be asked
@@ -132,7 +132,7 @@ def test_who_is_cancelled_while_the_session_opens_or_a_leader_is_looked_for_hold
     assert int(front.propose(b"+total", 30).value) == 1
 
 
-def test_a_timeout_of_asyncios_ends_a_call_like_a_cancellation(nodes, front):
+def test_asyncio_timeout_cancels_a_call(nodes, front):
     front.put("k", "1")
     for node in nodes:
         if node is not leading(nodes):
@@ -151,7 +151,7 @@ def test_a_timeout_of_asyncios_ends_a_call_like_a_cancellation(nodes, front):
 
 
 @pytest.mark.contract("C2")
-def test_what_is_under_way_when_it_is_closed_is_in_doubt(front):
+def test_calls_in_flight_at_close_have_an_unknown_outcome(front):
     front.put("k", "1")
 
     async def close():
@@ -170,7 +170,7 @@ def test_what_is_under_way_when_it_is_closed_is_in_doubt(front):
     assert "closed" in repr(front.client)
 
 
-def test_it_belongs_to_its_loop(front):
+def test_client_rejects_use_outside_its_event_loop(front):
     with pytest.raises(WrongLoop, match="made where none runs"):
         AsyncClient("127.0.0.1:1")
 
@@ -187,7 +187,7 @@ def test_it_belongs_to_its_loop(front):
 
 
 @pytest.mark.contract("C4")
-def test_keys_that_are_not_allowed_get_nowhere_and_roles_count(tmp_path, closing):
+def test_unauthorized_keys_are_rejected_and_roles_are_enforced(tmp_path, closing):
     ring = Keyring(tmp_path, ("n1",))
     ring.add("alice", "alice", "client")
     ring.add("stranger", None)
@@ -244,7 +244,7 @@ def test_transactions_batches_ranges_and_leases(front):
     front.run(use(front.client))
 
 
-def test_a_watch_goes_on_after_a_cancellation_a_killed_leader_and_loses_nothing(nodes, front):
+def test_watch_loses_no_event_after_a_cancellation_or_a_killed_leader(nodes, front):
     async def begin():
         watch = await front.client.watch(prefix="k")
         assert await watch.next(0.05) is None

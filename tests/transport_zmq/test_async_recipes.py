@@ -1,4 +1,4 @@
-"""The recipes for asyncio against a real node, alone and together with programs that block."""
+"""The asyncio recipes against a real node, alone and together with blocking clients."""
 
 import asyncio
 from contextlib import suppress
@@ -95,7 +95,7 @@ def test_a_lock_is_held_by_one_task_after_the_other_in_order(front):
     assert front.get("sum") == b"4"
 
 
-def test_who_is_cancelled_while_it_waits_leaves_the_line_at_once(front):
+def test_cancelled_waiter_leaves_the_queue_immediately(front):
     async def use():
         async with AsyncLock(front.client, "l", ttl=60):
             for others in (1, 2):  # one alone watches the store; of two the second waits for the first
@@ -115,7 +115,7 @@ def test_who_is_cancelled_while_it_waits_leaves_the_line_at_once(front):
     front.run(use())
 
 
-def test_programs_of_both_kinds_share_a_lock_and_an_election(front, client):
+def test_blocking_and_async_clients_share_a_lock_and_an_election(front, client):
     seen = []
 
     async def observe():
@@ -150,7 +150,7 @@ def test_programs_of_both_kinds_share_a_lock_and_an_election(front, client):
     assert seen == [None, first, second, None]
 
 
-def test_a_semaphore_is_held_by_some_tasks_and_no_more(front):
+def test_semaphore_limits_the_number_of_holders(front):
     async def use():
         inside, most = [], []
 
@@ -169,7 +169,7 @@ def test_a_semaphore_is_held_by_some_tasks_and_no_more(front):
     assert front.run(use()) == 3
 
 
-def test_each_addition_of_tasks_and_greenlets_counts_once(front, client):
+def test_counter_applies_each_add_from_tasks_and_greenlets_once(front, client):
     async def add():
         return await asyncio.gather(*[AsyncCounter(front.client, "n").add() for _ in range(10)])
 
@@ -182,7 +182,7 @@ def test_each_addition_of_tasks_and_greenlets_counts_once(front, client):
         front.run(AsyncCounter(front.client, "n").add())
 
 
-def test_tasks_pass_a_barrier_together_and_one_that_is_cancelled_was_never_there(front):
+def test_barrier_releases_tasks_together_and_ignores_a_cancelled_one(front):
     async def use():
         first, second = AsyncBarrier(front.client, "b", 2), AsyncBarrier(front.client, "b", 2)
         entering = asyncio.create_task(first.enter())
@@ -200,7 +200,7 @@ def test_tasks_pass_a_barrier_together_and_one_that_is_cancelled_was_never_there
     front.run(use())
 
 
-def test_a_lock_whose_renewals_end_says_so(front):
+def test_lock_reports_its_loss_when_renewals_stop(front):
     async def use():
         with pytest.raises(PlaceLost):
             async with AsyncLock(front.client, "l", ttl=0.2) as lock:
@@ -229,7 +229,7 @@ def test_a_lock_is_kept_while_its_thread_is_blocked(front):
     front.run(lock.release())
 
 
-def test_a_lease_that_ends_in_the_store_is_lost_at_once(front):
+def test_lock_is_lost_immediately_when_its_lease_is_revoked(front):
     async def use():
         lock = AsyncLock(front.client, "l", ttl=2)
         await lock.acquire()
@@ -242,7 +242,7 @@ def test_a_lease_that_ends_in_the_store_is_lost_at_once(front):
     front.run(use())
 
 
-def test_a_client_of_the_wrong_kind_is_refused_with_the_way_out(front, client):
+def test_wrong_client_type_is_rejected_with_a_remedy(front, client):
     for make in (Lock, Election, Counter):
         with pytest.raises(InvalidConfig, match="use the recipe with Async in its name"):
             make(front.client, "l")

@@ -1,4 +1,4 @@
-"""Backups of running clusters, taken by clients: one moment of the cluster, or no file at all."""
+"""Backups of a running cluster, taken by a client: either a consistent snapshot or no file at all."""
 
 import gevent
 import pytest
@@ -49,7 +49,7 @@ def content_of(file):
 
 
 @pytest.mark.parametrize("kind", FRONT_ENDS)
-def test_a_backup_is_one_moment_of_a_cluster_that_is_written_to(kind, tmp_path, closing, monkeypatch):
+def test_backup_is_consistent_under_concurrent_writes(kind, tmp_path, closing, monkeypatch):
     monkeypatch.setattr(backups, "PIECE_BYTES", 5_000)
     nodes = cluster(closing, tmp_path)
     leading(nodes)
@@ -86,7 +86,7 @@ def test_a_backup_is_one_moment_of_a_cluster_that_is_written_to(kind, tmp_path, 
     assert (members.voters, members.cluster) == (("n1", "n2", "n3"), nodes[0].actor.cluster)
 
 
-def test_a_large_snapshot_comes_in_pieces(tmp_path, closing):
+def test_large_snapshot_is_downloaded_in_chunks(tmp_path, closing):
     node = one_node(tmp_path, closing, machine=Large)
     client = closing(Client(node.port.address, machine=Large))
     sent = node.statistics.frames_sent
@@ -101,7 +101,7 @@ def test_a_large_snapshot_comes_in_pieces(tmp_path, closing):
     assert client.backup(tmp_path / "backup", force=True).snapshot.index >= made.snapshot.index
 
 
-def test_a_backup_that_cannot_be_whole_leaves_no_file(tmp_path, closing, monkeypatch):
+def test_incomplete_backup_leaves_no_file(tmp_path, closing, monkeypatch):
     folder = tmp_path / "backups"
     folder.mkdir()
     node = one_node(tmp_path, closing, machine=Failing)
@@ -122,7 +122,7 @@ def test_a_backup_that_cannot_be_whole_leaves_no_file(tmp_path, closing, monkeyp
     assert list(folder.iterdir()) == []
 
 
-def test_whoever_cannot_give_a_backup_says_why(tmp_path, closing, monkeypatch):
+def test_node_that_cannot_serve_a_backup_reports_why(tmp_path, closing, monkeypatch):
     node = one_node(tmp_path, closing, machine=Sums)
     client = closing(Client(node.port.address, machine=Sums))
     with pytest.raises(TakesNoSnapshots, match="Sums has no methods snapshot"):
@@ -134,7 +134,7 @@ def test_whoever_cannot_give_a_backup_says_why(tmp_path, closing, monkeypatch):
         client.backup(tmp_path / "backup")
 
 
-def test_during_an_upgrade_a_member_with_the_new_program_is_asked(tmp_path, closing, monkeypatch):
+def test_backup_during_an_upgrade_uses_an_upgraded_member(tmp_path, closing, monkeypatch):
     nodes = cluster(closing, tmp_path)
     upgraded = [leading(nodes).port]
     back_up = client_port.ClientPort._back_up
@@ -152,7 +152,7 @@ def test_during_an_upgrade_a_member_with_the_new_program_is_asked(tmp_path, clos
         client.backup(tmp_path / "another", 30)
 
 
-def test_backups_that_nobody_fetches_make_room(monkeypatch):
+def test_unfetched_backups_expire_and_free_their_slots(monkeypatch):
     told = []
     taking = backups.Backups("n1")
 

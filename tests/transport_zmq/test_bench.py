@@ -12,7 +12,7 @@ durations = st.lists(st.floats(SHORTEST_S * 2, 100.0), min_size=1, max_size=200)
 
 
 @given(durations, st.floats(0.0, 100.0))
-def test_a_percentile_is_nearly_the_duration_that_it_stands_for(recorded, percent):
+def test_percentile_is_within_the_histogram_precision(recorded, percent):
     histogram = Histogram()
     for duration in recorded:
         histogram.add(duration)
@@ -26,7 +26,7 @@ def test_a_percentile_is_nearly_the_duration_that_it_stands_for(recorded, percen
 
 
 @given(durations, durations)
-def test_two_histograms_can_be_put_together(some, others):
+def test_histograms_can_be_merged(some, others):
     together, apart = Histogram(), Histogram()
     for duration in [*some, *others]:
         together.add(duration)
@@ -38,7 +38,7 @@ def test_two_histograms_can_be_put_together(some, others):
     assert (apart.buckets, apart.total) == (together.buckets, together.total)
 
 
-def test_nothing_has_no_percentile():
+def test_empty_histogram_has_no_percentile():
     assert Histogram().percentile_s(50) is None
 
 
@@ -49,7 +49,7 @@ def bench(*arguments):
 
 @pytest.mark.parametrize("reads", [(), ("--reads",)], ids=["writes", "reads"])
 @pytest.mark.long
-def test_it_measures_every_depth(reads, tmp_path):
+def test_bench_measures_every_pipeline_depth(reads, tmp_path):
     ran = bench("--outstanding", "1,40", "--seconds", "0.5", "--clients", "2", "--json", "--dir", str(tmp_path), *reads)
 
     assert (ran.returncode, ran.stderr) == (0, "")
@@ -63,24 +63,24 @@ def test_it_measures_every_depth(reads, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_what_it_was_told_wrong_is_said():
+def test_invalid_outstanding_option_is_reported():
     ran = bench("--outstanding", "1,none")
     assert ran.returncode == 2
     assert "1,64,512" in ran.stderr
 
 
-def test_a_cluster_that_does_not_answer_is_no_traceback():
+def test_unreachable_cluster_is_reported_without_a_traceback():
     ran = bench("--endpoints", "127.0.0.1:1", "--outstanding", "1", "--seconds", "0.1", "--json")
     assert (ran.returncode, ran.stderr) == (1, "")
     assert json.loads(ran.stdout)["error"] == "BenchmarkFailed"
 
 
-def test_a_duration_that_is_no_number_is_refused():
+def test_nan_duration_is_rejected():
     ran = bench("--seconds", "nan")
     assert (ran.returncode, "must be a number, not nan" in ran.stderr) == (2, True)
 
 
-def test_what_is_no_endpoint_is_said():
+def test_invalid_endpoint_is_reported():
     ran = bench("--endpoints", "foo")
     assert (ran.returncode, "Traceback" in ran.stderr) == (2, False)
     assert "'foo' is not an address" in ran.stderr

@@ -66,7 +66,7 @@ def test_servers_get_their_keys_as_a_file_that_the_daemon_reads(files):
     assert "On each server, add to --peers: b=udp://192.168.1.12:7400; and to --witnesses: b" in said
 
 
-def test_a_board_that_comes_later_is_added_everywhere_and_waits_to_join(files):
+def test_board_added_later_is_written_to_all_files_and_waits_to_join(files):
     files.create("b=192.168.1.12", "--witness", "b", "--server", "n1=192.168.1.2", "--server", "n2=192.168.1.3")
     changed = files.board("b") | {"pins": {"led": 2}}
     (files.mesh / "b" / "board.json").write_text(json.dumps(changed))
@@ -88,7 +88,7 @@ def test_a_board_that_comes_later_is_added_everywhere_and_waits_to_join(files):
     assert {stat.S_IMODE(file.stat().st_mode) for file in files.contents} == {0o600}
 
 
-def test_boards_without_an_access_point(files):
+def test_boards_without_an_access_point_use_espnow(files):
     files.create("--channel", "11", "a=A4:cf:12:0b:5e:01", "b=a4:cf:12:0b:5e:02", "c=espnow://a4:cf:12:0b:5e:03")
 
     assert [files.board(id)["link"] for id in "abc"] == ["espnow:11"] * 3
@@ -120,7 +120,7 @@ def test_boards_for_a_cluster_that_runs_wait_to_be_added(files):
         ([], "name at least one board"),
     ],
 )
-def test_what_cannot_be_is_refused_and_changes_nothing(files, arguments, why):
+def test_invalid_arguments_are_rejected_and_change_no_file(files, arguments, why):
     files.create("a=192.168.1.11", "b=192.168.1.12")
     before = files.contents
 
@@ -130,7 +130,7 @@ def test_what_cannot_be_is_refused_and_changes_nothing(files, arguments, why):
     assert files.contents == before
 
 
-def test_a_directory_of_somebody_else_is_left_alone(files):
+def test_unrelated_non_empty_directory_is_left_alone(files):
     files.mesh.mkdir()
     (files.mesh / "cat.jpg").write_text("a cat")
 

@@ -1,4 +1,4 @@
-"""The file with the keys of boards: what may stand in it, who may read it, and that keys are shown to nobody."""
+"""The key file for boards: its format, its permissions, and that keys are never printed."""
 
 import pickle
 
@@ -46,7 +46,7 @@ def test_each_board_has_its_key(file):
         ("#" * 65_537, "at most 65,536 bytes"),
     ],
 )
-def test_a_wrong_line_is_named_and_no_key_repeated(file, text, why):
+def test_invalid_line_is_reported_without_its_key(file, text, why):
     with pytest.raises(KeyFileError, match=why) as caught:
         BoardKeys(file(text))
 
@@ -61,7 +61,7 @@ def test_a_file_that_others_can_read_is_refused(file):
         BoardKeys(path)
 
 
-def test_a_file_that_has_become_invalid_leaves_the_old_keys_in_force(file):
+def test_failed_reload_keeps_the_old_keys(file):
     keys = BoardKeys(file(f"b1 {KEY}"))
     file("b1 lost")
 
@@ -71,7 +71,7 @@ def test_a_file_that_has_become_invalid_leaves_the_old_keys_in_force(file):
     assert keys.key_of("b1") == bytes.fromhex(KEY)
 
 
-def test_keys_are_neither_shown_nor_copied(file):
+def test_keys_are_hidden_from_repr_and_cannot_be_pickled(file):
     keys = BoardKeys(file(f"b1 {KEY}"))
 
     assert KEY not in repr(keys)

@@ -1,4 +1,4 @@
-"""Boards as members: what reaches them and comes from them, who is believed, and where they are looked for."""
+"""Boards as members: message exchange, authentication and address discovery."""
 
 from types import SimpleNamespace
 
@@ -49,7 +49,7 @@ def board(closing, server):
     return found
 
 
-def test_messages_go_both_ways(server, board):
+def test_server_and_board_exchange_messages(server, board):
     entries = tuple(Entry(index, 1, COMMAND, b"x" * 500) for index in range(1, 9))
 
     server.transport.send([("b", signed(Heartbeat("n1", 1, 0, 5))), ("b", signed(Append("n1", 1, 0, 0, 8, entries)))])
@@ -63,7 +63,7 @@ def test_messages_go_both_ways(server, board):
     assert server.transport.reached("b") == board.address
 
 
-def test_a_board_that_has_lost_its_server_is_found_by_it(closing, server):
+def test_server_connects_to_a_board_that_does_not_contact_it(closing, server):
     board = closing(TinyBoard("b", server.boards.address, KEY, is_shy=True))
 
     server.transport.follow(configuration(board.address))
@@ -82,7 +82,7 @@ def test_a_board_that_does_not_answer_is_not_connected(server, board):
     wait_until(lambda: server.transport.connected["b"])
 
 
-def test_a_board_is_answered_where_it_speaks_from_and_the_book_learns_it(server, board):
+def test_board_is_answered_at_its_source_address_and_the_address_book_learns_it(server, board):
     board.say(HeartbeatEcho("b", 1, 5, 0, 3))
     wait_until(lambda: server.transport.book.has_heard("b"))
     before = board.address
@@ -99,7 +99,7 @@ def test_a_board_is_answered_where_it_speaks_from_and_the_book_learns_it(server,
     assert (change.member, change.address) == ("b", board.address)
 
 
-def test_a_board_with_a_name_keeps_it(closing, tmp_path):
+def test_board_addressed_by_host_name_keeps_that_name(closing, tmp_path):
     looked_up = []
 
     def resolve(host):
@@ -120,7 +120,7 @@ def test_a_board_with_a_name_keeps_it(closing, tmp_path):
     assert looked_up == ["b.example"]
 
 
-def test_only_the_key_of_a_board_speaks_for_it(closing, server, board):
+def test_board_is_authenticated_only_by_its_own_key(closing, server, board):
     with_another_key = closing(TinyBoard("b", server.boards.address, new_key()))
     unknown = closing(TinyBoard("c", server.boards.address, KEY))
     wait_until(lambda: server.refused[FORGED] and server.refused[UNKNOWN_KEY])
@@ -156,7 +156,7 @@ def test_a_command_of_a_board_is_refused_because_servers_have_another_state_mach
     assert server.messages == []
 
 
-def test_a_key_that_comes_or_goes_counts_at_once(closing, server, board, tmp_path, logged):
+def test_added_or_removed_key_takes_effect_immediately(closing, server, board, tmp_path, logged):
     key = new_key()
     late = closing(TinyBoard("c", server.boards.address, key))
     both = Configuration(("b", "c", "n1"), addresses={"b": board.address, "c": late.address, "n1": "127.0.0.1:1"})

@@ -1,6 +1,6 @@
-"""Whatever the bytes, what we decode of strangers costs work and memory within bounds (contract A3).
+"""Decoding untrusted bytes takes bounded work and memory (contract A3).
 
-Both are counted, not timed. All is made of the same seed at each run.
+Both are counted, not timed. The inputs come from fixed seeds.
 """
 
 import random
@@ -50,7 +50,7 @@ def messages_in(body):
     [(requests_in, b"\x94\x01\x01\x01" + nested(9, 4)), (messages_in, b"\x93\x08" + nested(4, 15) + b"\x01")],
     ids=["of a client", "of a peer"],
 )
-def test_arrays_within_arrays_are_refused_before_they_are_made(read, body):
+def test_nested_arrays_are_rejected_before_allocation(read, body):
     assert len(body) > MEBIBYTE / 2
     with Work() as work, pytest.raises(Refusal, match=MALFORMED):
         read(body)
@@ -58,7 +58,7 @@ def test_arrays_within_arrays_are_refused_before_they_are_made(read, body):
     assert work.largest_bytes < 4 * len(body)
 
 
-def test_a_frame_brings_no_more_than_clients_and_members_send():
+def test_frame_with_too_many_items_is_rejected():
     with pytest.raises(Refusal, match=TOO_MANY):
         requests_in(ROW * 1000)
     beats = [Heartbeat("n1", 5, 7)] * (LIMITS.frame_items + 1)
@@ -92,7 +92,7 @@ def test_a_result_beyond_the_budget_is_not_decoded(value):
     assert work.largest_bytes < len(data) + 100 * VALUES
 
 
-def test_a_budget_is_for_all_that_is_decoded_with_it():
+def test_budget_is_shared_across_decodes():
     data = result_codec.encode(("get", (1, 2)))
     budget = Budget(12)
     assert budget.is_whole
@@ -104,7 +104,7 @@ def test_a_budget_is_for_all_that_is_decoded_with_it():
         result_codec.decode(b"n", budget)
 
 
-def test_a_request_changes_no_more_members_than_there_may_be():
+def test_number_of_changes_in_a_request_is_limited():
     changes = [Change(f"m{number}", REMOVED) for number in range(MAX_CHANGES + 1)]
 
     assert len(decode_changes(encode_changes(changes[1:]))) == MAX_CHANGES
@@ -133,7 +133,7 @@ def some_value(chance, depth=0):
     return tuple(parts) if kind == 4 else {repr(part): part for part in parts}
 
 
-def test_whatever_the_bytes_no_result_costs_more_than_its_budget():
+def test_decoding_arbitrary_results_stays_within_the_budget():
     chance = random.Random(17)
     for _ in range(1500):
         data = garbled(chance, result_codec.encode([some_value(chance) for _ in range(chance.randrange(40))]))
@@ -143,7 +143,7 @@ def test_whatever_the_bytes_no_result_costs_more_than_its_budget():
         assert work.largest_bytes < 20_000 + 4 * len(data), data
 
 
-def test_whatever_the_bytes_no_frame_costs_much_more_than_its_size():
+def test_decoding_arbitrary_frames_costs_linear_work_and_memory():
     chance = random.Random(18)
     rows = [ROW, msgpack.packb((2, 7, 1, b"x" * 40)), msgpack.packb((8, 5, 7)), b"\x94" * 5, b"\xc4\xff", nested(2, 4)]
     for number in range(1500):

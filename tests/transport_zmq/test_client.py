@@ -74,7 +74,7 @@ def followers_of(nodes):
 # What it does
 
 
-def test_the_key_value_store(client):
+def test_put_get_cas_and_delete(client):
     client.put("k", "1")
     assert client.get("k") == b"1"
     assert client.get("k", consistency="lease") == b"1"
@@ -87,7 +87,7 @@ def test_the_key_value_store(client):
     assert client.get("k") is None
 
 
-def test_a_key_with_a_time_to_live(client):
+def test_key_with_a_ttl_expires(client):
     client.put("k", "1", T, ttl=1)
     client.put("long", "1", T, ttl=3600)
     wait_until(lambda: client.get("k") is None)
@@ -107,7 +107,7 @@ def test_a_read_by_each_node_sees_what_was_acknowledged_before(nodes, blocking):
         assert blocking.read(kv_commands.get(b"k"), node=IDS[number % 3]).value == b"%d" % number
 
 
-def test_a_stale_read_tells_its_age(nodes, client):
+def test_stale_read_reports_its_age(nodes, client):
     client.put("k", "1")
     (node, *_) = followers_of(nodes)
     wait_until(lambda: client.get_stale("k", node=node.id).value == b"1")
@@ -124,7 +124,7 @@ def test_a_stale_read_tells_its_age(nodes, client):
 
 
 @pytest.mark.contract("C2")
-def test_one_endpoint_is_enough_and_a_follower_tells_where_the_leader_is(nodes, connect):
+def test_single_follower_endpoint_redirects_to_the_leader(nodes, connect):
     for node in followers_of(nodes):
         client = connect(node.port.address)
         client.put("k", node.id)
@@ -149,7 +149,7 @@ def test_a_leader_whose_client_address_becomes_known_later_is_found(nodes, conne
     assert client.get("k") == b"v"
 
 
-def test_what_is_asked_together_travels_together(nodes, blocking):
+def test_pipelined_requests_are_batched(nodes, blocking):
     blocking.put("k", "0")
     leader = leading(nodes)
     before = leader.statistics.frames_sent
@@ -178,13 +178,13 @@ def test_a_pipeline_sends_large_values_in_frames_that_nodes_accept(tmp_path, clo
     assert TOO_LARGE not in leading(nodes).statistics.refused
 
 
-def test_a_full_pipeline_lets_its_caller_wait(blocking):
+def test_full_pipeline_blocks_its_caller(blocking):
     with blocking.pipeline() as pipeline:
         read = [pipeline.get("k", T) for _ in range(MAX_IN_FLIGHT + 100)]
         assert sum(not future._is_set for future in read) <= MAX_IN_FLIGHT
 
 
-def test_a_pipeline_stores_with_leases_and_times_to_live(blocking):
+def test_pipeline_supports_leases_and_ttls(blocking):
     lease = blocking.grant(3600)
     with blocking.pipeline() as pipeline:
         stored = [pipeline.put("a", "1", lease=lease), pipeline.put("b", "1", ttl=3600)]
@@ -193,7 +193,7 @@ def test_a_pipeline_stores_with_leases_and_times_to_live(blocking):
     assert [item.lease for item in blocking.range("a").items] == [lease.id, lease.id + 1]
 
 
-def test_errors_of_a_pipeline_come_with_their_calls(blocking):
+def test_pipeline_errors_are_raised_by_their_own_futures(blocking):
     with blocking.pipeline() as pipeline:
         good, bad = pipeline.cas("k", None, "1"), pipeline.put("k" * 2000, "1")
         fine = pipeline.propose(b"\x01\x00\x01x\x00\x00\x00\x00")
@@ -222,7 +222,7 @@ def test_greenlets_run_while_a_call_waits(blocking):
 # Any state machine
 
 
-def test_a_machine_of_ones_own(tmp_path, connect, closing):
+def test_client_works_with_a_custom_state_machine(tmp_path, connect, closing):
     nodes = cluster(closing, tmp_path, machine=Sums)
     client = connect(endpoints_of(nodes), machine=Sums)
 
@@ -263,7 +263,7 @@ def test_a_client_that_knows_one_node_hears_of_a_leader_elected_while_it_waits(n
     assert client.get("k") == b"2"
 
 
-def test_a_node_that_has_said_that_nobody_leads_is_news_when_it_follows_the_same_leader_again(nodes, blocking):
+def test_client_notices_a_leaderless_node_following_its_former_leader_again(nodes, blocking):
     blocking.put("k", "1")
     links = blocking._core.links
     follower = next(node for node in nodes if node is not leading(nodes))
@@ -282,7 +282,7 @@ def test_a_node_that_has_said_that_nobody_leads_is_news_when_it_follows_the_same
     assert links.version != seen
 
 
-def test_what_an_answer_leads_to_is_sent_though_another_answer_meets_an_error(nodes, blocking, monkeypatch):
+def test_follow_up_request_is_sent_although_another_reply_callback_raises(nodes, blocking, monkeypatch):
     reported = []
     monkeypatch.setattr(gevent.get_hub(), "handle_error", lambda *error: reported.append(error[2]))
     blocking.put("k", "1")
@@ -303,7 +303,7 @@ def test_what_an_answer_leads_to_is_sent_though_another_answer_meets_an_error(no
 
 
 @pytest.mark.contract("C1")
-def test_it_follows_the_leader(nodes, client):
+def test_client_follows_leadership_transfers(nodes, client):
     client.put("k", "0")
     for number in range(3):
         first = leading(nodes)
@@ -320,7 +320,7 @@ def test_it_follows_the_leader(nodes, client):
 
 
 @pytest.mark.contract("C2")
-def test_without_a_quorum_nothing_is_promised(nodes, client):
+def test_calls_fail_without_a_quorum_and_succeed_once_it_returns(nodes, client):
     client.put("k", "0")
     leader = leading(nodes)
     for node in followers_of(nodes):
@@ -343,7 +343,7 @@ def test_without_a_quorum_nothing_is_promised(nodes, client):
 
 
 @pytest.mark.contract("C1")
-def test_a_node_that_does_not_answer_is_passed_over(nodes, client, monkeypatch):
+def test_unresponsive_node_is_skipped(nodes, client, monkeypatch):
     monkeypatch.setattr(link_module, "ANSWER_S", 0.3)
     client.put("k", "0")
     deaf = leading(nodes)
@@ -356,7 +356,7 @@ def test_a_node_that_does_not_answer_is_passed_over(nodes, client, monkeypatch):
     assert client._core.links._node(deaf.id).about is not None, "it is still connected"
 
 
-def test_nodes_that_are_not_there(connect):
+def test_unreachable_endpoints_are_reported(connect):
     client = connect("127.0.0.1:1, 127.0.0.1:2")
 
     with pytest.raises(Unavailable, match=f"127.0.0.1:1: no connection.*{NotConnected.advice}"):
@@ -367,7 +367,7 @@ def test_nodes_that_are_not_there(connect):
     ]
 
 
-def test_the_status_waits_for_the_first_node_to_be_there(nodes, tmp_path, closing):
+def test_status_waits_for_the_first_node_to_become_reachable(nodes, tmp_path, closing):
     place = nodes[0].port.address
     nodes[0].close()
     client = closing(Client(place))
@@ -380,7 +380,7 @@ def test_the_status_waits_for_the_first_node_to_be_there(nodes, tmp_path, closin
     assert [found.node["id"] for found in asked.get()] == ["n4"]
 
 
-def test_a_node_that_is_down_says_so(nodes, client):
+def test_stopped_node_reports_that_it_is_down(nodes, client):
     client.put("k", "1")
     for node in nodes:
         node.stop()
@@ -412,7 +412,7 @@ def test_a_member_is_added_and_removed(nodes, client, tmp_path, closing):
         client.add("n5", "127.0.0.1:9", 0)
 
 
-def test_another_cluster_behind_an_endpoint_is_not_spoken_to(nodes, blocking, tmp_path, closing):
+def test_endpoint_taken_over_by_another_cluster_is_not_used(nodes, blocking, tmp_path, closing):
     blocking.put("k", "1")
     gone = followers_of(nodes)[0]
     place = gone.port.address
@@ -449,7 +449,7 @@ def test_endpoints_of_two_clusters_are_never_mixed_up(tmp_path, closing):
 # Its bounds
 
 
-def test_arguments_out_of_bounds(client, connect):
+def test_invalid_arguments_are_rejected(client, connect):
     with pytest.raises(InvalidAddress):
         connect("nonsense")
     with pytest.raises(InvalidConfig, match="endpoints"):
@@ -478,7 +478,7 @@ def test_arguments_out_of_bounds(client, connect):
 
 
 @pytest.mark.contract("C2")
-def test_what_is_under_way_when_a_client_is_closed_is_in_doubt(blocking):
+def test_calls_in_flight_at_close_have_an_unknown_outcome(blocking):
     blocking.put("k", "1")
     pipeline = blocking.pipeline()
     written, read = pipeline.put("k", "2"), pipeline.get("k")

@@ -1,4 +1,4 @@
-"""What clients and nodes say to each other, as bytes: the same for ever, and nothing else is taken."""
+"""The client wire protocol: the encoding never changes, and malformed input is rejected."""
 
 import pytest
 from hypothesis import example, given
@@ -128,7 +128,7 @@ def test_the_bytes_of_version_1_never_change(item):
     assert (reader.requests if kind == REQUESTS else reader.answers)(body) == [item]
 
 
-def test_codes_and_kinds_are_never_used_for_something_else():
+def test_codes_and_kinds_keep_their_numbers():
     assert [client_codec.HELLO, PROPOSE, READ, client_codec.READ_LEASE, client_codec.READ_STALE] == [1, 2, 3, 4, 5]
     assert [STATUS, CHANGE, TRANSFER, REQUESTS, ANSWERS] == [6, 7, 8, 2, 3]
     assert [WATCH, UNWATCH, client_codec.LEAVE, LOG_LEVEL, DUMP] == [9, 10, 11, 12, 13]
@@ -210,14 +210,14 @@ def test_an_overloaded_port_looks_like_an_overloaded_leader():
     assert (back.pending, back.pending_bytes, back.limit, back.limit_bytes) == (5, 5, 4, 4)
 
 
-def test_an_error_without_a_code_is_told_as_what_it_is_one_of():
+def test_error_without_a_code_is_sent_as_its_base_class():
     class Novelty(ChangeRefused):
         pass
 
     assert type(error_in(of_error(1, Novelty("new")))) is ProposalRefused
 
 
-def test_an_error_that_cannot_be_shown_is_an_answer():
+def test_unprintable_error_is_still_encoded():
     class Odd(Exception):
         def __str__(self):
             raise ValueError
@@ -235,25 +235,25 @@ def test_an_error_that_cannot_be_shown_is_an_answer():
 
 @pytest.mark.contract("C2")
 @pytest.mark.parametrize("answer", [Answer(1, 31, None), Answer(1, 33, b"xyz"), Answer(1, 33, None), Answer(1, -1, 0)])
-def test_what_cannot_be_understood_is_in_doubt(answer):
+def test_undecodable_reply_raises_outcome_unknown(answer):
     assert type(error_in(answer)) is OutcomeUnknown
     with pytest.raises(OutcomeUnknown):
         reply_in(answer)
 
 
 @pytest.mark.parametrize("reply", [Reply(APPLIED, b"x"), Reply(REGISTERED, MAX_NUMBER), Reply(CROWDED)], ids=repr)
-def test_what_an_entry_came_to_arrives(reply):
+def test_reply_round_trips(reply):
     assert reply_in(of_reply(1, reply)) == reply
 
 
-def test_a_text_of_any_length_fits():
+def test_long_reply_text_is_truncated_to_fit():
     answer = of_reply(1, Reply(UNSUPPORTED, "\N{GRINNING FACE}" * 5000))
     _, body = split(frame_of(ANSWERS, 0, [RowPacker().pack(answer)]), ANSWERS)
 
     assert reply_in(RowReader(LIMIT).answers(body)[0]).value == "\N{GRINNING FACE}" * 1000
 
 
-def test_changes_arrive():
+def test_membership_changes_round_trip():
     changes = [Change("n4", VOTER, "db:7", 1 << 63, False, 3), Change("n1", REMOVED), Change("n2", LEARNER)]
 
     back = decode_changes(encode_changes(changes))
@@ -268,7 +268,7 @@ def test_changes_arrive():
 @pytest.mark.parametrize(
     "change", [Change(4, VOTER), Change("n4", 1), Change("n4", VOTER, 7), Change("n4", VOTER, "", "x")], ids=repr
 )
-def test_changes_that_are_none_are_refused(change):
+def test_malformed_changes_are_rejected(change):
     with pytest.raises(ValueError, match="wrong type"):
         decode_changes(encode_changes([change]))
     with pytest.raises(ValueError, match="argument"):
@@ -276,7 +276,7 @@ def test_changes_that_are_none_are_refused(change):
 
 
 @pytest.mark.contract("C4")
-def test_frames_that_are_none():
+def test_malformed_frames_are_rejected():
     whole = requests(Request(PROPOSE, 1, 1, b"xyz"))
 
     assert refused(b"") == NOT_OURS
@@ -318,13 +318,13 @@ def test_frames_that_are_none():
     ],
     ids=repr,
 )
-def test_requests_that_are_none(request_, reason):
+def test_malformed_requests_are_rejected(request_, reason):
     assert refused(requests(Request(STATUS, 1, 1, None), request_)) == reason
 
 
 @pytest.mark.contract("C4")
 @given(st.binary(max_size=300), st.booleans())
-def test_whatever_the_bytes_they_are_refused_or_requests(garbage, with_head):
+def test_arbitrary_bytes_are_rejected_or_decoded_as_requests(garbage, with_head):
     frame = (requests()[:-1] if with_head else b"") + garbage
     try:
         _, body = split(frame, REQUESTS)

@@ -57,7 +57,7 @@ def shell(nodes):
     return Shell("--endpoints", ",".join(endpoints_of(nodes)))
 
 
-def test_data(shell):
+def test_put_get_cas_and_delete(shell):
     assert shell("put", "k", "1") == "ok\n"
     assert shell("get", "k") == "1\n"
     assert shell("get", "k", "--consistency", "lease") == "1\n"
@@ -71,7 +71,7 @@ def test_data(shell):
     assert shell("delete", "k", code=1) == "there was no key k\n"
 
 
-def test_data_for_programs(shell):
+def test_data_commands_print_json(shell):
     assert shell.json("put", "k", "1") == {"ok": True, "key": "k"}
     assert shell.json("get", "k") == {"ok": True, "key": "k", "found": True, "value": "1"}
     assert shell.json("get", "none", code=1) == {"ok": True, "key": "none", "found": False, "value": None}
@@ -83,7 +83,7 @@ def test_data_for_programs(shell):
     assert shell.json("get", "k")["base64"] == base64.b64encode(b"\xff").decode()
 
 
-def test_many_keys(shell):
+def test_get_with_prefix_lists_matching_keys(shell):
     for key in ("job/1", "job/2", "other"):
         shell("put", key, f"value of\n{key}")
     assert shell("get", "--prefix", "job/") == "job/1 value of\\njob/1\njob/2 value of\\njob/2\n"
@@ -95,7 +95,7 @@ def test_many_keys(shell):
     assert shell.json("get", "--prefix", "none", code=1)["items"] == []
 
 
-def test_a_key_with_a_time_to_live(shell):
+def test_key_with_a_ttl_expires(shell):
     assert shell.json("put", "long", "1", "--ttl", "3600") == {"ok": True, "key": "long", "lease": 1}
     assert shell.json("get", "--prefix", "long")["items"][0]["lease"] == 1
     assert shell.json("put", "k", "1", "--ttl", "1")["lease"] == 2
@@ -108,7 +108,7 @@ def test_an_invalid_value_with_a_time_to_live_leaves_no_lease_behind(shell, node
     assert shell.json("put", "k", "1", "--ttl", "3600")["lease"] == 1
 
 
-def test_the_bytes_of_a_file_come_back(shell, tmp_path):
+def test_binary_value_round_trips_through_a_file(shell, tmp_path):
     content = b"\xff\x00\r\nno line end"
     shell("put", "k", "-", input=content)
     copy = tmp_path / "copy"
@@ -124,7 +124,7 @@ def test_the_bytes_of_a_file_come_back(shell, tmp_path):
     assert "remove --prefix and --json" in shell("get", "k", "--prefix", "-o", "f", code=2)
 
 
-def test_keys_that_are_not_text(shell):
+def test_binary_keys_are_supported(shell):
     key = b"\xff\x00k"
     named = ("--key-base64", base64.b64encode(key).decode())
     known = {"key_base64": named[1]}
@@ -159,7 +159,7 @@ def test_many_keys_are_printed_as_they_are_read(shell, monkeypatch):
     assert "no node served the read" in result.stderr
 
 
-def test_a_backup_of_the_running_cluster(shell, tmp_path):
+def test_backup_command_saves_a_restorable_file(shell, tmp_path):
     shell("put", "k", "kept")
     file = tmp_path / "backup"
 
@@ -195,7 +195,7 @@ def watching(nodes, *arguments):
     return Child([*command, "--timeout", "20"], stdout=PIPE, stderr=PIPE)
 
 
-def test_watch(shell, nodes):
+def test_watch_prints_changes(shell, nodes):
     with Client(endpoints_of(nodes)) as client:
         begin = client.txn().put("k1", b"\xff\n").delete("k1").put("k2", "2").commit(20).revision - 2
         arguments = ("k", "--prefix", "--from-revision", str(begin))
@@ -229,7 +229,7 @@ def test_watch(shell, nodes):
     wait_until(lambda: sum(len(node.port._watches) for node in nodes) == 0, 20)
 
 
-def test_a_watch_that_cannot_be(shell, nodes):
+def test_invalid_or_compacted_watch_is_reported(shell, nodes):
     assert "the oldest available is" not in shell("watch", "", code=2)
     with Client(endpoints_of(nodes)) as client:
         for _ in range(6):
@@ -239,7 +239,7 @@ def test_a_watch_that_cannot_be(shell, nodes):
     assert told["error"] == "Compacted"
 
 
-def test_what_does_not_work_is_told_with_what_to_do(shell, nodes):
+def test_errors_name_the_cause_and_the_remedy(shell, nodes):
     assert "the key is 1025 bytes; it must be 1 to 1024 bytes" in shell("put", "k" * 1025, "1", code=2)
     assert "write host:port" in Shell("--endpoints", "x")("get", "k", code=2)
     assert (
@@ -289,7 +289,7 @@ def test_status_says_what_to_check_when_no_member_answers():
         assert "No member answers: check that they run" in nobody("status", code=1)
 
 
-def test_status_and_members(shell, nodes, tmp_path, closing, monkeypatch):
+def test_status_and_member_commands_show_and_change_the_cluster(shell, nodes, tmp_path, closing, monkeypatch):
     leader = leading(nodes)
     shell("put", "k", "1")
 
@@ -329,7 +329,7 @@ def test_status_and_members(shell, nodes, tmp_path, closing, monkeypatch):
     assert shell.json("member", "remove", "n4")["was_member"] is False
 
 
-def test_status_tells_whom_the_leader_does_not_hear(shell, nodes):
+def test_status_shows_followers_that_the_leader_cannot_hear(shell, nodes):
     silent = next(node for node in nodes if node is not leading(nodes))
     wait_until(lambda: not _remark(shell, "no contact with"))
     silent.stop()
@@ -349,7 +349,7 @@ def _remark(shell, words):
     return next((line.strip() for line in lines if words in line), None)
 
 
-def test_status_watched(shell, nodes, monkeypatch):
+def test_status_watch_refreshes_until_interrupted(shell, nodes, monkeypatch):
     leading(nodes)
     monkeypatch.setattr(status_module, "EVERY_S", 0.05)
     seen = []
@@ -374,7 +374,7 @@ def test_status_watched(shell, nodes, monkeypatch):
         assert result[0].stdout.count('"role": "leader"' if more else "leader") >= times
 
 
-def test_with_keys(tmp_path, closing):
+def test_commands_authenticate_with_keys(tmp_path, closing):
     ring = Keyring(tmp_path, ["n1"])
     for label, roles in (("alice", "client"), ("root", "admin")):
         ring.add(label, label, roles).save(tmp_path / label)
@@ -393,7 +393,7 @@ def test_with_keys(tmp_path, closing):
     assert "chmod 600" in root("get", "k", code=2)
 
 
-def test_a_real_process_says_it_in_one_line():
+def test_unreachable_cluster_is_reported_in_one_line_by_a_real_process():
     command = [sys.executable, "-m", "quorate", "put", "k", "v", "--endpoints", "127.0.0.1:1", "--timeout", "0.1"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
 

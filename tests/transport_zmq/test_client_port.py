@@ -1,4 +1,4 @@
-"""The client port under attack: it goes on, its memory is bounded, and what was refused is counted."""
+"""The client port under attack: it keeps serving, its memory is bounded, and rejections are counted."""
 
 import random
 import time
@@ -167,7 +167,7 @@ def counted(nodes, reason):
 # Who may do what
 
 
-def test_a_client_key_is_good_for_data_and_an_admin_key_for_all(curve_nodes, ring, closing, logged, tmp_path):
+def test_client_role_allows_data_calls_and_admin_role_allows_all(curve_nodes, ring, closing, logged, tmp_path):
     alice, root = (closing(client_of(curve_nodes, ring, label)) for label in ("alice", "root"))
 
     alice.put("k", "1")
@@ -194,7 +194,7 @@ def test_a_client_key_is_good_for_data_and_an_admin_key_for_all(curve_nodes, rin
     assert root.backup(tmp_path / "roots").file.exists()
 
 
-def test_whoever_has_no_right_key_gets_nowhere(curve_nodes, ring, closing):
+def test_client_without_a_valid_key_is_rejected(curve_nodes, ring, closing):
     load = closing(Load(closing(client_of(curve_nodes, ring, "alice"))))
     load.goes_on()
     received = {node.id: node.statistics.messages_received for node in curve_nodes}
@@ -219,7 +219,7 @@ def test_whoever_has_no_right_key_gets_nowhere(curve_nodes, ring, closing):
     assert load.longest_s < 5
 
 
-def test_a_key_that_is_taken_off_the_list_is_worth_nothing_on_an_open_connection_either(curve_nodes, ring, closing):
+def test_revoked_key_is_rejected_on_an_open_connection(curve_nodes, ring, closing):
     node = leading(curve_nodes)
     raw = closing(RawClient(node.port.address, ring.keys["alice"], ring.keys[node.id].public))
     raw.ask((HELLO, None))
@@ -238,7 +238,7 @@ def test_a_key_that_is_taken_off_the_list_is_worth_nothing_on_an_open_connection
 # What is no request
 
 
-def test_garbage_at_the_ports(plain_nodes, closing):
+def test_garbage_is_rejected_and_counted_while_clients_are_served(plain_nodes, closing):
     load = closing(Load(closing(client_of(plain_nodes))))
     load.goes_on()
     chance = random.Random(1)
@@ -277,7 +277,7 @@ def test_garbage_at_the_ports(plain_nodes, closing):
     assert resident_bytes() - before < 150 * MEBIBYTE
 
 
-def test_a_request_of_a_later_program_is_told_that_it_is_not_understood(tmp_path, closing):
+def test_unknown_request_kind_gets_not_understood(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
 
@@ -293,7 +293,7 @@ def test_a_request_of_a_later_program_is_told_that_it_is_not_understood(tmp_path
     assert node.statistics.refused[MESSAGE_KIND] == 3
 
 
-def test_requests_whose_argument_is_none_are_told_so(tmp_path, closing):
+def test_request_with_an_invalid_argument_gets_an_error(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
 
@@ -310,7 +310,7 @@ def test_requests_whose_argument_is_none_are_told_so(tmp_path, closing):
 
 
 @pytest.mark.contract("A3")
-def test_a_query_of_too_many_values_is_refused_and_clients_are_told_what_helps(tmp_path, closing):
+def test_query_with_too_many_values_is_rejected_with_a_remedy(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
     many, half = (result_codec.encode((None,) * count) for count in (1_000_000, 5000))
@@ -329,7 +329,7 @@ def test_a_query_of_too_many_values_is_refused_and_clients_are_told_what_helps(t
 
 
 @pytest.mark.parametrize("kind", ["plain", "curve"])
-def test_hundreds_of_half_open_connections(request, kind, ring, closing):
+def test_port_survives_hundreds_of_half_open_connections(request, kind, ring, closing):
     nodes = request.getfixturevalue(f"{kind}_nodes")
     load = closing(Load(closing(client_of(nodes, ring if kind == "curve" else None, "alice"))))
     load.goes_on()
@@ -349,7 +349,7 @@ def test_hundreds_of_half_open_connections(request, kind, ring, closing):
 # Too much
 
 
-def test_a_client_that_never_reads_loses_its_answers_and_holds_up_nobody(tmp_path, closing):
+def test_client_that_never_reads_loses_its_replies_and_blocks_no_other(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=4 * MEBIBYTE)
     node = one_node(tmp_path, closing, limits=limits)
     good = closing(client_of([node]))
@@ -375,7 +375,7 @@ def test_a_client_that_never_reads_loses_its_answers_and_holds_up_nobody(tmp_pat
     assert node.statistics.refused[TOO_MANY_REQUESTS] == 0
 
 
-def test_what_the_port_answers_itself_leaves_together(tmp_path, closing):
+def test_replies_from_the_port_itself_are_batched(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
     before = node.statistics.frames_sent
@@ -387,7 +387,7 @@ def test_what_the_port_answers_itself_leaves_together(tmp_path, closing):
     assert node.statistics.frames_sent - before < 10
 
 
-def test_answers_that_come_together_and_are_large_are_all_read_in_the_end(tmp_path, closing):
+def test_burst_of_large_replies_is_eventually_delivered(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=2 * MEBIBYTE)
     node = one_node(tmp_path, closing, limits=limits)
     client = closing(client_of([node]))
@@ -400,7 +400,7 @@ def test_answers_that_come_together_and_are_large_are_all_read_in_the_end(tmp_pa
     assert node.statistics.dropped[SLOW_CLIENT] > 0
 
 
-def test_a_client_that_asks_on_and_never_reads_is_not_even_told_errors_in_the_end(tmp_path, closing):
+def test_error_replies_to_a_client_that_never_reads_are_bounded(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=20_000)
     node = one_node(tmp_path, closing, limits=limits)
     raw = closing(Stranger("127.0.0.1:1", kind=zmq.DEALER))
@@ -416,7 +416,7 @@ def test_a_client_that_asks_on_and_never_reads_is_not_even_told_errors_in_the_en
     closing(client_of([node])).put("k", "1")
 
 
-def test_what_waits_for_a_client_that_never_reads_is_given_up(tmp_path, closing, monkeypatch):
+def test_unread_replies_are_dropped_after_a_timeout(tmp_path, closing, monkeypatch):
     monkeypatch.setattr(client_session, "SLOW_S", 0.3)
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=40 * MEBIBYTE)  # more than the kernel holds
     node = one_node(tmp_path, closing, limits=limits)
@@ -434,7 +434,7 @@ def test_what_waits_for_a_client_that_never_reads_is_given_up(tmp_path, closing,
 
 
 @pytest.mark.contract("A3")
-def test_of_many_clients_that_do_not_read_those_are_cut_off_that_have_read_nothing_for_longest(tmp_path, closing):
+def test_longest_stalled_readers_are_disconnected_first(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=40 * MEBIBYTE, all_answer_bytes=60 * MEBIBYTE)
     node = one_node(tmp_path, closing, limits=limits)
     good = closing(client_of([node]))
@@ -457,7 +457,7 @@ def test_of_many_clients_that_do_not_read_those_are_cut_off_that_have_read_nothi
     assert good.get("k") == bytes(MEBIBYTE)
 
 
-def test_more_requests_than_may_be_under_way(tmp_path, closing):
+def test_requests_beyond_the_in_flight_limit_are_rejected(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, requests=10, request_bytes=1000, all_requests=15, clients=3)
     nodes = cluster(closing, tmp_path, limits=limits)
     closing(client_of(nodes)).put("k", "0")
@@ -482,7 +482,7 @@ def test_more_requests_than_may_be_under_way(tmp_path, closing):
     assert len(leader.port._callers) == 2
 
 
-def test_more_clients_than_may_have_something_under_way(tmp_path, closing):
+def test_clients_beyond_the_active_client_limit_are_rejected(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, clients=2)
     nodes = cluster(closing, tmp_path, limits=limits)
     closing(client_of(nodes)).put("k", "0")
@@ -508,7 +508,7 @@ def test_one_request_may_be_as_large_as_an_entry_whatever_the_limits(tmp_path, c
     assert [future.get() for future in stored] == [None] * 5, "those that are refused are sent again"
 
 
-def test_what_nobody_waits_for_any_more_is_forgotten(tmp_path, closing, monkeypatch):
+def test_expired_requests_are_dropped(tmp_path, closing, monkeypatch):
     monkeypatch.setattr(client_port, "SWEEP_S", 0.1)
     nodes = cluster(closing, tmp_path)
     closing(client_of(nodes)).put("k", "0")
@@ -528,7 +528,7 @@ def test_what_nobody_waits_for_any_more_is_forgotten(tmp_path, closing, monkeypa
     assert not raw.socket.get(zmq.EVENTS) & zmq.POLLIN
 
 
-def test_the_number_of_a_request_under_way_is_not_taken_again(tmp_path, closing):
+def test_duplicate_number_of_a_request_in_flight_is_rejected(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
     packer = RowPacker()
@@ -543,7 +543,7 @@ def test_the_number_of_a_request_under_way_is_not_taken_again(tmp_path, closing)
 # The end
 
 
-def test_a_port_that_drains_answers_what_is_under_way_and_sends_others_elsewhere(plain_nodes, closing, monkeypatch):
+def test_draining_port_answers_requests_in_flight_and_redirects_new_ones(plain_nodes, closing, monkeypatch):
     client = closing(client_of(plain_nodes))
     load = closing(Load(client))
     load.goes_on()
@@ -593,7 +593,7 @@ def test_requests_that_wait_together_in_the_mailbox_are_refused_when_the_node_st
 
 
 @pytest.mark.contract("A3")
-def test_results_that_take_long_to_encode_are_spread_over_turns(plain_nodes, closing, monkeypatch):
+def test_slow_result_encoding_is_spread_over_loop_iterations(plain_nodes, closing, monkeypatch):
     leader = leading(plain_nodes)
     encode, turns = leader.port._translator.encode, [0]
 
@@ -612,7 +612,7 @@ def test_results_that_take_long_to_encode_are_spread_over_turns(plain_nodes, clo
     assert max(turns) == 1
 
 
-def test_a_node_that_does_not_lead_tells_the_client_address_of_the_leader(plain_nodes, closing):
+def test_follower_returns_the_client_address_of_the_leader(plain_nodes, closing):
     closing(client_of(plain_nodes)).put("k", "1")
     leader = leading(plain_nodes)
     other = next(node for node in plain_nodes if node is not leader)
@@ -625,7 +625,7 @@ def test_a_node_that_does_not_lead_tells_the_client_address_of_the_leader(plain_
     assert (type(error), error.leader, error.address) == (NotLeader, leader.id, leader.port.address)
 
 
-def test_what_arrives_just_before_the_port_sends_is_not_overlooked(tmp_path, closing):
+def test_request_arriving_just_before_a_send_is_not_missed(tmp_path, closing):
     node = closing(ServedNode("n1", tmp_path, {}))
     first, second = (closing(RawClient(node.port.address)) for _ in range(2))
     first.ask((STATUS, None))
@@ -641,7 +641,7 @@ def test_what_arrives_just_before_the_port_sends_is_not_overlooked(tmp_path, clo
     first.answers(1)
 
 
-def test_a_port_that_is_released_leaves_nothing(tmp_path, closing):
+def test_released_port_cleans_up_and_can_be_released_again(tmp_path, closing):
     node = closing(ServedNode("n1", tmp_path, {}))
     raw = closing(RawClient(node.port.address))
     raw.ask((HELLO, None), (READ, GET))
@@ -655,7 +655,7 @@ def test_a_port_that_is_released_leaves_nothing(tmp_path, closing):
     assert node.port.address
 
 
-def test_a_status_that_is_asked_for_again_and_again_is_made_once_a_turn(tmp_path, closing):
+def test_repeated_status_requests_are_computed_once_per_loop_iteration(tmp_path, closing):
     node = closing(ServedNode("n1", tmp_path, {}))
     made = []
     node.port.facts = lambda: made.append(1) or {}
@@ -667,7 +667,7 @@ def test_a_status_that_is_asked_for_again_and_again_is_made_once_a_turn(tmp_path
     assert len(made) < 10
 
 
-def test_nobody_who_has_hung_up_waits_for_changes_for_a_day(plain_nodes, closing):
+def test_watch_timeout_is_capped_by_the_port(plain_nodes, closing):
     node = leading(plain_nodes)
     raw = closing(RawClient(node.port.address))
     query = result_codec.encode(kv_history.changes(b"k", False, 0))
@@ -695,7 +695,7 @@ class Traces:
         self.parents.append(parent)
 
 
-def test_a_context_counts_for_the_next_request_in_its_frame(tmp_path, closing):
+def test_trace_context_applies_to_the_next_request_in_its_frame(tmp_path, closing):
     node = one_node(tmp_path, closing)
     node.port.tracing = traces = Traces()
     raw = closing(RawClient(node.port.address))

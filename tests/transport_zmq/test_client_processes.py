@@ -1,4 +1,4 @@
-"""Clients of three processes whose leader is killed under load: nothing acknowledged is lost, nothing happens twice."""
+"""Clients of a three-process cluster whose leader is killed under load: no write is lost or applied twice."""
 
 import asyncio
 import json
@@ -148,7 +148,7 @@ def leader_of(client, members):
 
 
 @pytest.mark.contract("C1", "C2", "C3")
-def test_one_leader_is_killed_and_one_frozen_under_load(members, connect, closing):
+def test_history_is_linearizable_with_one_leader_killed_and_one_frozen(members, connect, closing):
     observer = connect()
     observer.put("k0", "0", 20)
     recorder = Recorder(time.monotonic, KV)
@@ -210,7 +210,7 @@ async def load_of_asyncio(members):
 
 
 @pytest.mark.contract("C1")
-def test_a_leader_is_killed_under_load_of_asyncio(members):
+def test_asyncio_calls_apply_once_when_the_leader_is_killed(members):
     counted, in_time, total = asyncio.run(load_of_asyncio(members))
 
     assert in_time < 2000, "calls were under way when the leader was killed"
@@ -219,7 +219,7 @@ def test_a_leader_is_killed_under_load_of_asyncio(members):
 
 
 @pytest.mark.contract("C1")
-def test_a_leader_is_killed_under_load_of_a_pipeline(members, connect):
+def test_pipelined_calls_apply_once_when_the_leader_is_killed(members, connect):
     client = connect()
     client.put("total", "0", 20)
     killed = leader_of(client, members)

@@ -1,4 +1,4 @@
-"""Clients that come and go leave nothing behind in the cluster (contract C5)."""
+"""Short-lived clients leave no sessions behind in the cluster (contract C5)."""
 
 import pytest
 
@@ -45,7 +45,7 @@ def connect(request, closing):
     return lambda *arguments, **settings: closing(FRONT_ENDS[request.param](*arguments, **settings))
 
 
-def test_a_client_that_is_closed_takes_its_session_with_it(tmp_path, closing, connect):
+def test_closing_a_client_closes_its_session(tmp_path, closing, connect):
     nodes = served(closing, tmp_path, 2)
     stays = connect(endpoints_of(nodes))
     stays.put("k", "0")
@@ -61,7 +61,7 @@ def test_a_client_that_is_closed_takes_its_session_with_it(tmp_path, closing, co
     assert stays.get("k") == b"5"
 
 
-def test_below_level_2_nobody_is_told_of_the_end(tmp_path, closing):
+def test_session_close_is_not_sent_below_feature_level_2(tmp_path, closing):
     nodes = served(closing, tmp_path, 1)
     with Client(endpoints_of(nodes)) as client:
         client.put("k", "0")
@@ -72,7 +72,7 @@ def test_below_level_2_nobody_is_told_of_the_end(tmp_path, closing):
     assert not any(node.statistics.refused for node in nodes)
 
 
-def test_closing_waits_for_nobody_when_the_cluster_is_gone(tmp_path, closing):
+def test_close_does_not_block_when_the_cluster_is_down(tmp_path, closing):
     nodes = served(closing, tmp_path, 2)
     client = closing(Client(endpoints_of(nodes)))
     client.put("k", "0")
@@ -87,7 +87,7 @@ def test_closing_waits_for_nobody_when_the_cluster_is_gone(tmp_path, closing):
 
 @pytest.mark.real_time
 @pytest.mark.parametrize("level", [1, 2])
-def test_who_finds_no_room_is_told_why(tmp_path, closing, level):
+def test_session_limit_error_names_the_cause_and_the_remedy(tmp_path, closing, level):
     nodes = served(closing, tmp_path, level, sessions=1)
     first, second = (closing(Client(endpoints_of(nodes))) for _ in range(2))
     first.put("k", "0")
@@ -115,7 +115,7 @@ def test_clients_cannot_set_limits(tmp_path, closing):
 
 
 @pytest.mark.parametrize("session", [0, -1, 1 << 63])
-def test_a_farewell_of_no_session_is_malformed(session):
+def test_leave_request_with_an_invalid_session_is_malformed(session):
     with pytest.raises(Refusal) as caught:
         farewell(Request(client_codec.LEAVE, 1, 1, session))
 

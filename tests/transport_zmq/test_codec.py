@@ -1,4 +1,4 @@
-"""The codec: what goes in comes out, and whatever else comes in is refused with a reason and nothing else."""
+"""The peer codec: messages round-trip, and any other input is rejected with a reason."""
 
 import random
 import tracemalloc
@@ -64,7 +64,7 @@ def judge(outcome):
 
 @given(wire.batches())
 @settings(max_examples=EXAMPLES // 10)
-def test_what_was_packed_is_unpacked(batch):
+def test_messages_round_trip(batch):
     header, messages = batch
 
     split_header, body = split(wire.frame_of(header, messages))
@@ -74,7 +74,7 @@ def test_what_was_packed_is_unpacked(batch):
 
 
 @pytest.mark.parametrize("count", [0, 1, 15, 16, 1 << 16], ids=str)
-def test_an_append_is_its_head_and_then_each_entry(count):
+def test_append_is_packed_as_a_head_row_and_one_row_per_entry(count):
     entries = tuple([Entry(index, 3, COMMAND, b"x", 5) for index in range(1, count + 1)])
 
     packed, items = MessagePacker().pack(Append("n1", 3, 0, 0, 0, entries))
@@ -97,7 +97,7 @@ def test_an_append_for_several_peers_is_packed_once():
 
 
 @pytest.mark.contract("C4")
-def test_random_bytes_are_refused_or_judged_by_the_core():
+def test_random_bytes_are_rejected_or_validated_by_the_core():
     chance = random.Random(1)
     for _ in range(EXAMPLES):
         garbage = chance.randbytes(chance.randint(0, 300))
@@ -109,7 +109,7 @@ def test_random_bytes_are_refused_or_judged_by_the_core():
 @pytest.mark.contract("C4")
 @given(st.binary(max_size=60))
 @settings(max_examples=EXAMPLES // 10)
-def test_small_bodies_are_refused_or_judged_by_the_core(garbage):
+def test_small_bodies_are_rejected_or_validated_by_the_core(garbage):
     judge(read(HEADER.encode() + garbage))
     judge(read(HEADER.encode() + garbage + END))
 
@@ -124,7 +124,7 @@ def test_a_frame_that_is_cut_off_anywhere_is_refused(frame):
 
 @pytest.mark.contract("C4")
 @pytest.mark.parametrize("frame", SAMPLE_FRAMES, ids=SAMPLE_NAMES)
-def test_each_bit_that_is_flipped_is_refused_or_judged_by_the_core(frame):
+def test_single_bit_flips_are_rejected_or_validated_by_the_core(frame):
     for place in range(8 * len(frame)):
         flipped = bytearray(frame)
         flipped[place // 8] ^= 1 << place % 8
@@ -132,7 +132,7 @@ def test_each_bit_that_is_flipped_is_refused_or_judged_by_the_core(frame):
 
 
 @pytest.mark.contract("C4")
-def test_frames_that_are_mangled_in_several_ways_are_refused_or_judged_by_the_core():
+def test_mangled_frames_are_rejected_or_validated_by_the_core():
     chance = random.Random(1)
     for _ in range(EXAMPLES):
         frame = bytearray(chance.choice(SAMPLE_FRAMES))
@@ -152,7 +152,7 @@ def test_frames_that_are_mangled_in_several_ways_are_refused_or_judged_by_the_co
     )
 )
 @settings(max_examples=EXAMPLES // 10)
-def test_whatever_msgpack_can_hold_is_refused_or_judged_by_the_core(value):
+def test_arbitrary_msgpack_values_are_rejected_or_validated_by_the_core(value):
     judge(read(HEADER.encode() + msgpack.packb(value) + END))
 
 
@@ -238,7 +238,7 @@ def test_a_few_bytes_cannot_make_the_reader_allocate_many(bomb):
 
 
 @pytest.mark.contract("C4")
-def test_a_header_says_whom_the_frame_is_for():
+def test_header_for_another_receiver_or_cluster_is_rejected():
     HEADER.check(PEER, "n2", 7)
     HEADER.check(PEER, "n2", 0)
     HEADER._replace(cluster=0).check(PEER, "n2", 7)
@@ -267,7 +267,7 @@ def test_a_header_that_cannot_be_read_is_refused():
     assert read(HEADER._replace(receiver="\N{GRINNING FACE}" * 64).encode() + END) == []
 
 
-def test_the_limits_leave_room_for_what_a_node_sends():
+def test_limits_admit_the_largest_message_a_node_sends():
     config = Config(max_entry_bytes=1000, max_append_bytes=500, snapshot_chunk_bytes=300)
     limits = Limits.of(config)
     largest = Append("n1", 3, 0, 0, 0, (Entry(1, 3, COMMAND, b"x" * 1000, 5),))

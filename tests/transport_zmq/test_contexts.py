@@ -1,4 +1,4 @@
-"""Contexts of traces on the wire: their bytes never change, and nobody who does not know them gets any."""
+"""Trace contexts on the wire: the encoding never changes, and peers that do not support them receive none."""
 
 import pytest
 from hypothesis import given
@@ -21,7 +21,7 @@ FRAME = (
 )  # fmt: skip
 
 
-def test_the_bytes_never_change():
+def test_context_frame_format_is_stable():
     assert contexts.question("n1", "n2").hex() == QUESTION
     assert contexts.frame_of("n1", "n2", 0xC1, [(41, 7, CONTEXT)]).hex() == FRAME
 
@@ -30,7 +30,7 @@ def test_the_bytes_never_change():
     assert contexts.contexts_in(body) == [(41, 7, CONTEXT)]
 
 
-def test_a_question_is_a_greeting_that_says_nothing_to_programs_that_do_not_know_it():
+def test_context_query_is_an_empty_greeting_to_older_releases():
     header, body = split(bytes.fromhex(QUESTION))
 
     header.check(PEER, "n2", 0xC1)
@@ -40,7 +40,7 @@ def test_a_question_is_a_greeting_that_says_nothing_to_programs_that_do_not_know
 
 
 @given(st.binary(max_size=200))
-def test_nothing_but_a_refusal_comes_of_any_bytes(body):
+def test_arbitrary_bytes_are_decoded_or_rejected(body):
     try:
         rows = contexts.contexts_in(memoryview(body))
     except Refusal:
@@ -49,14 +49,14 @@ def test_nothing_but_a_refusal_comes_of_any_bytes(body):
         assert len(rows) <= len(body) // 41
 
 
-def test_a_frame_has_a_limited_number():
+def test_contexts_per_frame_are_limited():
     body = split(contexts.frame_of("n1", "n2", 0, [(1, 1, CONTEXT)] * 2000))[1]
     assert len(contexts.contexts_in(body)) == contexts.MAX_ROWS
     with pytest.raises(Refusal, match="more than 1024"):
         contexts.contexts_in(memoryview(bytes(body) + bytes(41)))
 
 
-def test_a_trace_that_is_not_recorded_is_none():
+def test_unsampled_or_empty_context_decodes_to_none():
     assert TraceContext.decode(CONTEXT._replace(flags=0).encode()) is None
     assert TraceContext.decode(bytes(25)) is None
     assert TraceContext.decode(b"") is None

@@ -1,7 +1,7 @@
-"""What one more entry costs on its way from the leader's log to a follower's disk, on every machine the same.
+"""The cost of one more entry from the leader's log to a follower's disk, counted in function calls.
 
-Entries travel together: each step takes all of them by one call. The only function that is called for each entry is the
-one that creates it, once on each member.
+Entries are batched: each step handles all of them in one call. The only function called per entry is its constructor,
+once on each member.
 """
 
 from raft.config import Config
@@ -52,7 +52,7 @@ def calls_for(count):
     return calls
 
 
-def test_the_only_call_for_each_entry_creates_it():
+def test_only_the_constructor_is_called_per_entry():
     few, many = calls_for(FEW), calls_for(MANY)
 
     each = {step: (many[step] - few[step]) // (MANY - FEW) for step in few}

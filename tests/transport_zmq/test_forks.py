@@ -1,4 +1,4 @@
-"""A forked process asks the cluster by connections of its own."""
+"""A forked process opens its own connections to the cluster."""
 
 import gevent
 
@@ -11,7 +11,7 @@ from transport_zmq import Client
 T = 20
 
 
-def test_a_client_connects_anew_in_a_fork(client):
+def test_client_reconnects_after_a_fork(client):
     client.put("key", "parent", T)
     lease = client.grant(60, T)
 
@@ -26,7 +26,7 @@ def test_a_client_connects_anew_in_a_fork(client):
     assert client.get("key", T) == b"child"
 
 
-def test_any_thread_of_a_fork_may_be_the_first(client):
+def test_any_thread_may_use_the_client_first_after_a_fork(client):
     assert in_a_thread(lambda: client.put("key", "parent", T)) is None
     assert in_a_fork(lambda: (in_a_thread(lambda: client.get("key", T)), client.get("key", T))) == str((b"parent",) * 2)
     assert in_a_thread(lambda: client.get("key", T)) == b"parent"
@@ -55,7 +55,7 @@ def test_a_fork_does_not_release_the_lock_of_its_parent(client):
         lock.check()
 
 
-def test_a_fork_does_not_wait_behind_those_that_wait_in_its_parent(client):
+def test_fork_does_not_inherit_the_lock_waiters_of_its_parent(client):
     def waits():
         with Lock(client, "lock"):
             pass
@@ -69,7 +69,7 @@ def test_a_fork_does_not_wait_behind_those_that_wait_in_its_parent(client):
     second.get()
 
 
-def test_a_watch_goes_on_in_a_fork(client):
+def test_watch_continues_after_a_fork(client):
     with client.watch("key") as watch:
         client.put("key", "1", T)
         assert in_a_fork(lambda: watch.next(T).value) == "b'1'"
@@ -77,7 +77,7 @@ def test_a_watch_goes_on_in_a_fork(client):
         assert watch.next(T).value == b"1"
 
 
-def test_a_pipeline_stays_with_its_process(client):
+def test_pipeline_cannot_be_used_after_a_fork(client):
     pipeline = client.pipeline()
     assert in_a_fork(pipeline.wait).startswith("WrongThread: a pipeline can only be used in the process that made it")
     assert in_a_fork(lambda: pipeline.put("key", "1")).startswith("WrongThread: ")

@@ -1,4 +1,4 @@
-"""A process that is busy while the other end of a connection goes away must not be taken down by ZeroMQ."""
+"""ZeroMQ must not abort a process that is busy while the other end of a connection goes away."""
 
 import subprocess
 import sys
@@ -14,7 +14,7 @@ from transport_zmq.sockets.watcher import UNBOUNDED
 
 
 @pytest.mark.parametrize("who", ["node", "client"])
-def test_who_is_held_up_lives_on_when_whoever_sends_goes_away_meanwhile(who):
+def test_busy_process_survives_its_sender_disconnecting(who):
     """libzmq 4.3.5 ends the process when a heartbeat comes due, or to light, on a broken connection."""
     command = [sys.executable, "-m", "tests.transport_zmq.held_up", who]
     done = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=60)
@@ -22,7 +22,7 @@ def test_who_is_held_up_lives_on_when_whoever_sends_goes_away_meanwhile(who):
     assert done.returncode == 0, done.stderr
 
 
-def test_no_socket_stops_reading_since_any_could_be_the_one(pair, closing):
+def test_every_socket_has_an_unbounded_receive_high_water_mark(pair, closing):
     n1, n2 = pair
     address = Address.parse(n2.address)
     route = Route(address, address.endpoint, None)

@@ -116,7 +116,7 @@ def greeted(address, kind):
 
 
 @pytest.mark.parametrize("kind", ["plain", "curve"])
-def test_hundreds_of_half_open_connections_and_garbage(request, kind, closing):
+def test_cluster_survives_half_open_connections_and_garbage(request, kind, closing):
     nodes = request.getfixturevalue(kind)
     chance = random.Random(1)
     client = closing(Client(nodes))
@@ -140,7 +140,7 @@ def test_hundreds_of_half_open_connections_and_garbage(request, kind, closing):
     )
 
 
-def test_a_member_that_takes_its_messages_and_never_reads_them_holds_up_nobody(tmp_path, closing):
+def test_member_that_never_reads_blocks_no_other(tmp_path, closing):
     nodes = [closing(Node(id, tmp_path)) for id in IDS]
     deaf = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
     deaf.set(zmq.RCVHWM, 1)
@@ -176,7 +176,7 @@ def bad_frames(chance, cluster, receiver):
     ]
 
 
-def test_frames_that_are_no_frames_or_not_meant_for_the_port(plain, closing):
+def test_malformed_and_misaddressed_frames_are_rejected(plain, closing):
     chance = random.Random(2)
     client = closing(Client(plain))
     client.goes_on()
@@ -201,7 +201,7 @@ def test_frames_that_are_no_frames_or_not_meant_for_the_port(plain, closing):
     assert resident_bytes() - before < 150 * MEBIBYTE
 
 
-def test_messages_that_no_member_would_send_are_the_cores_to_refuse(plain, closing):
+def test_implausible_messages_are_rejected_by_the_core(plain, closing):
     client = closing(Client(plain))
     for node in plain:
         stranger = closing(Stranger(node.transport.address))
@@ -216,7 +216,7 @@ def test_messages_that_no_member_would_send_are_the_cores_to_refuse(plain, closi
     assert max(node.status.term for node in plain) < 1 << 40, "their incarnation is not the one that is bound"
 
 
-def test_frames_sent_again_and_in_any_order_change_nothing(tmp_path, closing):
+def test_replayed_and_reordered_frames_are_harmless(tmp_path, closing):
     nodes = [closing(Node(id, tmp_path)) for id in IDS]
     addresses = {node.id: node.transport.address for node in nodes}
     middle = closing(Stranger(addresses["n2"]))
@@ -249,7 +249,7 @@ def test_frames_sent_again_and_in_any_order_change_nothing(tmp_path, closing):
     passing.kill()
 
 
-def test_whoever_has_no_right_key_gets_nowhere(curve, closing, ring):
+def test_peer_without_a_valid_key_is_rejected(curve, closing, ring):
     ring.add("somebody", None)
     client = closing(Client(curve))
     client.goes_on()
@@ -276,7 +276,7 @@ def test_whoever_has_no_right_key_gets_nowhere(curve, closing, ring):
     assert max(node.status.term for node in curve) < 1 << 40
 
 
-def test_a_member_whose_key_is_taken_away_is_shut_out_and_the_others_go_on(curve, ring, closing):
+def test_member_with_a_revoked_key_is_excluded_and_the_others_continue(curve, ring, closing):
     client = closing(Client(curve))
     client.goes_on()
     leader = leader_of(curve)

@@ -1,4 +1,4 @@
-"""The connections of a port: how many there may be, who has to go, and who is cut off (contract C4)."""
+"""Inbound connections: the connection limit, eviction, and disconnection of abusive senders (contract C4)."""
 
 import socket
 from contextlib import suppress
@@ -35,7 +35,7 @@ def speaking(port, closing, *keys):
     return stranger
 
 
-def test_the_oldest_that_has_said_nothing_has_to_go_and_whoever_has_spoken_stays(closing):
+def test_connection_limit_evicts_the_oldest_silent_connection(closing):
     n1 = closing(Port("n1", limits=FEW))
     first = speaking(n1, closing)
     silent = [closing(half_open(n1.address)) for _ in range(4)]
@@ -55,7 +55,7 @@ def test_the_oldest_that_has_said_nothing_has_to_go_and_whoever_has_spoken_stays
     assert n1.statistics.handshakes == 2, "neither had to connect again"
 
 
-def test_the_newest_has_to_go_where_all_have_spoken(closing):
+def test_connection_limit_rejects_the_newest_if_all_are_active(closing):
     n1 = closing(Port("n1", limits=FEW))
     strangers = [speaking(n1, closing) for _ in range(5)]
 
@@ -67,7 +67,7 @@ def test_the_newest_has_to_go_where_all_have_spoken(closing):
     wait_until(lambda: len(n1.messages) == 10)
 
 
-def test_each_connection_comes_to_its_turn_to_be_looked_at(closing, monkeypatch):
+def test_every_connection_is_eventually_inspected(closing, monkeypatch):
     monkeypatch.setattr(inbound, "LOOK_CONNECTIONS", 2)
     n1 = closing(Port("n1"))
     for _ in range(5):
@@ -99,7 +99,7 @@ def test_unfinished_messages_of_all_connections_together_are_bounded(closing, mo
 
 
 @pytest.mark.contract("A3")
-def test_large_frames_that_come_slowly_are_not_taken_for_parts_however_many(closing, monkeypatch):
+def test_slow_large_frames_are_not_mistaken_for_multipart_messages(closing, monkeypatch):
     monkeypatch.setattr(inbound, "HELD_BYTES", 64 * MEBIBYTE)
     n1 = closing(Port("n1"))
     size = LIMITS.frame_bytes - 1000
@@ -117,7 +117,7 @@ def test_large_frames_that_come_slowly_are_not_taken_for_parts_however_many(clos
 
 
 @pytest.mark.contract("A3")
-def test_what_is_cut_off_is_not_read_any_further(closing):
+def test_evicted_connection_is_not_read_any_further(closing):
     port = closing(socket.create_server(("127.0.0.1", 0)))
     ends = []
     connections = Inbound(Statistics(), 1, 1000, lambda: False)
@@ -133,7 +133,7 @@ def test_what_is_cut_off_is_not_read_any_further(closing):
     assert ends[1].recv(1) == bytes(1)
 
 
-def test_a_frame_that_comes_slowly_is_not_taken_for_one_without_end(closing):
+def test_slow_frame_is_not_mistaken_for_an_endless_message(closing):
     n1 = closing(Port("n1"))
     raw = closing(half_open(n1.address, b"\xff" + bytes(8) + b"\x7f\x03\x00NULL" + bytes(16) + bytes(32)))
     ready = b"\x05READY\x0bSocket-Type\x00\x00\x00\x04PUSH"
@@ -151,7 +151,7 @@ def test_a_frame_that_comes_slowly_is_not_taken_for_one_without_end(closing):
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"], ids=["IPv4", "IPv6"])
-def test_when_keys_change_those_whose_key_is_gone_are_cut_off_and_the_silent_are_asked_again(tmp_path, closing, host):
+def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_ones(tmp_path, closing, host):
     ring = Keyring(tmp_path, ["n1", "n2", "n3"])
     n1 = closing(Port("n1", listen=f"{host}:0", security=ring.security("n1")))
     server = ring.keys["n1"].public
@@ -174,7 +174,7 @@ def test_when_keys_change_those_whose_key_is_gone_are_cut_off_and_the_silent_are
     assert n1.statistics.refused[HANDSHAKE] == 0
 
 
-def test_to_look_at_connections_uses_up_no_signal(closing, monkeypatch):
+def test_inspecting_connections_consumes_no_socket_wakeup(closing, monkeypatch):
     monkeypatch.setattr(inbound, "LOOK_S", 0.0001)
     n1 = closing(Port("n1"))
     stranger = speaking(n1, closing)
@@ -183,7 +183,7 @@ def test_to_look_at_connections_uses_up_no_signal(closing, monkeypatch):
         wait_until(lambda count=count: len(n1.messages) == count)
 
 
-def test_connections_are_seldom_looked_at_while_this_process_does_little(closing, monkeypatch):
+def test_connections_are_rarely_inspected_while_the_process_is_idle(closing, monkeypatch):
     looks = []
     look = inbound.tcp.progress_of
     monkeypatch.setattr(inbound.tcp, "progress_of", lambda descriptor: looks.append(descriptor) or look(descriptor))
@@ -199,7 +199,7 @@ def test_connections_are_seldom_looked_at_while_this_process_does_little(closing
     wait_until(lambda: len(looks) >= 3)
 
 
-def test_heartbeats_are_no_unfinished_message_however_seldom_they_are_looked_at(closing, monkeypatch):
+def test_heartbeats_never_count_as_an_unfinished_message(closing, monkeypatch):
     monkeypatch.setattr(inbound, "IDLE_LOOK_S", 0.2)
     monkeypatch.setattr(inbound, "HEARTBEAT_BYTES_S", 3000)  # they come fifty times as often here
     n1 = closing(Port("n1"))
@@ -212,7 +212,7 @@ def test_heartbeats_are_no_unfinished_message_however_seldom_they_are_looked_at(
     assert [each.unfinished for each in connections.values()] == [0, 0]
 
 
-def test_who_sends_faster_than_can_be_taken_is_cut_off_and_others_stay(closing, monkeypatch):
+def test_flooding_sender_is_disconnected_and_others_stay(closing, monkeypatch):
     monkeypatch.setattr(inbound, "BACKLOG_BYTES", 200_000)
     n1 = closing(Port("n1", limits=Limits(frame_bytes=50_000, frame_items=1000, queue_bytes=100_000)))
     quiet, loud = speaking(n1, closing), closing(Stranger(n1.address))
@@ -228,7 +228,7 @@ def test_who_sends_faster_than_can_be_taken_is_cut_off_and_others_stay(closing, 
     assert n1.statistics.refused[FLOOD] == 1, "the quiet one was not cut off"
 
 
-def test_who_brings_much_that_can_be_taken_is_not_cut_off(closing, monkeypatch):
+def test_heavy_sender_is_not_disconnected_while_the_receiver_keeps_up(closing, monkeypatch):
     monkeypatch.setattr(inbound, "BACKLOG_BYTES", 200_000)
     monkeypatch.setattr(inbound, "LOOK_S", 0.001)
     n1 = closing(Port("n1", limits=Limits(frame_bytes=50_000, frame_items=1000, queue_bytes=100_000)))

@@ -32,7 +32,7 @@ def public(path):
     return KeyPair.load(path).public
 
 
-def test_a_key_is_made_for_its_owner_alone_and_never_overwritten(keys, tmp_path):
+def test_generated_key_is_owner_only_and_never_overwritten(keys, tmp_path):
     code, out, _ = keys("generate", "n1.key")
 
     assert code == 0
@@ -50,7 +50,7 @@ def test_a_key_is_made_for_its_owner_alone_and_never_overwritten(keys, tmp_path)
     assert json.loads(keys("generate", "n2.key", "--json")[1])["public_key"] == public(tmp_path / "n2.key")
 
 
-def test_who_is_allowed_can_be_added_and_taken_away_and_comments_stay(keys, tmp_path):
+def test_allow_and_revoke_edit_the_list_and_keep_comments(keys, tmp_path):
     for name in ("n1", "n2", "ann"):
         keys("generate", f"{name}.key")
     list_file = tmp_path / "allowed"
@@ -83,7 +83,7 @@ def test_who_is_allowed_can_be_added_and_taken_away_and_comments_stay(keys, tmp_
 
 
 @pytest.mark.contract("A6")
-def test_a_list_behind_a_link_is_changed_where_it_is(keys, tmp_path):
+def test_symlinked_allow_list_is_edited_at_its_target(keys, tmp_path):
     pair = KeyPair.generate()
     (tmp_path / "shared").mkdir()
     keys("allow", "shared/allowed", "ann", "--role", "client", "--key", pair.public)
@@ -94,7 +94,7 @@ def test_a_list_behind_a_link_is_changed_where_it_is(keys, tmp_path):
     assert sorted(file.name for file in tmp_path.rglob("*")) == ["allowed", "allowed", "shared"]
 
 
-def test_what_a_file_holds_is_shown_but_for_secrets(keys, tmp_path):
+def test_show_prints_key_files_without_secrets(keys, tmp_path):
     keys("generate", "n1.key")
 
     assert keys("show", "n1.key")[1] == f"public key: {public(tmp_path / 'n1.key')}\n"
@@ -118,7 +118,7 @@ def test_what_a_file_holds_is_shown_but_for_secrets(keys, tmp_path):
         (["show", "missing"], "missing: No such file"),
     ],
 )
-def test_what_cannot_be_is_refused_and_changes_nothing(keys, tmp_path, arguments, complaint):
+def test_invalid_arguments_are_rejected_and_change_no_file(keys, tmp_path, arguments, complaint):
     keys("generate", "n1.key")
     keys("allow", "allowed", "n1", "--role", "peer", "--key-file", "n1.key")
     (tmp_path / "broken").write_text("no list\n", encoding="utf-8")
@@ -133,7 +133,7 @@ def test_what_cannot_be_is_refused_and_changes_nothing(keys, tmp_path, arguments
 
 @pytest.mark.contract("A4")
 @pytest.mark.parametrize("end", ["\n", "\r", "\x0b", "\x1c", "\x85", "\u2028"])
-def test_a_name_writes_no_second_line(keys, tmp_path, end):
+def test_name_cannot_inject_a_second_line(keys, tmp_path, end):
     for file in ("ann.key", "eve.key"):
         keys("generate", file)
     eve = public(tmp_path / "eve.key")
@@ -146,7 +146,7 @@ def test_a_name_writes_no_second_line(keys, tmp_path, end):
     assert not (tmp_path / "allowed").exists()
 
 
-def test_a_name_that_an_earlier_program_has_let_in_can_get_another_key(keys, tmp_path):
+def test_unprintable_name_from_an_older_release_can_get_another_key(keys, tmp_path):
     for file in ("old.key", "new.key"):
         keys("generate", file)
     (tmp_path / "allowed").write_text(f"ann\x1b[2J client {public(tmp_path / 'old.key')}\n", encoding="utf-8")

@@ -1,4 +1,4 @@
-"""Files of keys: who may read them, what may stand in them, and that secrets are shown to nobody."""
+"""Key files and allow-lists: their permissions, their format, and that secrets are never printed."""
 
 import copy
 import os
@@ -25,7 +25,7 @@ def secret_of(pair, folder):
     return (folder / "peek").read_text().strip()
 
 
-def test_a_secret_key_comes_back_from_its_file(tmp_path, pair):
+def test_secret_key_round_trips_through_its_file(tmp_path, pair):
     pair.save(tmp_path / "n1.secret")
 
     assert KeyPair.load(tmp_path / "n1.secret").public == pair.public
@@ -64,14 +64,14 @@ NOBODYS = max(os.getgroups(), default=MINE) + MINE + 1
         (0o602, 0, MINE, True),
     ],
 )
-def test_only_root_may_let_a_group_read_a_secret_and_only_one_of_this_process(mode, owner, group, is_exposed):
+def test_group_readable_secret_must_belong_to_root_and_a_group_of_the_process(mode, owner, group, is_exposed):
     status = os.stat_result((stat.S_IFREG | mode, 1, 1, 1, owner, group, 41, 0, 0, 0))
 
     assert _is_exposed(status) is is_exposed
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
-def test_a_secret_that_root_shares_with_the_group_of_this_process_is_taken(tmp_path, pair):
+def test_root_owned_secret_readable_by_the_process_group_is_accepted(tmp_path, pair):
     path = tmp_path / "n1.secret"
     pair.save(path)
     path.chmod(0o440)
@@ -120,7 +120,7 @@ def test_a_missing_file_is_named(tmp_path):
         KeyPair.load(tmp_path / "nowhere")
 
 
-def test_a_pair_shows_its_public_key_only(tmp_path, pair):
+def test_key_pair_exposes_only_its_public_key(tmp_path, pair):
     secret = secret_of(pair, tmp_path)
 
     assert pair.public in repr(pair)
@@ -163,7 +163,7 @@ def test_a_line_that_cannot_be_understood_is_named(tmp_path, line, complaint):
         allow(tmp_path, line)
 
 
-def test_a_list_that_cannot_be_read_again_stays_as_it_was(tmp_path):
+def test_failed_reload_keeps_the_old_allow_list(tmp_path):
     allowed = allow(tmp_path, f"n1 peer {OTHER}\n")
 
     allowed.path.write_text("nonsense", encoding="utf-8")

@@ -6,7 +6,7 @@ import gevent
 from quorate.daemon.local_daemons import three
 
 
-def test_other_children_of_the_program_keep_their_exit_codes(tmp_path):
+def test_other_child_processes_keep_their_exit_codes(tmp_path):
     daemon = three(tmp_path)[0]
     daemon.start()
     child = subprocess.Popen([sys.executable, "-c", "raise SystemExit(3)"])
@@ -18,7 +18,7 @@ def test_other_children_of_the_program_keep_their_exit_codes(tmp_path):
         daemon.kill()
 
 
-def test_a_daemon_that_is_stopped_tells_its_exit_code_and_one_that_was_killed_the_signal(tmp_path):
+def test_stop_returns_the_signal_of_a_killed_daemon_and_none_before_start(tmp_path):
     daemon = three(tmp_path)[0]
     assert daemon.stop(1.0) is None
     daemon.start()

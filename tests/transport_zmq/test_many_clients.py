@@ -1,4 +1,4 @@
-"""What many clients at once cost a node, also while it has no answer for them."""
+"""The load that many concurrent clients put on a node, including while it cannot serve them."""
 
 import time
 
@@ -19,7 +19,7 @@ from transport_zmq.wire.rows import BATCH_ITEMS
 CLIENTS = 30
 
 
-def test_who_searches_a_leader_for_long_asks_less_and_less_often(closing, tmp_path):
+def test_leader_search_backs_off(closing, tmp_path):
     addresses = {}
     node, away = (closing(ServedNode(id, tmp_path, addresses, advertise="127.0.0.1:0")) for id in ("n1", "n2"))
     node.start(configuration_of([node, away]))
@@ -45,7 +45,7 @@ def test_many_clients_at_once_are_all_served_by_one_connection_each(closing, tmp
     assert leader.statistics.connections <= CLIENTS + 2 * members
 
 
-def test_a_client_that_is_not_called_collects_no_reports_about_a_member_that_is_down(closing):
+def test_idle_client_accumulates_no_monitor_events_for_a_down_member(closing):
     network = closing(Network())
     address = Address.parse(f"127.0.0.1:{free_ports(1)[0]}")
     nothing = [lambda *_: None] * 4
@@ -56,7 +56,7 @@ def test_a_client_that_is_not_called_collects_no_reports_about_a_member_that_is_
     assert not connection._monitor._watcher.is_ready
 
 
-def test_the_loop_sends_a_full_list_of_a_pipeline_so_that_no_interrupt_leaves_that_half_done(client, monkeypatch):
+def test_full_pipeline_batch_is_sent_by_the_event_loop(client, monkeypatch):
     client.put("key", "value", 30.0)
     start, senders = client._core.links.start, []
     monkeypatch.setattr(

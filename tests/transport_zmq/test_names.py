@@ -1,4 +1,4 @@
-"""Host names: who waits for a name server, and what becomes of names that are wrong or have several addresses."""
+"""Host names: lookups do not block other work, and names may be unresolvable or have several addresses."""
 
 import asyncio
 import socket
@@ -40,7 +40,7 @@ def silent_name_server(monkeypatch):
     is_over.set()
 
 
-def test_lookups_leave_the_executor_of_the_program_alone(silent_name_server):
+def test_lookups_do_not_block_the_default_asyncio_executor(silent_name_server):
     async def program():
         client = AsyncClient(",".join(MANY))
         await asyncio.sleep(0.05)
@@ -52,7 +52,7 @@ def test_lookups_leave_the_executor_of_the_program_alone(silent_name_server):
         assert asyncio.run(program()) == "done"
 
 
-def test_lookups_leave_other_clients_alone(silent_name_server, closing):
+def test_lookups_do_not_block_other_lookups_or_the_gevent_thread_pool(silent_name_server, closing):
     closing(Client(",".join(MANY)))
     gevent.sleep(0.05)
 
@@ -61,7 +61,7 @@ def test_lookups_leave_other_clients_alone(silent_name_server, closing):
         assert gevent.get_hub().threadpool.apply(lambda: "done") == "done"
 
 
-def test_a_misspelt_name_is_called_that_and_the_right_one_is_followed(closing):
+def test_unresolvable_name_is_reported_and_its_correction_is_followed(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2="db2..example:7101"))
     wait_until(lambda: n1.transport.unresolved("n2") == ["db2..example"])
@@ -80,7 +80,7 @@ def test_a_client_says_which_name_does_not_resolve(closing):
 
 
 @pytest.mark.parametrize("hosts", [["::1", "127.0.0.1"], ["127.0.0.1", "::1"], ["::1"], ["192.0.2.1", "::1"]])
-def test_a_port_listens_on_each_address_that_its_name_has_here(closing, hosts):
+def test_port_listens_on_every_local_address_of_its_name(closing, hosts):
     n1 = closing(Port("n1", listen="localhost:0", resolve=lambda host: hosts))
     port = Address.parse(n1.address).port
 
@@ -94,7 +94,7 @@ def test_a_port_listens_on_each_address_that_its_name_has_here(closing, hosts):
             n1.messages.clear()
 
 
-def test_a_port_that_another_program_has_on_one_address_is_not_shared(closing):
+def test_listen_fails_if_one_address_of_the_name_is_in_use(closing):
     other = closing(Port("n2", listen="[::1]:0"))
     port = Address.parse(other.address).port
 
@@ -102,7 +102,7 @@ def test_a_port_that_another_program_has_on_one_address_is_not_shared(closing):
         Port("n1", listen=f"localhost:{port}", resolve=lambda host: ["127.0.0.1", "::1"])
 
 
-def test_boards_find_a_port_whose_name_has_addresses_of_both_kinds(closing):
+def test_boards_reach_a_port_whose_name_has_ipv4_and_ipv6_addresses(closing):
     network = closing(Network(resolve=lambda host: ["::1", "127.0.0.1"]))
     came = []
     port = closing(DatagramPort(Address("localhost", 0), network.resolve, lambda data, source: came.append(data)))

@@ -24,7 +24,7 @@ from transport_zmq.wire.limits import FULL_BYTES, FULL_ITEMS
 BEAT = Heartbeat("n1", 1, 1)
 
 
-def test_the_messages_of_a_turn_travel_in_one_frame(pair):
+def test_messages_of_one_batch_are_sent_in_one_frame(pair):
     n1, n2 = pair
     append = Append("n1", 3, 4, 2, 4, (Entry(5, 3, COMMAND, b"x", 9),))
     echo = HeartbeatEcho("n1", 3, 7, 4)
@@ -39,7 +39,7 @@ def test_the_messages_of_a_turn_travel_in_one_frame(pair):
     assert n1.statistics.messages_sent == n2.statistics.messages_received == 2
 
 
-def test_what_would_make_too_large_a_frame_travels_in_several(pair):
+def test_oversized_batch_is_split_into_several_frames(pair):
     n1, n2 = pair
     appends = [
         Append("n1", 3, index, 3, 4, (Entry(index + 1, 3, COMMAND, b"x" * 400_000, 9),)) for index in range(4, 11)
@@ -57,7 +57,7 @@ def test_what_would_make_too_large_a_frame_travels_in_several(pair):
     assert n1.statistics.frames_sent == 6
 
 
-def test_a_message_that_no_receiver_would_take_is_not_sent(pair, logged):
+def test_oversized_message_is_dropped_and_logged(pair, logged):
     n1, n2 = pair
     huge = Append("n1", 3, 4, 3, 4, (Entry(5, 3, COMMAND, b"x" * (LIMITS.frame_bytes + 1), 9),))
 
@@ -71,7 +71,7 @@ def test_a_message_that_no_receiver_would_take_is_not_sent(pair, logged):
 
 
 @pytest.mark.contract("E13")
-def test_a_member_hears_that_its_leaders_process_has_ended_but_not_that_of_another(closing):
+def test_process_exit_is_reported_for_the_leader_only(closing):
     n1, n2, n3 = closing(Port("n1")), Port("n2"), Port("n3")
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3=n3.address))
     n1.transport.follow_leader("n2")
@@ -86,7 +86,7 @@ def test_a_member_hears_that_its_leaders_process_has_ended_but_not_that_of_anoth
 
 
 @pytest.mark.contract("E13")
-def test_a_connection_that_breaks_does_not_say_so(closing):
+def test_broken_connection_is_not_reported_as_a_process_exit(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     link = closing(SlowLink(n2.address, 1_000_000))
     n1.transport.follow(configuration(n1=n1.address, n2=link.address))
@@ -100,7 +100,7 @@ def test_a_connection_that_breaks_does_not_say_so(closing):
     assert n1.messages == []
 
 
-def test_what_cannot_be_sent_is_dropped_at_once(closing):
+def test_messages_to_unconnected_or_unknown_peers_are_dropped_immediately(closing):
     n1 = closing(Port("n1"))
     n1.transport.follow(configuration(n1=n1.address, n2="127.0.0.1:1", n3=""))
     gevent.sleep(0.1)
@@ -166,7 +166,7 @@ def test_no_heartbeat_waits_behind_a_snapshot(closing):
     assert min(sizes) < 100, "it is one of the next few, though dozens of chunks were there first"
 
 
-def test_a_flooded_port_lets_others_run(closing):
+def test_flooded_port_yields_to_other_greenlets(closing):
     n1 = closing(Port("n1"))
     stranger = closing(Stranger(n1.address))
     frame = wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)])
@@ -192,7 +192,7 @@ def test_a_flooded_port_lets_others_run(closing):
     assert max(steps) <= TURN_FRAMES
 
 
-def test_a_port_without_keys_is_for_this_machine_only(closing, logged):
+def test_port_without_keys_binds_only_to_loopback_by_default(closing, logged):
     for address in ("0.0.0.0:0", "[::]:0"):
         with pytest.raises(InsecureBind, match="insecure_bind=True"):
             Port("n1", listen=address)
@@ -202,7 +202,7 @@ def test_a_port_without_keys_is_for_this_machine_only(closing, logged):
     assert [line for line in logged if line.startswith("WARNING INSECURE")]
 
 
-def test_a_port_that_is_taken_is_named(closing):
+def test_listen_errors_name_the_address(closing):
     n1 = closing(Port("n1"))
 
     with pytest.raises(CannotListen, match=rf"cannot listen on {n1.address}: Address already in use"):
@@ -221,7 +221,7 @@ def test_a_port_can_have_a_name_or_an_ipv6_address(closing):
         wait_until(lambda n2=n2: n2.is_connected_to("n1"))
 
 
-def test_while_its_node_is_down_a_member_takes_nothing(pair):
+def test_messages_are_dropped_while_the_node_is_down(pair):
     n1, n2 = pair
     n2.transport.close()
     n2.transport.close()

@@ -22,7 +22,7 @@ ANSWER = (
 )
 
 
-def test_the_format_is_stable():
+def test_probe_format_is_stable():
     assert probes.probe("n1", "n2", 0xC1, 41) == bytes.fromhex(PROBE)
     assert probes.answer(HEADER, split(bytes.fromhex(PROBE))[0], {"n3": (3, "h:3")}) == bytes.fromhex(ANSWER)
 
@@ -30,7 +30,7 @@ def test_the_format_is_stable():
     assert (header, probes.read_answer(body)) == (HEADER, (41, {"n3": (3, "h:3")}))
 
 
-def test_a_probe_is_neither_a_greeting_nor_a_question_for_contexts():
+def test_probe_is_distinct_from_a_greeting_and_a_context_query():
     probe, _ = split(bytes.fromhex(PROBE))
 
     assert probes.is_probe(probe)

@@ -1,4 +1,4 @@
-"""Three members in three processes: what `kill -9` does to one of them, and what the others make of it."""
+"""Three members in three processes: the cluster survives `kill -9` of one of them."""
 
 import json
 import sys

@@ -31,7 +31,7 @@ def nodes(tmp_path, closing):
     return cluster(closing, tmp_path)
 
 
-def test_a_holder_that_is_killed_is_followed_by_one_that_waits_while_the_leader_is_killed(nodes, closing):
+def test_waiter_gets_the_lock_after_the_holder_and_the_leader_are_killed(nodes, closing):
     client = closing(Client(endpoints_of(nodes)))
     client.put("k", "1", T)
     command = [sys.executable, "-c", HOLDER, ",".join(endpoints_of(nodes)), str(TTL)]
@@ -58,7 +58,7 @@ def test_a_holder_that_is_killed_is_followed_by_one_that_waits_while_the_leader_
         holder.stdout.close()
 
 
-def test_past_the_limit_of_the_nodes_a_newcomer_is_refused_and_who_has_waited_stays(tmp_path, closing, monkeypatch):
+def test_watch_limit_rejects_a_new_waiter_and_keeps_existing_ones(tmp_path, closing, monkeypatch):
     limits = ClientLimits(frame_bytes=2**20, all_watches=1)
     nodes = cluster(closing, tmp_path, ids=("n1",), limits=limits)
     endpoints = endpoints_of(nodes)
@@ -83,7 +83,7 @@ def test_past_the_limit_of_the_nodes_a_newcomer_is_refused_and_who_has_waited_st
     third.release()
 
 
-def test_a_leader_of_an_election_stays_it_when_its_connections_are_lost(nodes, closing):
+def test_election_winner_stays_leader_when_its_connections_are_lost(nodes, closing):
     client, other = closing(Client(endpoints_of(nodes))), closing(Client(endpoints_of(nodes)))
     elected = Election(client, "e", ttl=10)
     assert elected.campaign("me", T)

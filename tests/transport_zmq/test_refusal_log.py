@@ -1,4 +1,4 @@
-"""What a member refuses is logged with the way out, and the same again less and less often."""
+"""Rejections are logged with a remedy, and repeats are logged less and less often."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def at(monkeypatch):
     return lambda now_s: monkeypatch.setattr(refusal_log.time, "monotonic", lambda: now_s)
 
 
-def test_one_sender_that_never_stops_costs_few_lines_and_hides_no_other(at, logged):
+def test_persistent_sender_is_rate_limited_without_hiding_others(at, logged):
     log = RefusalLog()
     for second in range(100, 100 + 8000, 2):
         at(float(second))
@@ -28,7 +28,7 @@ def test_one_sender_that_never_stops_costs_few_lines_and_hides_no_other(at, logg
     assert lines[1][2].startswith("unknown key, 30 times since the last line; if")
 
 
-def test_what_had_ended_is_news(at, logged):
+def test_refusal_is_logged_again_after_a_quiet_period(at, logged):
     log = RefusalLog()
     for second in (100.0, 101.0, 101.0 + AGAIN_S[0]):
         at(second)
@@ -36,7 +36,7 @@ def test_what_had_ended_is_news(at, logged):
     assert len(logged) == 2
 
 
-def test_a_flood_from_everywhere_costs_a_line_in_ten_seconds(at, logged):
+def test_flood_from_many_senders_logs_one_line_per_ten_seconds(at, logged):
     log = RefusalLog()
     for number in range(2 * MAX_SENDERS):
         at(100.0 + number * 1.5 * EVERY_S / (2 * MAX_SENDERS))
@@ -45,5 +45,5 @@ def test_a_flood_from_everywhere_costs_a_line_in_ten_seconds(at, logged):
     assert len(log._told) == MAX_SENDERS
 
 
-def test_every_way_out_belongs_to_a_reason():
+def test_every_remedy_belongs_to_a_known_reason():
     assert set(REMEDIES) <= set(REASONS)

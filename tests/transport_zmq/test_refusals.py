@@ -1,4 +1,4 @@
-"""What a port refuses, and that it goes on (contract C4)."""
+"""A port rejects invalid frames and keeps serving (contract C4)."""
 
 import socket
 
@@ -82,7 +82,7 @@ def test_a_frame_of_several_parts_is_refused_and_ends_its_connection(closing):
 
 
 @pytest.mark.contract("C4")
-def test_a_frame_that_breaks_something_does_not_close_the_port(closing, monkeypatch):
+def test_exception_while_handling_a_frame_does_not_close_the_port(closing, monkeypatch):
     n1 = closing(Port("n1"))
     stranger = closing(Stranger(n1.address))
     failed = []
@@ -103,7 +103,7 @@ def test_a_frame_that_breaks_something_does_not_close_the_port(closing, monkeypa
 
 
 @pytest.mark.contract("C4")
-def test_whoever_speaks_the_oldest_protocol_of_all_is_refused_too(closing):
+def test_zmtp_1_0_peer_is_rejected(closing):
     n1 = closing(Port("n1"))
     host, _, port = n1.address.rpartition(":")
 
@@ -114,7 +114,7 @@ def test_whoever_speaks_the_oldest_protocol_of_all_is_refused_too(closing):
 
 
 @pytest.mark.contract("C4")
-def test_a_flood_of_refusals_is_not_a_flood_of_lines(closing, logged):
+def test_repeated_refusals_are_logged_once(closing, logged):
     n1 = closing(Port("n1"))
     stranger = closing(Stranger(n1.address))
 
@@ -142,7 +142,7 @@ def test_a_frame_that_is_much_too_large_ends_its_connection_before_it_is_stored(
 
 
 @pytest.mark.contract("C4")
-def test_whoever_does_not_send_frames_cannot_even_connect(closing):
+def test_wrong_socket_type_fails_the_handshake(closing):
     n1 = closing(Port("n1"))
     dealer = closing(Stranger(n1.address, kind=zmq.DEALER))
     dealer.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))

@@ -1,4 +1,4 @@
-"""A client that a node does not let in is told why, and what to do about it, soon (contract C4)."""
+"""A rejected client promptly learns the cause and the remedy (contract C4)."""
 
 import socket
 import sys
@@ -55,7 +55,7 @@ def refusal_of(client, closing):
     return str(caught.value)
 
 
-def test_a_key_that_is_not_allowed(node, ring, closing):
+def test_client_is_told_that_its_key_is_not_in_the_allow_list(node, ring, closing):
     key = ring.keys["nobody"]
 
     told = refusal_of(Client(node.port.address, keys=key, server_keys=ring.keys["n1"].public), closing)
@@ -65,13 +65,13 @@ def test_a_key_that_is_not_allowed(node, ring, closing):
     assert "quorate keys allow" in told
 
 
-def test_no_keys_where_keys_are_wanted(node, closing):
+def test_client_without_keys_is_told_that_the_node_requires_them(node, closing):
     told = refusal_of(Client(node.port.address), closing)
 
     assert "it accepts only clients with keys; give --key-file and --server-key" in told
 
 
-def test_keys_where_there_are_none(plain_node, ring, closing):
+def test_client_with_keys_is_told_that_the_node_has_none(plain_node, ring, closing):
     told = refusal_of(
         Client(plain_node.port.address, keys=ring.keys["ann"], server_keys=ring.keys["n1"].public), closing
     )
@@ -79,13 +79,13 @@ def test_keys_where_there_are_none(plain_node, ring, closing):
     assert "no keys" in told  # on a busy machine it may hang up before it could be heard why
 
 
-def test_a_node_with_another_key_than_was_expected(node, ring, closing):
+def test_client_is_told_that_the_server_key_does_not_match(node, ring, closing):
     told = refusal_of(Client(node.port.address, keys=ring.keys["ann"], server_keys=ring.keys["n2"].public), closing)
 
     assert "compare --server-key" in told
 
 
-def test_a_key_that_is_taken_away_while_a_client_uses_it_and_allowed_again(node, ring, closing):
+def test_client_fails_while_its_key_is_revoked_and_recovers_when_it_is_allowed(node, ring, closing):
     client = closing(Client(node.port.address, keys=ring.keys["ann"], server_keys=ring.keys["n1"].public))
     client.put("k", "v", T)
 
@@ -111,7 +111,7 @@ def test_a_key_that_is_taken_away_while_a_client_uses_it_and_allowed_again(node,
     wait_until(is_good_again)
 
 
-def test_one_node_that_does_not_let_a_client_in_is_told_of_when_no_other_is_reached(node, ring, closing):
+def test_rejection_is_raised_if_no_other_node_is_reachable(node, ring, closing):
     endpoints = [node.port.address, f"127.0.0.1:{free_ports(1)[0]}"]
     client = closing(Client(endpoints, keys=ring.keys["nobody"], server_keys=ring.keys["n1"].public))
 
@@ -119,7 +119,7 @@ def test_one_node_that_does_not_let_a_client_in_is_told_of_when_no_other_is_reac
         client.put("k", "v", 1.0)
 
 
-def test_one_that_does_not_is_passed_over_while_others_do(tmp_path, ring, closing):
+def test_rejecting_node_is_skipped_while_others_accept_the_client(tmp_path, ring, closing):
     nodes = cluster(closing, tmp_path, ids=("n1", "n2"), ring=ring)
     del ring.lines["ann"]
     ring.write()
@@ -135,7 +135,7 @@ def test_one_that_does_not_is_passed_over_while_others_do(tmp_path, ring, closin
         client.get_stale("k", 0.5, node=nodes[0].port.address)
 
 
-def test_a_node_that_says_nothing_is_not_taken_for_one_that_refuses(ring, closing, monkeypatch):
+def test_silent_node_is_not_mistaken_for_a_rejection(ring, closing, monkeypatch):
     monkeypatch.setattr(connection, "SILENCE_MS", 100)  # for a handshake, here
     mute = closing(socket.create_server(("127.0.0.1", 0)))  # as a frozen process: the kernel connects
     client = closing(Client(f"127.0.0.1:{mute.getsockname()[1]}", keys=ring.keys["ann"], server_keys=OTHERS))
@@ -145,7 +145,7 @@ def test_a_node_that_says_nothing_is_not_taken_for_one_that_refuses(ring, closin
 
 
 @pytest.mark.parametrize("label", ["nobody", None])
-def test_commands_tell_it_in_one_line(node, ring, tmp_path, label):
+def test_cli_reports_a_rejection_in_one_line(node, ring, tmp_path, label):
     keys = []
     if label:
         ring.keys[label].save(tmp_path / label)
@@ -161,6 +161,6 @@ def test_commands_tell_it_in_one_line(node, ring, tmp_path, label):
     assert told.count("\n") == 1
 
 
-def test_what_is_no_key_of_a_node_is_said_at_once():
+def test_invalid_server_key_is_rejected_immediately():
     with pytest.raises(InvalidConfig, match="server_keys"):
         Client("127.0.0.1:1", keys=KeyPair.generate(), server_keys="abc")

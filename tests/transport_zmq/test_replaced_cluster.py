@@ -10,7 +10,7 @@ from transport_zmq import AnotherCluster, Client
 
 
 @pytest.mark.contract("M14")
-def test_a_client_is_told_when_another_cluster_has_taken_the_place_of_its_own(tmp_path, closing, monkeypatch):
+def test_client_reports_that_its_cluster_was_replaced(tmp_path, closing, monkeypatch):
     """Most of its endpoints may lead nowhere for ever."""
     monkeypatch.setattr("quorate.client.cluster_connections.REPLACED_S", 0.5)
     (own,) = cluster(closing, tmp_path, ids=("n1",))
@@ -34,7 +34,7 @@ def test_a_client_is_told_when_another_cluster_has_taken_the_place_of_its_own(tm
 
 
 @pytest.mark.contract("M14")
-def test_a_member_that_was_left_behind_does_not_decide_for_a_new_client(tmp_path, closing):
+def test_leftover_member_does_not_bind_a_new_client_to_the_lost_cluster(tmp_path, closing):
     lost = cluster(closing, tmp_path, ids=("n1", "n2"))
     wait_until(lambda: all(node.actor.cluster for node in lost))
     (tmp_path / "restored").mkdir()

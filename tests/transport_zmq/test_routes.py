@@ -1,4 +1,4 @@
-"""How a transport finds its peers, keeps to them, and gives them up."""
+"""How a transport finds its peers, reconnects to them, and drops them."""
 
 import time
 
@@ -79,7 +79,7 @@ def silent_peer(listening):
 
 
 @pytest.mark.parametrize("load", [0, 900_000], ids=["idle", "full"])
-def test_a_peer_that_has_gone_silent_is_given_up(closing, monkeypatch, load):
+def test_silent_peer_is_disconnected(closing, monkeypatch, load):
     monkeypatch.setattr(connection, "HEARTBEAT_MS", 100)
     monkeypatch.setattr(connection, "SILENCE_MS", 500)
     n1 = closing(Port("n1"))
@@ -129,7 +129,7 @@ def test_names_are_looked_up_again_when_a_connection_is_lost(closing):
     wait_until(lambda: second.messages)
 
 
-def test_a_peer_whose_name_leads_elsewhere_is_followed_though_something_answers_at_the_old_place(closing, monkeypatch):
+def test_dns_change_is_followed_although_the_old_address_still_answers(closing, monkeypatch):
     monkeypatch.setattr(channel, "LOOK_AGAIN_S", 0.05)
     where = ["127.0.0.2"]
     n1 = closing(Port("n1", resolve=lambda host: where))
@@ -154,7 +154,7 @@ def test_a_peer_whose_name_leads_elsewhere_is_followed_though_something_answers_
     wait_until(arrived)
 
 
-def test_connections_that_come_and_go_leave_nothing(closing):
+def test_connection_churn_leaks_no_descriptors(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
 
     with no_descriptor_leaked():
@@ -164,7 +164,7 @@ def test_connections_that_come_and_go_leave_nothing(closing):
             n1.transport.follow(configuration(n1=n1.address))
 
 
-def test_an_observer_tells_the_transport_of_every_new_configuration_and_passes_all_on(pair):
+def test_routing_observer_updates_the_transport_and_forwards_all_events(pair):
     class Watcher:
         level = DEBUG
         seen = ()
@@ -186,7 +186,7 @@ def test_an_observer_tells_the_transport_of_every_new_configuration_and_passes_a
     assert RoutingObserver(n1.transport).level == ESSENTIAL
 
 
-def test_of_several_addresses_of_a_name_one_that_works_is_found(closing):
+def test_working_address_is_found_among_several_for_a_name(closing):
     n2 = closing(Port("n2", listen="127.0.0.3:0"))
     n1 = closing(Port("n1", resolve=lambda host: ["127.0.0.2", "127.0.0.3"]))
 
@@ -195,7 +195,7 @@ def test_of_several_addresses_of_a_name_one_that_works_is_found(closing):
     wait_until(lambda: n1.is_connected_to("n2"))
 
 
-def test_a_member_that_no_configuration_names_yet_is_answered_where_it_says_it_is(closing):
+def test_member_not_yet_in_the_configuration_is_answered_at_its_advertised_address(closing):
     joiner = closing(Port("n9"))
     leader = closing(Port("n1", advertise="127.0.0.1:0"))
     leader.transport.follow(configuration(n1=leader.address, n9=joiner.address))
@@ -209,7 +209,7 @@ def test_a_member_that_no_configuration_names_yet_is_answered_where_it_says_it_i
     assert leader.messages == [HeartbeatEcho("n9", 1, 1, 0)]
 
 
-def test_who_hears_of_a_leader_before_its_node_is_there_can_answer_it_later(closing):
+def test_leader_address_learned_before_the_node_starts_is_used_later(closing):
     joiner, leader = closing(Port("n9")), closing(Port("n1", advertise="127.0.0.1:0"))
     joiner.transport.close()
     leader.transport.follow(configuration(n1=leader.address, n9=joiner.address))
@@ -228,7 +228,7 @@ BOUND = {"incarnations": {"n1": 1, "n2": 2, "n3": 3}, "cluster": 7}
 
 
 @pytest.mark.contract("M11")
-def test_a_peer_that_says_it_is_elsewhere_is_followed_though_another_answers_at_the_old_place(closing):
+def test_advertised_address_is_followed_although_another_peer_answers_at_the_old_one(closing):
     n1, n2, n3 = (closing(Port(name)) for name in ("n1", "n2", "n3"))
     swapped = configuration(n1=n1.address, n2=n3.address, n3=n2.address).replaced(**BOUND)
     n1.transport.follow(swapped)
@@ -246,7 +246,7 @@ def test_a_peer_that_says_it_is_elsewhere_is_followed_though_another_answers_at_
 
 
 @pytest.mark.contract("M11")
-def test_a_member_that_has_moved_greets_the_others_though_it_has_nothing_to_say(closing):
+def test_moved_member_announces_its_address_without_other_traffic(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2", advertise="127.0.0.1:0"))
     n1.transport.close()  # its node is not there yet
     before = configuration(n1=n1.address, n2="127.0.0.1:1").replaced(**BOUND)
@@ -311,7 +311,7 @@ def test_a_third_member_passes_on_an_address_each_time_that_it_changes(closing):
 
 
 @pytest.mark.contract("M11")
-def test_an_answer_to_another_probe_proves_nothing_and_passes_nothing_on(closing):
+def test_reply_to_another_probe_is_ignored(closing):
     n1, n2 = member(closing, "n1"), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="").replaced(**BOUND))
     wait_until(lambda: n1.is_connected_to("n2"))
@@ -349,7 +349,7 @@ def test_a_peer_that_was_away_for_very_long_is_found_again(closing, monkeypatch)
     wait_until(lambda: way.connected)
 
 
-def test_who_is_turned_away_does_not_knock_all_the_time(closing, tmp_path):
+def test_rejected_peer_limits_its_reconnect_rate(closing, tmp_path):
     """A member without keys, at the port of one with keys: each attempt fails at once; the next one has its time."""
     ring = Keyring(tmp_path, ["n1", "n2"])
     n2 = closing(Port("n2", security=ring.security("n2")))
@@ -362,7 +362,7 @@ def test_who_is_turned_away_does_not_knock_all_the_time(closing, tmp_path):
     assert n2.statistics.connections < 50
 
 
-def test_who_waits_for_a_busy_peer_does_not_begin_again(closing, monkeypatch):
+def test_pending_connection_to_a_busy_peer_is_not_restarted(closing, monkeypatch):
     monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 0.01)
     n1 = closing(Port("n1"))
     listening = closing(gevent.socket.socket())
@@ -376,7 +376,7 @@ def test_who_waits_for_a_busy_peer_does_not_begin_again(closing, monkeypatch):
     assert all(each.recv(100) for each in taken), "both are still open"
 
 
-def test_who_is_busy_itself_reads_that_it_is_connected_before_it_begins_again(closing, monkeypatch):
+def test_busy_process_checks_for_a_completed_connection_before_reconnecting(closing, monkeypatch):
     monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 0.3)
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address))

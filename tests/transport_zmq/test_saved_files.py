@@ -1,4 +1,4 @@
-"""Settings, keys and allow-lists as people and their editors save them: as good as a clean file, or one line."""
+"""Settings, keys and allow-lists as people and editors save them: they parse normally, or fail with one line."""
 
 import codecs
 
@@ -58,7 +58,7 @@ def settings(path):
     ],
     ids=["allow-list", "key", "keys of boards", "settings"],
 )
-def test_a_file_says_the_same_however_it_was_saved(tmp_path, read, text, saved):
+def test_file_parses_the_same_however_an_editor_saved_it(tmp_path, read, text, saved):
     assert read(write(tmp_path, saved(text))) == read(write(tmp_path, text))
 
 
@@ -84,7 +84,7 @@ def test_a_line_of_an_allow_list_may_be_written_in_many_ways(tmp_path, line):
     assert AllowList(path).grants == {N1: ("n1", {"admin"})}
 
 
-def test_names_may_have_blanks_commas_and_number_signs(tmp_path):
+def test_names_may_contain_spaces_commas_and_hash_signs(tmp_path):
     names = ["Ann Smith", "Smith, Ann", "ann #2", "client 7", "peer review"]
     path = tmp_path / "allowed"
     found = {KeyPair.generate().public: name for name in names}
@@ -98,7 +98,7 @@ def test_names_may_have_blanks_commas_and_number_signs(tmp_path):
 
 
 @pytest.mark.parametrize(("kind", "text"), [(AllowList, ALLOWED), (BoardKeys, BOARDS)])
-def test_a_file_that_a_full_disk_has_emptied_cuts_nobody_off(tmp_path, kind, text):
+def test_file_emptied_by_a_full_disk_revokes_no_key(tmp_path, kind, text):
     listed = kind(write(tmp_path, text))
     for content in ("", "\n", "\0" * 4096):
         write(tmp_path, content)
@@ -111,14 +111,14 @@ def test_a_file_that_a_full_disk_has_emptied_cuts_nobody_off(tmp_path, kind, tex
     assert not (listed.grants if kind is AllowList else list(listed))
 
 
-def test_the_last_name_can_be_revoked_and_members_believe_it(tmp_path):
+def test_revoking_the_last_name_takes_effect_on_reload(tmp_path):
     listed = AllowList(write(tmp_path, f"n1 peer {N1}"))
     allow_list_file.revoke(listed.path, "n1")
     listed.reload()
     assert listed.grants == {}
 
 
-def test_a_comment_may_stand_behind_any_key(tmp_path):
+def test_comment_may_follow_any_key(tmp_path):
     assert KeyPair.load(write(tmp_path, f"# of n1\n{SECRET}  # since May\n")).public == KeyPair(SECRET.encode()).public
     assert list(BoardKeys(write(tmp_path, f"b1 {'0f' * 32} # the red one\n"))) == ["b1"]
 
@@ -130,7 +130,7 @@ def test_a_comment_may_stand_behind_any_key(tmp_path):
         (ALLOWED.encode("utf-16-le"), "UTF-16 without a BOM; save it as UTF-8"),
     ],
 )
-def test_another_encoding_is_named_with_the_way_out(tmp_path, content, problem):
+def test_wrong_encoding_is_reported_with_a_remedy(tmp_path, content, problem):
     with pytest.raises(KeyFileError, match=problem):
         AllowList(write(tmp_path, content))
     with pytest.raises(SettingsFileError, match=problem):
@@ -175,14 +175,14 @@ VALUES = [
 
 
 @pytest.mark.parametrize(("name", "text", "value"), VALUES)
-def test_values_may_have_blanks_around_their_parts_a_comma_at_the_end_and_upper_case(name, text, value):
+def test_values_tolerate_spaces_trailing_commas_and_upper_case(name, text, value):
     texts = {"name": "n1", "data-dir": "d", "peers": "n1=h:1,n2=h:2"}
     environment = {f"QUORATE_{name.upper()}": text}
     found = settle(gather({key: one for key, one in texts.items() if key != name.replace("_", "-")}, environment))
     assert (str if name == "data_dir" else lambda it: it)(getattr(found, name)) == value
 
 
-def test_the_endpoints_of_a_client_may_be_written_so_too():
+def test_client_endpoints_tolerate_spaces_and_trailing_commas():
     with Client(" 127.0.0.1:1, 127.0.0.1:2, "):
         pass
     with pytest.raises(InvalidAddress):
@@ -196,7 +196,7 @@ def test_a_setting_below_the_peers_does_not_become_a_member(tmp_path, line):
         settings(path)
 
 
-def test_a_member_may_be_called_like_a_setting_that_has_no_addresses(tmp_path):
+def test_member_may_share_its_name_with_a_non_address_setting(tmp_path):
     path = write(tmp_path, 'name = "witness"\ndata-dir = "d"\n[peers]\nwitness = "h:1"\n')
     assert settings(path)[3] == {"witness": "h:1"}
 
@@ -222,7 +222,7 @@ def test_a_tilde_is_the_home_directory_in_the_paths_of_commands_too(tmp_path, mo
     assert list(AllowList(tmp_path / "allowed").grants) == [public]
 
 
-def test_the_settings_are_shown_with_whole_paths(tmp_path, monkeypatch):
+def test_config_show_prints_absolute_paths(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     shown = CliRunner().invoke(config, ["show", "--name", "n1", "--data-dir", "here/../data", "--json"])
     assert f'"{tmp_path}/here/../data"' in shown.stdout

@@ -1,4 +1,4 @@
-"""CurveZMQ: who gets in, and who does not (contract C4)."""
+"""Authentication and authorization of peers with CurveZMQ (contract C4)."""
 
 import random
 
@@ -81,22 +81,22 @@ def test_members_with_keys_reach_each_other(closing, ring, n1):
     assert n1.statistics.refused.total() == n2.statistics.refused.total() == 0
 
 
-def test_whoever_has_no_keys_gets_nowhere(n1, stranger):
+def test_peer_without_keys_is_rejected(n1, stranger):
     assert gets_nowhere(n1, stranger(None), HANDSHAKE)
 
 
-def test_whoever_has_unknown_keys_gets_nowhere(n1, ring, stranger):
+def test_peer_with_an_unknown_key_is_rejected(n1, ring, stranger):
     ring.add("somebody", None)
 
     assert gets_nowhere(n1, stranger("somebody"), UNKNOWN_KEY)
 
 
-def test_whoever_believes_the_port_to_have_another_key_gets_nowhere(n1, stranger):
+def test_peer_with_the_wrong_server_key_is_rejected(n1, stranger):
     assert gets_nowhere(n1, stranger("n2", server="n2"))
     assert n1.statistics.handshakes == 0
 
 
-def test_the_key_of_a_client_is_no_key_of_a_peer(n1, ring, stranger):
+def test_client_key_is_rejected_on_the_peer_port(n1, ring, stranger):
     ring.add("alice", "n2", "client,admin")
     ring.write()
     n1.network.security.allow_list.reload()
@@ -118,7 +118,7 @@ def test_a_peer_that_sends_garbage_is_refused_frame_by_frame(n1, stranger):
     assert n1.statistics.handshakes == 1, "and its connection stays as it was"
 
 
-def test_a_peer_cannot_speak_for_another_one(n1, ring, stranger):
+def test_peer_cannot_impersonate_another(n1, ring, stranger):
     ring.add("n3", "n3")
     ring.write()
     n1.network.security.allow_list.reload()
@@ -126,7 +126,7 @@ def test_a_peer_cannot_speak_for_another_one(n1, ring, stranger):
     assert gets_nowhere(n1, stranger("n3"), SENDER)
 
 
-def test_a_key_is_worth_nothing_once_it_is_taken_off_the_list(n1, ring, stranger):
+def test_revoked_key_is_rejected_on_open_and_new_connections(n1, ring, stranger):
     socket = stranger("n2")
     let_in(n1, socket)
 
@@ -139,7 +139,7 @@ def test_a_key_is_worth_nothing_once_it_is_taken_off_the_list(n1, ring, stranger
     assert gets_nowhere(n1, stranger("n2"), UNKNOWN_KEY), "and there will be no other"
 
 
-def test_a_key_is_replaced_without_a_pause(closing, ring, n1):
+def test_key_is_rotated_without_downtime(closing, ring, n1):
     old = closing(Port("n2", security=ring.security("n2")))
     n1.transport.follow(members(n1, old))
     wait_until(lambda: n1.is_connected_to("n2"))
@@ -184,7 +184,7 @@ def test_nothing_is_sent_to_a_peer_whose_key_was_taken_off_the_list(closing, rin
     assert not n1.is_connected_to("n2")
 
 
-def test_nobody_listens_to_a_port_that_only_pretends_to_be_a_member(closing, ring, n1):
+def test_nothing_is_sent_to_an_impostor_port(closing, ring, n1):
     ring.add("impostor", None)
     impostor = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
     ring.keys["impostor"].apply_to(impostor)
@@ -199,7 +199,7 @@ def test_nobody_listens_to_a_port_that_only_pretends_to_be_a_member(closing, rin
     assert n1.statistics.frames_sent == 0
 
 
-def test_with_keys_a_port_may_be_reached_from_everywhere(closing, ring):
+def test_port_with_keys_may_bind_to_all_interfaces(closing, ring):
     closing(Port("n1", listen="0.0.0.0:0", security=ring.security("n1")))
 
 

@@ -1,4 +1,4 @@
-"""Frames that need longer than the time after which a silent connection is given up."""
+"""Frames that take longer to transfer than the timeout for a silent connection."""
 
 import gevent
 import pytest
@@ -43,7 +43,7 @@ def test_a_large_frame_reaches_a_member_over_a_slow_link(closing, impatient):
     assert link.connections == connections
 
 
-def test_a_chunk_of_a_snapshot_is_not_repeated_while_it_is_on_its_way(closing):
+def test_snapshot_chunk_is_not_resent_while_in_flight(closing):
     def chunk(offset):
         snapshot = Snapshot(9, 1, 0, configuration(n1="", n2=""))
         return [("n2", SnapshotChunk("n1", 1, snapshot, 7, offset, LARGE[:300_000], False))]

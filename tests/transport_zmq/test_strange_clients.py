@@ -1,4 +1,4 @@
-"""What a client can do to others that it knows nothing of, and to the node that it asks (contract A2, A3)."""
+"""A malicious client cannot disrupt other clients or the node that it talks to (contract A2, A3)."""
 
 import time
 from typing import ClassVar
@@ -72,7 +72,7 @@ class SlowSums(Sums):
 
 
 @pytest.mark.contract("A3")
-def test_however_much_one_frame_asks_for_others_have_their_turn_meanwhile(tmp_path, closing):
+def test_expensive_frame_does_not_starve_other_greenlets(tmp_path, closing):
     nodes = cluster(closing, tmp_path, ids=("n1",), machine=SlowSums)
     client = closing(Client(endpoints_of(nodes), machine=SlowSums))
     client.read(("add", 0))

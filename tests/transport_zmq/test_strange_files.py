@@ -1,4 +1,4 @@
-"""Settings, keys and allow-lists are files that anybody may have written: they are bounded, and refused in one line."""
+"""Settings, keys and allow-lists are untrusted input: parsing is bounded, and errors take one line."""
 
 import json
 import os
@@ -26,7 +26,7 @@ def allowed(tmp_path):
     return AllowList(path)
 
 
-def test_a_list_of_endless_zeros_is_not_read_to_its_end(allowed):
+def test_oversized_allow_list_is_rejected_without_reading_it_all(allowed):
     before = allowed.grants
     os.truncate(allowed.path, 1 << 40)
     with pytest.raises(KeyFileError, match="at most 4,194,304 bytes"):
@@ -34,7 +34,7 @@ def test_a_list_of_endless_zeros_is_not_read_to_its_end(allowed):
     assert allowed.grants == before
 
 
-def test_a_list_that_is_not_there_any_more_but_a_pipe_holds_nobody_up(allowed):
+def test_allow_list_replaced_by_a_fifo_is_rejected_without_blocking(allowed):
     before = allowed.grants
     allowed.path.unlink()
     os.mkfifo(allowed.path)
@@ -43,7 +43,7 @@ def test_a_list_that_is_not_there_any_more_but_a_pipe_holds_nobody_up(allowed):
     assert allowed.grants == before
 
 
-def test_a_list_to_which_anybody_may_write_is_refused_and_a_group_is_told(allowed):
+def test_world_writable_allow_list_is_rejected_and_group_writable_is_flagged(allowed):
     before = allowed.grants
     allowed.path.write_text("# nobody\n", encoding="utf-8")
     allowed.path.chmod(0o666)
@@ -57,7 +57,7 @@ def test_a_list_to_which_anybody_may_write_is_refused_and_a_group_is_told(allowe
         assert allowed.is_shared is is_shared
 
 
-def test_what_is_told_of_a_line_is_short(tmp_path):
+def test_error_for_a_long_line_is_truncated(tmp_path):
     (tmp_path / "allowed").write_text(f"n1 {'x' * 1_000_000} {SECRET}\n", encoding="utf-8")
     with pytest.raises(InvalidAllowList) as caught:
         AllowList(tmp_path / "allowed")
@@ -90,7 +90,7 @@ def test_settings_that_would_keep_the_parser_busy_are_refused_in_one_line(text, 
     assert len(str(caught.value).splitlines()) == 1
 
 
-def test_texts_and_comments_may_hold_what_names_may_not(tmp_path):
+def test_strings_and_comments_are_exempt_from_nesting_limits(tmp_path):
     text = "a.b.c.d.e.f.g.h.i.j [[[[[["
     found = settings(
         tmp_path,
@@ -102,7 +102,7 @@ def test_texts_and_comments_may_hold_what_names_may_not(tmp_path):
     assert found["peers"].text == "n1=h:1"
 
 
-def test_a_value_is_not_repeated_without_end(tmp_path):
+def test_error_for_a_long_value_is_truncated(tmp_path):
     for text in ('"' + "a" * 60_000 + '" = 1', "snapshot-entries = [" + "1," * 30_000 + "]"):
         with pytest.raises(SettingsError) as caught:
             settings(tmp_path, text)
@@ -124,14 +124,14 @@ def quorate(folder, *arguments):
         ("keys", "show", SECRET.replace("r", "/")),
     ],
 )
-def test_a_secret_key_in_the_place_of_its_file_is_not_repeated(arguments, tmp_path):
+def test_secret_key_given_instead_of_its_path_is_not_echoed(arguments, tmp_path):
     ended = quorate(tmp_path, *arguments)
     assert ended.returncode == 2
     assert "not the key" in ended.stderr
     assert SECRET[5:] not in ended.stdout + ended.stderr
 
 
-def test_a_path_of_strange_letters_is_told(tmp_path, monkeypatch):
+def test_path_that_resembles_a_key_is_shown_if_the_file_exists(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     name = "a(strange)name+of+a+file%that+is+there"
     (tmp_path / name).write_text("no key", encoding="utf-8")

@@ -1,4 +1,4 @@
-"""A terminal shows what strangers have written, ids, addresses, keys, values and files, and obeys none of it."""
+"""Control characters in untrusted ids, addresses, keys, values and files are escaped on a terminal."""
 
 import sys
 
@@ -34,7 +34,7 @@ def at(node, *arguments):
     return *arguments, "--endpoints", node.port.address
 
 
-def test_a_terminal_shows_a_value_and_obeys_none_of_it(node):
+def test_control_characters_in_a_value_are_escaped_on_a_terminal(node):
     value = f"first\t{CLEAR}\nsecond {CLIPBOARD}\xff".encode("latin-1")
     with Client(node.port.address) as client:
         client.put("k", value, 20)
@@ -47,7 +47,7 @@ def test_a_terminal_shows_a_value_and_obeys_none_of_it(node):
     assert CLEAR in on_terminal(*at(node, "get", "k", "--raw"))[0]
 
 
-def test_other_programs_get_the_bytes_of_a_value(node):
+def test_piped_output_has_the_raw_bytes_of_a_value(node):
     with Client(node.port.address) as client:
         client.put("k", f"{CLEAR}\xff".encode("latin-1"), 20)
 
@@ -58,7 +58,7 @@ def test_other_programs_get_the_bytes_of_a_value(node):
     command.stdout.close()
 
 
-def test_a_member_with_such_an_id_is_shown_and_can_be_removed_as_it_is_shown(node):
+def test_member_id_with_control_characters_is_escaped_and_removable_as_shown(node):
     listed, code = on_terminal(*at(node, "member", "list"))
     assert code == 0
     assert "\x1b" not in listed
@@ -74,7 +74,7 @@ def test_a_member_with_such_an_id_is_shown_and_can_be_removed_as_it_is_shown(nod
     assert node.status.configuration.members == ("n1",)
 
 
-def test_a_complaint_quotes_what_was_typed_and_obeys_none_of_it(node):
+def test_control_characters_in_error_messages_are_escaped(node):
     assert on_terminal(*at(node, "get", f"k{CLEAR}")) == ("quorate: there is no key k\\x1b[2J\n", 1)
     complaint, code = on_terminal("get", f"--{CLEAR}")
     assert code == 2
@@ -82,7 +82,7 @@ def test_a_complaint_quotes_what_was_typed_and_obeys_none_of_it(node):
     assert "--\\x1b[2J" in complaint
 
 
-def test_a_terminal_obeys_no_history_of_strangers(tmp_path):
+def test_control_characters_in_a_history_file_are_escaped(tmp_path):
     file = tmp_path / "history.ndjson"
     file.write_text('{"process":0,"op":"get","key":"k","result":null,"start":0,"end":1,"\\u001b[2J":1}\n', "utf-8")
 

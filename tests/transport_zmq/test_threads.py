@@ -21,7 +21,7 @@ from transport_zmq import Client, ClientClosed, InvalidAddress
 T = 20
 
 
-def test_threads_share_a_client_and_leave_nothing_behind(client):
+def test_threads_share_a_client_without_leaking_descriptors(client):
     lease = client.grant(60, T)
 
     def use(number):
@@ -52,7 +52,7 @@ def test_a_thread_may_release_the_lock_of_another(client):
         assert client.prefix("lock/").items == []
 
 
-def test_a_thread_hears_at_once_that_the_lock_of_another_is_lost(client):
+def test_lock_loss_immediately_wakes_a_waiter_in_another_thread(client):
     lock = Lock(client, "lock", ttl=3)
     assert lock.acquire(T)
     hears = gevent.spawn(in_a_thread, lambda: lock.wait_lost(T))
@@ -62,7 +62,7 @@ def test_a_thread_hears_at_once_that_the_lock_of_another_is_lost(client):
     lock.release()
 
 
-def test_a_thread_without_gevent_gets_no_loop_for_its_client(endpoints):
+def test_client_creates_no_gevent_loop_in_a_plain_thread(endpoints):
     def use():
         with Client(endpoints) as own:
             own.put("key", "value", T)
@@ -93,7 +93,7 @@ def test_a_pipeline_works_in_every_thread(client):
     assert type(in_a_thread(lambda: here.get("", T).get())).__name__ == "OutOfBounds"
 
 
-def test_a_thread_hears_at_once_that_a_call_in_the_pipeline_of_another_has_ended():
+def test_completed_future_immediately_wakes_a_waiter_in_another_thread():
     future = GeventFuture()
     hears = gevent.spawn(in_a_thread, lambda: future.get(timeout=10 * T))
     wait_until(lambda: future._waiting)
@@ -103,7 +103,7 @@ def test_a_thread_hears_at_once_that_a_call_in_the_pipeline_of_another_has_ended
     assert hears.get(timeout=T) == 7
 
 
-def test_an_interrupted_call_on_the_shared_connections_is_given_up(client, monkeypatch):
+def test_interrupted_call_on_shared_connections_is_cancelled(client, monkeypatch):
     shared = in_a_thread(lambda: (client.put("before", "", T), client._dispatcher.here())[1])
     asked = []
 
@@ -122,7 +122,7 @@ def test_an_interrupted_call_on_the_shared_connections_is_given_up(client, monke
     wait_until(lambda: not shared.core._session._session._pending)
 
 
-def test_a_watch_goes_from_thread_to_thread(client):
+def test_watch_can_be_passed_between_threads(client):
     with client.watch(prefix="key") as watch:
         assert watch.next(0.01) is None  # what the client has asked stays under way at the node
         seen = []
@@ -136,7 +136,7 @@ def test_a_watch_goes_from_thread_to_thread(client):
 
 
 @pytest.mark.parametrize("taker", ["here", "thread"])
-def test_any_thread_ends_a_watch(client, taker):
+def test_any_thread_can_close_a_watch(client, taker):
     watch = client.watch(prefix="key")
     begun = threading.Event()
 
@@ -155,7 +155,7 @@ def test_any_thread_ends_a_watch(client, taker):
     assert taking.get(timeout=T) == []
 
 
-def test_any_thread_closes_a_client(endpoints):
+def test_any_thread_can_close_a_client(endpoints):
     client = Client(endpoints)
     client.put("key", "value", T)
     assert in_a_thread(lambda: client.get("key", T)) == b"value"
@@ -210,7 +210,7 @@ def test_the_client_of_a_thread_that_has_ended_can_be_closed(endpoints):
     assert opened - open_descriptors()
 
 
-def test_greenlets_run_while_a_thread_waits_for_the_background(client):
+def test_greenlets_run_while_their_thread_waits_for_the_background_thread(client):
     """A thread that has a loop of its own keeps it going."""
 
     def use():
@@ -223,7 +223,7 @@ def test_greenlets_run_while_a_thread_waits_for_the_background(client):
     assert not background.is_here()
 
 
-def test_a_thread_keeps_its_timeouts_while_something_blocks_the_background(client, monkeypatch):
+def test_calls_time_out_while_the_background_thread_is_blocked(client, monkeypatch):
     monkeypatch.setattr(in_time, "LATE_S", 0.1)
     goes_on = threading.Event()
     assert in_a_thread(lambda: client.put("key", "1", T)) is None

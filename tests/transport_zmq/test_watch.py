@@ -1,4 +1,4 @@
-"""Watches of real nodes over real sockets: nothing is lost, nothing told twice, and waiting costs nothing."""
+"""Watches against real nodes over real sockets: no event is lost or duplicated, and an idle watch costs nothing."""
 
 import gevent
 import pytest
@@ -57,7 +57,7 @@ def waiting_at(node):
     return len(node.port._watches), len(node.actor._raft._blocking_queries._waiting)
 
 
-def test_every_change_is_told_in_order_beside_other_calls_of_the_same_client(client, closing):
+def test_watch_delivers_every_change_in_order_alongside_other_calls(client, closing):
     client.put("a", "before")
     everything, one = closing(Collector(client.watch(prefix=""))), closing(Collector(client.watch("b")))
 
@@ -80,7 +80,7 @@ def test_every_change_is_told_in_order_beside_other_calls_of_the_same_client(cli
     assert one.events == [everything.events[2]]
 
 
-def test_a_watch_goes_on_from_a_revision(client, closing):
+def test_watch_resumes_from_a_revision(client, closing):
     begin = client.txn().put("a", "1").commit().revision
     for number in range(2, 5):
         client.put("a", str(number))
@@ -94,7 +94,7 @@ def test_a_watch_goes_on_from_a_revision(client, closing):
         assert later.next(NEXT_S).value == b"6"
 
 
-def test_who_waits_with_a_deadline_is_told_none_and_may_go_on(client, closing):
+def test_next_returns_none_on_timeout_and_the_watch_stays_usable(client, closing):
     watch = closing(client.watch("a"))
 
     assert watch.next(timeout=0.05) is None
@@ -105,7 +105,7 @@ def test_who_waits_with_a_deadline_is_told_none_and_may_go_on(client, closing):
         watch.next(timeout=-1)
 
 
-def test_waiting_sends_nothing(nodes, client, closing):
+def test_idle_watch_sends_no_requests(nodes, client, closing):
     collector = closing(Collector(client.watch("a")))
     wait_until(lambda: sum(waiting_at(node)[0] for node in nodes) == 1, NEXT_S)
     gevent.sleep(0.1)
@@ -118,7 +118,7 @@ def test_waiting_sends_nothing(nodes, client, closing):
     wait_until(lambda: collector.events, NEXT_S)
 
 
-def test_a_closed_watch_waits_nowhere_any_more(nodes, client):
+def test_closed_watch_is_removed_from_all_nodes(nodes, client):
     watch = client.watch("a")
     collector = Collector(watch)
     wait_until(lambda: (1, 1) in [waiting_at(node) for node in nodes], NEXT_S)
@@ -132,7 +132,7 @@ def test_a_closed_watch_waits_nowhere_any_more(nodes, client):
     assert watch.next() is None
 
 
-def test_it_goes_on_while_every_node_is_restarted_and_leadership_moves(nodes, client, closing):
+def test_watch_survives_rolling_restarts_and_leader_changes(nodes, client, closing):
     collector = closing(Collector(client.watch(prefix="k")))
     everybody = configuration_of(nodes)
     acknowledged = 0
@@ -155,7 +155,7 @@ def test_it_goes_on_while_every_node_is_restarted_and_leadership_moves(nodes, cl
     assert revisions == list(range(revisions[0], revisions[0] + acknowledged))
 
 
-def test_what_was_forgotten_is_said_to_be(client, closing):
+def test_watch_from_a_compacted_revision_reports_compaction(client, closing):
     begin = client.txn().put("k", "0").commit().revision
     behind = client.watch("k", from_revision=begin)
     other = closing(Collector(client.watch("never")))
@@ -181,7 +181,7 @@ def test_what_was_forgotten_is_said_to_be(client, closing):
     assert told == list(range(first, last + 1))
 
 
-def test_patience_that_is_over_is_no_end(nodes, client, closing, monkeypatch):
+def test_watch_continues_after_its_long_poll_times_out(nodes, client, closing, monkeypatch):
     monkeypatch.setattr(link_module, "WAIT_S", 0.2)
     for node in nodes:
         node.port._late_alarm._delay_s = node.port._sweep_alarm._delay_s = 0.1
@@ -194,7 +194,7 @@ def test_patience_that_is_over_is_no_end(nodes, client, closing, monkeypatch):
     assert [event.value for event in collector.events] == [b"1", b"2"]
 
 
-def test_who_closes_the_client_ends_its_watches(nodes, closing):
+def test_closing_the_client_ends_its_watches(nodes, closing):
     client = Client(endpoints_of(nodes))
     watch = client.watch("a")
     caught = []
@@ -214,7 +214,7 @@ def test_who_closes_the_client_ends_its_watches(nodes, closing):
     watch.close()
 
 
-def test_a_machine_without_the_method_is_named(tmp_path, closing):
+def test_machine_without_a_watcher_method_raises_not_watchable(tmp_path, closing):
     (node,) = cluster(closing, tmp_path, ids=("n1",), machine=Sums)
     client = closing(Client(endpoints_of([node]), machine=Sums))
 
@@ -233,7 +233,7 @@ def test_a_machine_without_the_method_is_named(tmp_path, closing):
         ({"key": "a", "from_revision": "1"}, OutOfBounds),
     ],
 )
-def test_what_cannot_be_watched_is_said_before_anything_is_asked(client, arguments, error):
+def test_invalid_watch_arguments_are_rejected_before_any_request(client, arguments, error):
     with pytest.raises(error):
         client.watch(**arguments)
 
@@ -271,7 +271,7 @@ def test_watches_are_bounded_for_each_client_and_for_all(tmp_path, closing):
 
 
 @pytest.mark.contract("C4")
-def test_nonsense_is_refused_and_what_nobody_waits_for_is_forgotten(tmp_path, closing, monkeypatch):
+def test_malformed_watch_is_rejected_and_expired_watches_are_dropped(tmp_path, closing, monkeypatch):
     monkeypatch.setattr(port_module, "LATE_SWEEP_S", 0.1)
     node = one_node(tmp_path, closing)
     raw, other = closing(RawClient(node.port.address)), closing(RawClient(node.port.address))
@@ -298,7 +298,7 @@ def test_nonsense_is_refused_and_what_nobody_waits_for_is_forgotten(tmp_path, cl
     wait_until(lambda: waiting_at(node) == (0, 0), 5)
 
 
-def test_a_node_that_ends_in_good_order_sends_watches_elsewhere_first(tmp_path, closing):
+def test_draining_node_redirects_its_watches(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
     raw.ask((WATCH, query()))
@@ -310,7 +310,7 @@ def test_a_node_that_ends_in_good_order_sends_watches_elsewhere_first(tmp_path, 
     assert isinstance(error_in(told), NodeStopped)
 
 
-def test_a_node_without_a_leader_sends_watches_elsewhere(tmp_path, closing):
+def test_leaderless_node_redirects_its_watches(tmp_path, closing):
     nodes = cluster(closing, tmp_path)
     leader = leading(nodes)
     client = closing(Client([leader.port.address]))

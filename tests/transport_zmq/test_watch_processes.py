@@ -1,4 +1,4 @@
-"""A watch of three processes whose leader is killed again and again: every change, once, in order."""
+"""A watch on a three-process cluster whose leader is killed repeatedly sees every change once, in order."""
 
 import gevent
 import pytest

@@ -1,4 +1,4 @@
-"""What calls the owner of a socket, on a real loop with real sockets."""
+"""The socket watcher, which passes frames to a socket's owner, on a real event loop with real sockets."""
 
 import gevent
 import pytest
@@ -74,13 +74,13 @@ def send(sender, owner, *frames):
     return owner.seen
 
 
-def test_where_frames_come_one_by_one_what_one_brings_is_done_before_the_socket_is_asked(sender, owner):
+def test_lone_frame_is_processed_before_the_socket_is_polled_again(sender, owner):
     send(sender, owner, b"the first one, after which it asks")
     for _ in range(3):
         assert send(sender, owner, b"alone") == [b"alone", "done", "asked"]
 
 
-def test_frames_behind_one_that_was_thought_to_be_alone_are_taken_too(sender, owner):
+def test_frames_after_a_presumed_lone_frame_are_read_too(sender, owner):
     send(sender, owner, b"alone")
     frames = [b"%d" % number for number in range(10)]
 
@@ -91,7 +91,7 @@ def test_frames_behind_one_that_was_thought_to_be_alone_are_taken_too(sender, ow
     assert owner.done == 11
 
 
-def test_where_frames_come_together_they_are_taken_together(sender, owner):
+def test_frames_that_arrive_together_are_read_as_one_batch(sender, owner):
     send(sender, owner, b"alone")
     send(sender, owner, b"together", b"with another")
 

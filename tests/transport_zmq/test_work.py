@@ -1,7 +1,7 @@
-"""What one operation costs a cluster: frames, syncs, turns and the like. These are the same on every machine.
+"""The cost of one operation in frames, syncs, loop iterations and the like, which does not depend on hardware.
 
-Everything runs on one loop here, so now and then a heartbeat comes in between. So only what the cheapest of some
-operations costs is looked at.
+Everything runs on one loop here, so a heartbeat sometimes falls into a measurement. Only the cheapest of several
+operations is therefore checked.
 """
 
 import gevent
@@ -72,7 +72,7 @@ def quick_disks(monkeypatch):
     monkeypatch.setattr("actors.storage.disk_latency.QUICK_WRITES", 0)
 
 
-def test_one_request_and_many_in_one_frame_cost_the_same_few_frames_syncs_turns_and_switches(
+def test_single_and_batched_requests_cost_the_same_frames_syncs_iterations_and_switches(
     closing, tmp_path, monkeypatch, quick_disks, switches
 ):
     nodes = cluster(closing, tmp_path, config=QUIET, may_wait=True)

@@ -1,4 +1,4 @@
-"""Messages for tests of the wire: any that a node could send, and frames of them."""
+"""Helpers for wire tests: every message that a node could send, and frames that contain them."""
 
 from hypothesis import strategies as st
 
