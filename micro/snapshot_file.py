@@ -121,7 +121,7 @@ def find(files: "Files", name: str) -> SnapshotFile:
     with files.open(name) as file:
         head = file.read(16)
         if len(head) < 16 or head[:8] != _MAGIC:
-            raise errors().DamagedStorage(name, 0, "it does not begin like a snapshot")
+            raise errors().DamagedStorage(name, 0, "it has no snapshot header")
         version, size = struct.unpack("<II", head[8:])
         if version > _VERSION:
             raise errors().NewerFormat(name, version, _VERSION)

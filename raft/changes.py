@@ -16,7 +16,7 @@ REMOVED = "removed"
 # Characters that terminals and logs obey instead of showing: control characters, line ends, and marks that change the
 # writing direction. MicroPython has no `str.isprintable`.
 _ORDERS = const(((0x00, 0x1F), (0x7F, 0x9F), (0x200E, 0x200F), (0x2028, 0x202E), (0x2066, 0x2069)))
-_NOT_PLAIN = const("has a line end or another control character; choose one that can be printed")
+_NOT_PLAIN = const("contains a control character; use printable characters only")
 
 
 class Change:
@@ -137,14 +137,14 @@ def _check_addresses(configuration: Configuration, target: Configuration) -> Non
             if other != member and target.addresses.get(other) == address:
                 raise errors.InvalidChange(
                     member,
-                    f"{address} is the address of {other}; say where {member} is, or first remove {other} or move it",
+                    f"{address} is the address of {other}; give {member} its own, or first remove or move {other}",
                 )
 
 
 def _check(configuration: Configuration, change: Change) -> None:
     member = change.member
     if change.part not in (VOTER, LEARNER, REMOVED):
-        raise errors.InvalidChange(member, f"its part is {change.part!r}, not {VOTER}, {LEARNER} or {REMOVED}")
+        raise errors.InvalidChange(member, f"its role is {change.part!r}, not {VOTER}, {LEARNER} or {REMOVED}")
     if member not in configuration.members:
         if change.part != REMOVED and not is_plain(member):
             raise errors.InvalidChange(repr(member), f"its id {_NOT_PLAIN}")

@@ -83,7 +83,7 @@ class NotLeader(ProposalRefused):
         self.address = address
 
 
-REMOVED = "this member was removed from the cluster; ask another one, or add this one again"
+REMOVED = "this member was removed from the cluster; use another member, or add it again"
 
 
 class MemberRemoved(NotLeader):
@@ -121,8 +121,8 @@ class NoSpace(ProposalRefused):
 
     def __init__(self, size_bytes: int, room_bytes: int) -> None:
         super().__init__(
-            f"the disk of the leader is full: the command takes {size_bytes} bytes of log, and {room_bytes} are left; "
-            "free some space there, or try again when another member leads"
+            f"the leader's disk is full: the command needs {size_bytes} bytes of log, and {room_bytes} are left; "
+            "free some space there, or try again after a leader change"
         )
         self.size_bytes = size_bytes
         self.room_bytes = room_bytes
@@ -137,7 +137,7 @@ class EntryTooLarge(ProposalRefused):
     """
 
     def __init__(self, size_bytes: int, limit_bytes: int) -> None:
-        super().__init__(f"the command has {size_bytes} bytes and the limit is {limit_bytes}; split it")
+        super().__init__(f"the command is {size_bytes} bytes and the limit is {limit_bytes}; split it")
         self.size_bytes = size_bytes
         self.limit_bytes = limit_bytes
 
@@ -169,7 +169,7 @@ class TransferRefused(NoEffect):
     """
 
     def __init__(self, target: "str | None", reason: str) -> None:
-        super().__init__(f"leadership is not transferred to {target or 'anybody'}: {reason}")
+        super().__init__(f"cannot transfer leadership to {target or 'any member'}: {reason}")
         self.target = target
 
 
@@ -201,7 +201,7 @@ class TooManyReads(ReadFailed):
     """
 
     def __init__(self, pending: int, limit: int) -> None:
-        super().__init__(f"{pending} reads wait at this node, and the limit is {limit}")
+        super().__init__(f"{pending} reads are pending here, and the limit is {limit}")
         self.pending = pending
         self.limit = limit
 
@@ -225,7 +225,7 @@ class ChangeInProgress(ChangeRefused):
     """
 
     def __init__(self, index: int) -> None:
-        super().__init__("another change of membership is under way; wait until it is done")
+        super().__init__("another membership change is in progress; wait until it is done")
         self.index = index
 
 
@@ -280,9 +280,8 @@ class NotCaughtUp(ChangeRefused):
 
     def __init__(self, member: str, match_index: int, last_index: int) -> None:
         super().__init__(
-            f"{member} does not catch up (it holds entry {match_index} of {last_index}) and stays a learner; "
-            "check its disk, its network, the version of its program and how long its state machine takes to "
-            "restore, then promote it again"
+            f"{member} is not catching up (it has entry {match_index} of {last_index}) and stays a learner; "
+            "check its disk, network, version and snapshot restore time, then promote it again"
         )
         self.member = member
         self.match_index = match_index
@@ -300,8 +299,8 @@ class MemberTooOld(ChangeRefused):
 
     def __init__(self, member: str, level: int, supported: int) -> None:
         super().__init__(
-            f"the cluster is at feature level {level}, and the program of {member} supports levels up to {supported}; "
-            f"{member} stays a learner: upgrade its program, then promote it again"
+            f"the cluster is at feature level {level}, but {member} supports levels up to {supported}; "
+            f"{member} stays a learner: upgrade it, then promote it again"
         )
         self.member = member
         self.level = level
@@ -346,7 +345,7 @@ class WrongKind(FatalError):
         wanted, made = ("a witness", "a full member") if as_witness else ("a full member", "a witness")
         super().__init__(
             f"{member} is {wanted} in the configuration, but its storage was created for {made}; remove the member, "
-            "then add it again with an empty storage"
+            "then add it again with empty storage"
         )
         self.member = member
         self.as_witness = as_witness
@@ -362,8 +361,8 @@ class ProgramTooOld(FatalError):
 
     def __init__(self, level: int, supported: int) -> None:
         super().__init__(
-            f"the cluster is at feature level {level}, and this program supports levels up to {supported}; start the "
-            "node with a newer program, or without a Config.feature_level that holds it down"
+            f"the cluster is at feature level {level}, but this node supports levels up to {supported}; "
+            "upgrade it, or raise Config.feature_level if that is set"
         )
         self.level = level
         self.supported = supported
@@ -378,17 +377,16 @@ class MachineDiffers(FatalError):
     """
 
     def __init__(self, name: str, version: int, own_name: str, oldest: int, newest: int) -> None:
-        own = f"this member runs {own_name or 'a machine without a name'}"
+        own = f"this member runs {own_name or 'an unnamed machine'}"
         versions = f"version {newest}" if oldest == newest else f"versions {oldest} to {newest}"
         if name != own_name and not (own_name and not name and version < oldest):
-            remedy = "start it with the machine that the others run, which --machine names"
+            remedy = "start it with the same --machine as the others"
         elif newest < version:
-            remedy = "start it with the newer program"
+            remedy = "upgrade its state machine"
         else:
-            remedy = f"start it with a program that still has version {version}, until it has taken a snapshot"
+            remedy = f"run a release that still supports version {version} until it has taken a snapshot"
         super().__init__(
-            f"the cluster runs version {version} of {name or 'a machine without a name'}, and {own}, {versions}; "
-            f"{remedy}"
+            f"the cluster runs version {version} of {name or 'an unnamed machine'}, and {own}, {versions}; {remedy}"
         )
         self.name = name
         self.version = version
@@ -406,8 +404,8 @@ class StateDiffers(FatalError):
 
     def __init__(self, index: int) -> None:
         super().__init__(
-            f"the state of this member differs from that of the others as of entry {index}: the state machine is not "
-            "deterministic, or memory or disk are damaged; remove the member, then add it again with an empty directory"
+            f"this member's state differs from the other members' as of entry {index}: the state machine is not "
+            "deterministic, or memory or disk is damaged; remove the member, then add it again with an empty directory"
         )
         self.index = index
 

@@ -93,10 +93,10 @@ class Transfers:
         if target is None:
             target = self.best(now)
             if target is None:
-                reason = "no other full voter is reachable, has space on its disk and has its state machine restored"
+                reason = "no other full voter is reachable, has disk space and has restored its state machine"
                 raise TransferRefused(None, reason)
         elif target == node.id:
-            raise TransferRefused(target, "it leads already")
+            raise TransferRefused(target, "it is already leader")
         elif not node.configuration.may_lead(target):
             voters = ", ".join(node.configuration.full_voters(node.configuration.voters))
             raise TransferRefused(target, f"it is not a voter with a state machine; those are {voters}")

@@ -413,7 +413,7 @@ class Log:
         assert self.base_index <= self.applied_index <= self._applying_index, "S7: cut off or applied too much"
         assert self._applying_index <= self.appliable_index, "S7: handed out beyond commit or disk"
         assert self.appliable_index <= min(self.commit_index, self.durable_index), "S7: appliable beyond commit or disk"
-        assert self.last_index == self.base_index + len(self._entries), "S7: the end is lost track of"
+        assert self.last_index == self.base_index + len(self._entries), "S7: last_index is stale"
         assert self.commit_index <= self.last_index, "S7: committed beyond the end"
         assert self.durable_index < self._unstaged_index <= self.last_index + 1, "S7: durable beyond what was written"
         lowest = min(self.commit_index, self.durable_index)

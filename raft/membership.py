@@ -247,7 +247,7 @@ class Configuration:
             problem = str(error)
         except (ValueError, IndexError):
             # A text of our own, because interpreters word these errors differently.
-            problem = "it is truncated, or has a malformed number or text"
+            problem = "it is truncated, or has a malformed number or string"
         if problem is not None:
             level = _level_in_front(data)
             if level > FEATURE_LEVEL:
@@ -263,7 +263,7 @@ class Configuration:
             colon = data.index(b":", at)
             length = int(data[at:colon].decode())
             if not 0 <= length <= 4 * MAX_ADDRESS_LENGTH:
-                raise ValueError("a text is too long")
+                raise ValueError("string too long")
             end = colon + 1 + length
             texts.append(data[colon + 1 : end].decode())
             at = end

@@ -358,4 +358,4 @@ class Progress:
     def check(self) -> None:
         """Assert the invariants of this class; the simulator checks them after every event."""
         assert 0 <= self.match_index < self.next_index, "R2: match_index < next_index is broken"
-        assert self._flying_bytes == sum([flight[1] for flight in self._flights]), "R5: flying bytes leak"
+        assert self._flying_bytes == sum([flight[1] for flight in self._flights]), "R5: in-flight bytes leak"

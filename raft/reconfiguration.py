@@ -108,7 +108,9 @@ class Reconfiguration:
         except InvalidConfig as error:
             problem = error
         if problem is not None:
-            raise errors.InvalidChange(str(problem.value), f"on the way {problem.field} must be {problem.bound}")
+            raise errors.InvalidChange(
+                str(problem.value), f"during the change, {problem.field} must be {problem.bound}"
+            )
         self.ticket = ticket
         self._target = target
         self._final_index = 0
@@ -264,4 +266,4 @@ class Reconfiguration:
 
     def abandon(self) -> None:
         """Answer that the outcome is unknown: the next leader decides whether the change takes effect."""
-        self._fail(OutcomeUnknown("leadership was lost while the members were changed"))
+        self._fail(OutcomeUnknown("leadership was lost during the membership change"))

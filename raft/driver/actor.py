@@ -224,7 +224,7 @@ class RaftActor:
         if handler is not None:
             handler(message, now)  # type: ignore[operator]  # each takes messages of its own type
         elif hasattr(message, "reply"):
-            message.reply(ReadFailed("this node has no state machine that can be waited for"), None)
+            message.reply(ReadFailed("this node does not support blocking queries"), None)
         else:
             self.node.step(message, now)  # type: ignore[arg-type]  # it drops whatever is not a message
 
@@ -377,7 +377,7 @@ class RaftActor:
 
     def _read(self, read: "Read | ReadAll | Backup", now: int) -> None:
         if not (self._takes_snapshots if isinstance(read, Backup) else self._serves_reads):
-            read.reply(ReadFailed("this node has no state machine that can be read"), None)
+            read.reply(ReadFailed("this node has no state machine to read"), None)
             return
         if self.node.snapshots.restoring is not None:
             read.reply(ReadFailed(RESTORING), None)

@@ -97,7 +97,7 @@ class MachineReads:
     def _described(self) -> "Snapshot":
         described = self._node.snapshots.present()
         if not described.configuration.members:
-            raise ReadFailed("this node does not know yet who takes part")
+            raise ReadFailed("this node does not know the membership yet")
         return described
 
 

@@ -29,11 +29,11 @@ def unpack_text(data: bytes, offset: int) -> "tuple[str | None, int]":
         ValueError: there is no complete text.
     """
     if len(data) < offset + 2:
-        raise ValueError("a text is cut off")
+        raise ValueError("truncated string")
     size = struct.unpack("<H", data[offset : offset + 2])[0]
     if size == 0:
         return None, offset + 2
     end = offset + 1 + size
     if len(data) < end:
-        raise ValueError("a text is cut off")
+        raise ValueError("truncated string")
     return str(data[offset + 2 : end], "utf-8"), end

@@ -20,7 +20,7 @@ class NoDataDirectory(StorageError):
     """
 
     def __init__(self, problem: str) -> None:
-        super().__init__(problem + ": this is not a data directory of a node; name one")
+        super().__init__(problem + ": this is not a node's data directory; check the path")
 
 
 class DamagedStorage(StorageError):
@@ -50,7 +50,7 @@ class NewerFormat(StorageError):
 
     def __init__(self, file: str, version: int, known: int) -> None:
         super().__init__(
-            f"{file} has format version {version}, but this program reads versions up to {known}: start a newer program"
+            f"{file} has format version {version}, but this release reads versions up to {known}: upgrade Quorate"
         )
         self.file = file
         self.version = version

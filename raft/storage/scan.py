@@ -132,7 +132,7 @@ class SegmentScan:
             return
         synced, self.tail = look_behind(window, self._number, self._incarnation, self.end)
         if self.end < synced:
-            raise damaged(self._number, problem_at, "its content is not what was written, although it was durable")
+            raise damaged(self._number, problem_at, "data that had been synced is corrupt")
 
     def _records(self, first: int, size: int, count: int):
         """Return the records of a batch, and where the intact ones end, as `read_records` does.

@@ -232,7 +232,7 @@ def read_header(disk, name: str) -> "tuple[Snapshot, int]":
     """
     first = disk.read(name, 0, _FIRST_BYTES)
     if len(first) < _FIRST_BYTES or first[:8] != MAGIC:
-        raise DamagedStorage(name, 0, "it does not begin like a snapshot")
+        raise DamagedStorage(name, 0, "it has no snapshot header")
     version, size = struct.unpack("<II", first[8:])
     if version > VERSION:
         raise NewerFormat(name, version, VERSION)

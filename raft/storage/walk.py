@@ -33,7 +33,7 @@ def walk(disk: "Any") -> "Iterator[tuple[str, Record]]":
         if header is None or header.incarnation != incarnation:
             if position and number == numbers[-1] and was_never_begun(disk, number, incarnation):
                 return  # a crash came before the segment was used
-            raise damaged(number, 0, "its header is not what was written")
+            raise damaged(number, 0, "its header is corrupt")
         for batch in SegmentScan(disk, number, incarnation, header.chain, end_of(disk, number, incarnation)).batches():
             for record in batch.records:
                 yield name, record

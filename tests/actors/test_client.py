@@ -73,7 +73,7 @@ def test_full_leader_error_names_the_leader_and_does_not_blame_the_network(leade
 
     with pytest.raises(Unavailable) as caught:
         Requester(lambda: MEMBERS, members.submit, leadership).call(b"", 0.2)
-    assert "n1: the disk of the leader is full" in str(caught.value)
+    assert "n1: the leader's disk is full" in str(caught.value)
     assert str(caught.value).endswith("; the leader accepts it as soon as its disk has space")
 
 

@@ -148,7 +148,9 @@ def test_damaged_directory_stops_its_node_and_reports_the_location(tmp_path):
     content[700] ^= 1
     segment.write_bytes(content)
 
-    with pytest.raises(DamagedStorage, match=rf"{segment.name} is damaged at offset \d+: .* although it was durable"):
+    with pytest.raises(
+        DamagedStorage, match=rf"{segment.name} is damaged at offset \d+: data that had been synced is corrupt"
+    ):
         LocalCluster(1, directory=tmp_path)
 
 

@@ -88,7 +88,7 @@ def test_lagging_member_stays_a_learner_and_can_be_promoted_later():
         cluster.put("key", "1", T)
         cluster._nodes.network.cut("n1", "n2")
 
-        with pytest.raises(NotCaughtUp, match="n2 does not catch up"):
+        with pytest.raises(NotCaughtUp, match="n2 is not catching up"):
             cluster.add(timeout=T)
 
         assert leader_status(cluster).configuration.learners == ("n2",)

@@ -56,7 +56,7 @@ def test_without_a_target_the_leader_chooses(cluster):
 
 def test_transfer_to_the_leader_or_an_ineligible_member_is_rejected(cluster):
     leader = cluster.wait_for_leader(T)
-    with pytest.raises(TransferRefused, match="it leads already"):
+    with pytest.raises(TransferRefused, match="it is already leader"):
         cluster.transfer(leader, T)
     learner = cluster.add(learner=True, timeout=T)
     with pytest.raises(TransferRefused, match="it is not a voter with a state machine"):

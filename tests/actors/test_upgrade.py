@@ -58,7 +58,7 @@ def test_downgrade_is_refused_and_the_member_can_rejoin():
         wait_until(lambda: levels(cluster) == [2, 2, 2])
         cluster.stop("n2", T)
 
-        with pytest.raises(ProgramTooOld, match="level 2, and this program supports levels up to 1; start"):
+        with pytest.raises(ProgramTooOld, match="level 2, but this node supports levels up to 1; upgrade"):
             cluster.restart("n2", program(1))
         assert cluster.status()[1].state == "down"
         cluster.put("key", "without it", T)

@@ -149,7 +149,7 @@ KNOWN = {
 
 def refusal(kind):
     known = KNOWN[kind]
-    return f"{KINDS[kind]} has format version {known + 1}, but this program reads versions up to {known}: start a newer"
+    return f"{KINDS[kind]} has format version {known + 1}, but this release reads versions up to {known}: upgrade"
 
 
 READ_BY = {

@@ -29,5 +29,5 @@ def test_a_rolling_upgrade_on_micropython_is_the_same(micropython):
         "in force: [1, 1, 1]",
         "in force: [3, 3, 3]",
     ]
-    assert "the cluster is at feature level 3, and this program supports levels up to 2" in expected
+    assert "the cluster is at feature level 3, but this node supports levels up to 2" in expected
     assert life(micropython.argv) == expected

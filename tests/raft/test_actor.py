@@ -602,7 +602,7 @@ def test_backup_fails_while_the_configuration_is_unknown():
 
     ((error, result),) = replies
     assert (type(error), result) == (ReadFailed, None)
-    assert "does not know yet who takes part" in str(error)
+    assert "does not know the membership yet" in str(error)
 
 
 # Commands that are proposed together

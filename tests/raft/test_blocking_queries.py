@@ -154,7 +154,7 @@ def test_number_of_blocking_queries_is_bounded():
 def test_blocking_query_fails_on_a_machine_that_does_not_support_it():
     stage = leading(Surroundings())
     wait(stage, 1)
-    assert "no state machine that can be waited for" in str(stage.replies[0][1])
+    assert "does not support blocking queries" in str(stage.replies[0][1])
 
 
 # What is due

@@ -312,7 +312,7 @@ def test_node_stops_before_storing_an_unsupported_level(extra):
         member.hear(Append("b", 2, 2, 1, 0, sent))
 
     assert (error.value.level, error.value.supported) == (3, 2)
-    assert "level 3" in str(error.value) and "up to 2" in str(error.value) and "newer program" in str(error.value)
+    assert "level 3" in str(error.value) and "up to 2" in str(error.value) and "upgrade it" in str(error.value)
     assert member.writes == []
     assert only(AppendAccepted, member.sent) == []
 
@@ -403,7 +403,7 @@ def test_restore_from_backup_keeps_the_level_and_rejects_an_older_version():
     backup = Snapshot(9, 2, 0, at_level(later))
 
     assert found_new_cluster_with_a_backup(backup, {"x": 5}, {}, 77, later).configuration.feature_level == later
-    with pytest.raises(ProgramTooOld, match=f"level {later}, and this program supports levels up to {FEATURE_LEVEL}"):
+    with pytest.raises(ProgramTooOld, match=f"level {later}, but this node supports levels up to {FEATURE_LEVEL}"):
         found_new_cluster_with_a_backup(backup, {"x": 5}, {}, 77)
 
 

@@ -141,7 +141,7 @@ def test_change_with_distinct_final_addresses_is_accepted_and_keeps_stored_ones(
 
 
 def test_duplicate_address_error_names_the_member_that_has_it():
-    with pytest.raises(InvalidChange, match="^cannot change e: at b is the address of b; .* remove b"):
+    with pytest.raises(InvalidChange, match="^cannot change e: at b is the address of b; .* remove or move b"):
         leader_that_knows_addresses().change(Change("e", LEARNER, "at b"))
 
 
@@ -169,7 +169,7 @@ def test_rejection_names_the_condition_to_wait_for():
         with pytest.raises(ChangeInProgress) as refusal:
             member.change(Change("c", REMOVED))
         assert refusal.value.index in (0, index)
-        assert "another change" in str(refusal.value)
+        assert "another membership change" in str(refusal.value)
     with pytest.raises(TermNotCommitted, match="nothing is committed in term 2 yet"):
         unsettled_leader().change(Change("c", REMOVED))
 

@@ -51,7 +51,7 @@ def resumes(member, ms=ELECTION_TIMEOUT_MS, echoing="bc"):
 @pytest.mark.parametrize(
     ("target", "reason"),
     [
-        ("a", "it leads already"),
+        ("a", "it is already leader"),
         ("l", "not a voter with a state machine"),
         ("w", "not a voter with a state machine"),
         ("z", "not a voter with a state machine"),
@@ -516,5 +516,5 @@ def test_proposals_made_before_a_transfer_are_not_lost():
 
 
 def test_transfer_rejections_have_the_expected_messages():
-    assert "leadership is not transferred to anybody: nobody is there" in str(TransferRefused(None, "nobody is there"))
+    assert "cannot transfer leadership to any member: nobody is there" in str(TransferRefused(None, "nobody is there"))
     assert "leadership is being transferred to b" in str(TransferInProgress("b"))

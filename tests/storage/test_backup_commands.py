@@ -250,7 +250,9 @@ def test_missing_or_invalid_backup_is_reported(made, tmp_path):
         ):
             refused(run(*(file if word == "{}" else word for word in command)), code, problem)
     refused(run("backup", nothing, tmp_path / "backup", *STORE), 2, f"{nothing}: No such file or directory")
-    refused(run("backup", tmp_path, tmp_path / "backup", *STORE), 2, "there is no file identity: this is not a data")
+    refused(
+        run("backup", tmp_path, tmp_path / "backup", *STORE), 2, "there is no file identity: this is not a node's data"
+    )
     refused(run("backup", text, tmp_path / "backup", *STORE), 2, f"{text}: Not a directory")
     refused(run("backup", made / "data" / "n1", nothing / "b", *STORE), 2, f"{nothing}: No such file or directory")
     for members in ("", ",", "n1,n1", "a/b", "=x", ",".join(f"n{number}" for number in range(65)), "n1=" + "x" * 256):
@@ -278,7 +280,7 @@ def test_data_from_a_newer_version_is_reported(made, tmp_path):
     shutil.copytree(made / "data" / "n1", member)
     shutil.copy(file, member / f"{10**9:020d}-{10**9:020d}.snap")
 
-    problem = "the cluster is at feature level 77, and this program supports levels up to"
+    problem = "the cluster is at feature level 77, but this node supports levels up to"
     for source, *command in (
         (file, "restore", file, tmp_path / "new", "--members", "n1"),
         (file, "snapshot", "import", file, tmp_path / "n9"),

@@ -148,7 +148,7 @@ def test_member_with_a_different_state_machine_stops_with_an_error(is_leader):
 @pytest.mark.parametrize("wrong", ["n1", "n3"])
 def test_member_with_diverged_state_stops_with_an_error(wrong):
     with (
-        pytest.raises(InvariantError, match=f"{wrong}.*state of this member differs") as raised,
+        pytest.raises(InvariantError, match=f"{wrong}.*this member's state differs") as raised,
         Scenario(3, machine=KeyValue) as cluster,
     ):
         cluster.elect("n1")

@@ -250,7 +250,7 @@ def test_errors_name_the_cause_and_the_remedy(shell, nodes):
     nowhere = Shell("--endpoints", "127.0.0.1:1", "--timeout", "0.1")
     assert "check that they run, and that endpoints and keys are right" in nowhere("put", "k", "1", code=3)
     assert nowhere.json("put", "k", "1", code=3)["error"] == "Unavailable"
-    assert "it leads already" in shell("transfer", leading(nodes).id, code=5)
+    assert "it is already leader" in shell("transfer", leading(nodes).id, code=5)
     leader = leading(nodes)
     wait_until(lambda: all(len(node.status.configuration.incarnations) == 3 for node in nodes))
     wait_until(lambda: {node.status.commit_index for node in nodes} == {leader.status.last_index})  # no change goes on

@@ -34,4 +34,4 @@ def test_member_with_unprintable_id_survives_an_upgrade_and_can_be_removed(relea
     assert on_terminal("member", "remove", SHOWN, *at) == (f"{SHOWN} is removed\n", 0)
     assert daemons[0].status["configuration"]["learners"] == []
     refused = ("member", "add", EVIL, "--address", "h:1", "--incarnation", "7", "--learner", *at)
-    assert "has a line end or another control character" in on_terminal(*refused)[0]
+    assert "contains a control character" in on_terminal(*refused)[0]
