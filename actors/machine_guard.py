@@ -1,6 +1,6 @@
-"""Watches a user's state machine at work: an error says at which command it was raised, and slow calls are logged.
+"""Wraps a user's state machine to log slow calls, and to annotate exceptions with the command that caused them.
 
-Only names of commands are shown, never their content.
+Only the names of commands are shown, never their content.
 """
 
 from __future__ import annotations
@@ -20,21 +20,20 @@ from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 
 SLOW_COMMAND_S = 0.05
 SLOW_SNAPSHOT_S = 0.25  # a quarter of the usual election timeout
-SAME_S = 10.0  # slow calls of one kind are logged once in this time
+SAME_S = 10.0  # each kind of slow call is logged at most once per interval
 MAX_KINDS = 100
-MAX_CHARACTERS = 100  # of a name
+MAX_CHARACTERS = 100  # of a command name
 
 
 class MachineGuard(MachineWrapper):
     """Wraps a node's state machine, to annotate its exceptions and to log slow calls.
 
     Args:
-        node: the id of the node.
         machine: the user's state machine.
-        sessions: the same machine with client sessions around it, which this one calls.
+        sessions: the same machine wrapped in client sessions; calls are forwarded to it.
 
     Attributes:
-        receipt: for the command that has raised, if it can be skipped; see `actors.storage.skipped`.
+        receipt: identifies the command that raised, if it can be skipped; see `actors.storage.skipped`.
     """
 
     def __init__(self, node: str, machine: StateMachine, sessions: SessionMachine) -> None:
@@ -43,7 +42,7 @@ class MachineGuard(MachineWrapper):
         self._node = node
         self._machine = machine
         self._sessions = sessions
-        self._reported: dict[str, tuple[float, int]] = {}  # by kind of call: when it was logged, and how many since
+        self._reported: dict[str, tuple[float, int]] = {}  # by kind: when last logged, and the count since
         if isinstance(sessions, SnapshotSessionMachine):
             self.snapshot = partial(self._snapshot, sessions)
             self.restore = partial(self._restore, sessions)
@@ -84,7 +83,7 @@ class MachineGuard(MachineWrapper):
             raise
 
     def _named(self, entry: Entry) -> str:
-        """Return the name of the command in an entry, if the machine gives it one, with a comma behind it."""
+        """Return the command's name followed by a comma, if the machine names it."""
         name_of: Callable[[bytes], object] | None = getattr(self._machine, "command_name", None)
         if name_of is None:
             return ""
@@ -118,7 +117,7 @@ class MachineGuard(MachineWrapper):
 
 
 def _command_in(data: bytes) -> bytes | None:
-    """Return the command for the user's machine in an entry; None if the entry is for the sessions alone."""
+    """Return the user's command in an entry; None if the entry only manages sessions."""
     if numbers_in(data) is not None:
         return data[HEADER_BYTES:]
     try:

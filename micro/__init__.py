@@ -1,8 +1,8 @@
-"""A member on a MicroPython board, and what a server needs to speak with one.
+"""A member for MicroPython boards, and what servers need to talk to one.
 
-Start reading at `board.py`, which puts a member together: `raft.driver.actor.RaftActor`, unchanged, in an actor of
-`actor.py`, with entries in a ring (`ring.py`), a write-ahead log in flash (`flash.py`) and authenticated datagrams
-(`link.py`). Everything here imports `raft` and modules that MicroPython has, so all of it runs on CPython too.
+Start reading at `board.py`, which assembles a member from an unmodified `raft.driver.actor.RaftActor`, an actor
+(`actor.py`), a ring buffer of entries (`ring.py`), a write-ahead log in flash (`flash.py`) and authenticated datagrams
+(`link.py`). The board code imports only `raft` and modules that MicroPython has, so it also runs on CPython.
 """
 
 DISTRIBUTION = "quorate-raft"  # distinguishes this package from others named `micro`

@@ -1,13 +1,13 @@
-"""pykka's interface on asyncio, as far as boards need it.
+"""The subset of pykka's interface that boards need, on asyncio.
 
-An actor handles one message after another, so its state needs no locks. Nothing on an event loop may block, so a
-program that runs on pykka and on this asks with `block=False` and awaits the reply:
+An actor handles one message at a time, so its state needs no locks. Nothing may block the event loop, so code that runs
+on both pykka and this module asks with `block=False` and awaits the reply:
 
     counter = Counter.start()
     counter.tell("more")
     print(await counter.ask("how many", block=False))
 
-When its mailbox is empty the actor calls `on_drained`: what many messages share belongs there, such as a disk write.
+When its mailbox is empty, the actor calls `on_drained`. Batch shared work there, such as a disk write.
 """
 
 import asyncio
@@ -15,8 +15,8 @@ from collections import deque
 
 from raft import const
 
-MAILBOX = 32  # messages that may wait: nothing grows
-_OWN = const(80)  # beside them, reports of the actor's own parts, see `Actor.report`: up to one for each follower
+MAILBOX = 32  # capacity, in messages
+_OWN = const(80)  # extra capacity for `Actor.report`: up to one message for each follower
 _STOP = "stop the actor"
 
 
@@ -25,11 +25,11 @@ class ActorDeadError(Exception):
 
 
 class MailboxFull(Exception):
-    """The actor has too many messages already; try again later."""
+    """The mailbox is full; retry later."""
 
 
 class Future:
-    """A reply that comes later; await it."""
+    """An awaitable reply."""
 
     def __init__(self) -> None:
         self._wake = asyncio.Event()
@@ -59,7 +59,7 @@ class _Envelope:
 
 
 class ActorRef:
-    """The way to reach an actor. Every method raises `ActorDeadError` or `MailboxFull` if it cannot send."""
+    """A handle to an actor. Every method raises `ActorDeadError` or `MailboxFull` if it cannot send."""
 
     def __init__(self, actor: "Actor") -> None:
         self._actor = actor
@@ -73,13 +73,13 @@ class ActorRef:
         self._actor.report(message)
 
     def ask(self, message: object, block: bool = False) -> Future:
-        """Send a message, and return the future of its reply: what `on_receive` returns or raises."""
+        """Send a message; return a future for what `on_receive` returns or raises."""
         assert not block, "an event loop must not block: ask with block=False, and await the future"
         self.tell(envelope := _Envelope(message))
         return envelope.reply
 
     def stop(self, block: bool = False) -> Future:
-        """Have the actor stop after the messages that it has."""
+        """Stop the actor once it has handled its queued messages."""
         return self.ask(_STOP, block)
 
 
@@ -100,19 +100,18 @@ class Actor:
         return actor.actor_ref
 
     def report(self, message: object) -> None:
-        """Send the actor a message from one of its own parts: these are few, and must arrive."""
+        """Queue a message from one of the actor's own components; these must not be lost, so they get extra slots."""
         self.actor_inbox.append(message)
         self._wake.set()
 
     async def run(self) -> None:
-        """Run the loop of the actor until it stops."""
         try:
             self.on_start()
             while not self.is_stopped:
                 await self._wake.wait()
                 self._wake.clear()
                 self._turn()
-                await asyncio.sleep(0)  # the others have their turns too
+                await asyncio.sleep(0)  # let other tasks run
         except Exception as error:
             self.is_stopped = True
             self.on_failure(type(error), error, None)
@@ -139,7 +138,7 @@ class Actor:
                     message.reply.set(error=error)
         self.on_drained()
 
-    # Hooks: the start; a message, whose result is the reply; the end of a turn; the end; an exception that ended it
+    # Hooks. The result of `on_receive` is the reply; `on_drained` ends a batch.
 
     def on_start(self) -> None: ...  # noqa: D102
     def on_receive(self, message: object) -> object: ...  # noqa: D102

@@ -1,8 +1,7 @@
-"""One member on a board: the node in an actor, and what its user can ask for.
+"""One member on a board: the node's actor and its user API.
 
-Every board takes commands: one that does not lead sends them to the leader. Lost requests are repeated; the leader
-recognizes them by their number, so that each takes effect once. If the leader changes before it has answered, the
-command may have taken effect or not, and `OutcomeUnknown` says so.
+Every board accepts commands; followers forward them to the leader. Lost requests are retried, and the leader
+deduplicates them by number. If the leader changes before it responds, the command raises `OutcomeUnknown`.
 """
 
 import asyncio
@@ -18,13 +17,13 @@ from .actor import Actor, Future
 from .map import delete, put
 from .requests import Request, Response
 
-_REPEAT_MS = const(300)  # a request without an answer is sent again after this time
-_GRACE_TIMEOUTS = const(8)  # election timeouts until a command that finds no leader is refused
-NUMBERS = 1 << 32  # commands that a board can send between two starts; each start draws other numbers
+_REPEAT_MS = const(300)  # retry interval for unanswered requests
+_GRACE_TIMEOUTS = const(8)  # election timeouts until a command fails for lack of a leader
+NUMBERS = 1 << 32  # request numbers per start; each start draws a new range
 
-_UNKNOWN = const(1)  # results of a `Response` with an error: the command may have taken effect,
-_REFUSED = const(2)  # has not,
-_ELSEWHERE = const(3)  # or has not, because another member leads
+_UNKNOWN = const(1)  # `Response.result` on error: the command may have taken effect
+_REFUSED = const(2)  # it had no effect
+_ELSEWHERE = const(3)  # it had no effect, because another member is the leader
 
 
 class Refused(Exception):
@@ -35,21 +34,18 @@ class Board(Actor):
     """One member of a cluster.
 
     Args:
-        id: this member.
-        configuration: the first members of the cluster; None if it exists and this member joins it.
-        config: a `raft.config.Config`.
-        make_storage: returns the port `raft.driver.ports.Storage`, given the function that puts messages into the
-            mailbox.
-        transport, machine: further ports; no machine for a witness.
-        now_ms: returns the milliseconds of a clock that never goes back.
-        random: returns that many random bytes.
+        configuration: the initial members; None to join an existing cluster.
+        make_storage: returns a `raft.driver.ports.Storage`, given the function that posts to the mailbox.
+        machine: the state machine; None for a witness.
+        now_ms: a monotonic clock.
+        random: like `os.urandom`.
 
     Attributes:
         node: the `raft.node.Node`.
-        failure: what has stopped this member, or None.
+        failure: the exception that stopped this member, or None.
     """
 
-    level = None  # nobody observes the node
+    level = None  # no events are observed
 
     def __init__(self, id, configuration, config, make_storage, transport, machine, now_ms, random) -> None:
         super().__init__()
@@ -67,12 +63,12 @@ class Board(Actor):
         self._alarm: "asyncio.Task[None] | None" = None  # sleeps until `_rings_ms`
         self._number = int.from_bytes(drawn[4:], "big") * NUMBERS
         self._turn_to_ask = asyncio.Lock()
-        self._answer = Future()  # to the last command
-        self._sent = 0  # how often that was sent
+        self._answer = Future()  # for the latest command
+        self._sent = 0  # how often that command was sent
         self._served: "dict[str, int]" = {}  # by member: the number of its last command
-        self._answers: "dict[str, Response]" = {}  # by member: the answer to that, once there is one
+        self._answers: "dict[str, Response]" = {}  # by member: the response to it, once known
 
-    # What users ask for
+    # User API
 
     async def put(self, key: str, value: str) -> None:
         """Store a value under a key.
@@ -86,26 +82,25 @@ class Board(Actor):
             raise Refused(refusal)
 
     async def delete(self, key: str) -> None:
-        """Delete a key; raises the same as `put`."""
+        """Delete a key. Raises the same errors as `put`."""
         await self.propose(delete(key))
 
     async def get(self, key: "str | None" = None):
-        """Return the value of a key, None if it has none; without a key all keys. Sees every `put` that has returned.
+        """Return a key's value, None if it is absent, or all keys if none is given. The read is linearizable.
 
         Raises:
-            ReadFailed: no majority has answered; ask again.
+            ReadFailed: no majority responded; retry.
         """
         return await self.request(Read, key, LINEARIZABLE)
 
     async def add(self, member: str, incarnation: str) -> None:
-        """Add a board that was started with `"join": true`. Ask the leader; the new one must be among its peers.
+        """Add a board that was started with `"join": true`. Call this on the leader, which must have it as a peer.
 
         Args:
-            member: the id of the new board.
-            incarnation: what its `status()` says.
+            incarnation: from the new board's `status()`.
 
         Raises:
-            ProposalRefused: it was not added, for example because another member leads.
+            ProposalRefused: it was not added, for example because this is not the leader.
             OutcomeUnknown: it may have been added, or may still be.
         """
         from raft.changes import VOTER, Change
@@ -113,27 +108,27 @@ class Board(Actor):
         await self.request(ChangeMembership, [Change(member, VOTER, None, int(incarnation, 16))])
 
     async def remove(self, member: str) -> None:
-        """Remove a member. Ask the leader; raises the same as `add`."""
+        """Remove a member. Call this on the leader. Raises the same errors as `add`."""
         from raft.changes import REMOVED, Change
 
         await self.request(ChangeMembership, [Change(member, REMOVED)])
 
     async def transfer(self, member: "str | None" = None):
-        """Hand leadership over, to the best successor if to nobody else. Ask the leader, and it returns the next one.
+        """Transfer leadership, by default to the best successor, and return the new leader. Call this on the leader.
 
         Raises:
-            NotLeader, TransferRefused, TransferFailed: nobody else leads.
+            NotLeader, TransferRefused, TransferFailed: leadership was not transferred.
         """
         return await self.request(TransferLeadership, member)
 
     async def request(self, kind, *what):
-        """Send the node a request of `raft.driver.requests`, and return what it comes to; raises what that says."""
+        """Send the node a request from `raft.driver.requests`; return its result or raise its error."""
         answer = Future()
         self.actor_ref.tell(kind(*what, lambda error, value: answer.set(value, error)))
         return await answer
 
     async def propose(self, command: bytes):
-        """Have a command applied, and return the result of the state machine; raises the same as `put`."""
+        """Replicate a command and return the state machine's result. Raises the same errors as `put`."""
         if type(command) is not bytes:
             raise errors.InvalidCommand(command)
         limit_bytes = self.node.config.max_entry_bytes
@@ -165,17 +160,17 @@ class Board(Actor):
         finally:
             repeating.cancel()
         if answer.result == _ELSEWHERE and self._sent > 1:
-            answer.result = _UNKNOWN  # an earlier copy may have been taken, before the leader started anew
+            answer.result = _UNKNOWN  # an earlier copy may have been accepted before the leader restarted
         return answer
 
     async def _repeat(self, leader: str, request: Request, deadline_ms: int, answer: Future) -> None:
-        """Send a command to the leader until it answers; give up at that time, or when another term begins."""
+        """Resend a command until the leader responds, the deadline passes or the term changes."""
         try:
             while self.node.term == request.term and self.now_ms() < deadline_ms and not self.is_stopped:
                 self._sent += 1
                 self._send(leader, request)
                 await asyncio.sleep(_REPEAT_MS / 1000)
-        finally:  # if memory runs out, too: all later commands wait for this one
+        finally:  # even if memory runs out: all later commands wait for this one
             answer.set(Response(leader, request.number, "the leader did not answer in its term", _UNKNOWN))
 
     def _send(self, member: str, message) -> None:
@@ -185,10 +180,9 @@ class Board(Actor):
             self._transport.send([(member, message)])
 
     def status(self) -> "dict[str, object]":
-        """Describe this member."""
         node = self.node
         log = node.log
-        hours = max(1, (self.now_ms() - self._started_ms) // 3_600_000)  # less says too little about a day
+        hours = max(1, (self.now_ms() - self._started_ms) // 3_600_000)  # shorter samples extrapolate poorly
         return {
             "id": node.id,
             "incarnation": f"{node.identity.incarnation:x}",
@@ -200,7 +194,7 @@ class Board(Actor):
             "commit_index": log.appliable_index,
             "applied_index": log.readable_index,
             "full": node.disk_space.is_full,
-            "flash_writes_a_day": self._storage.files.syncs * 24 // hours,  # of one block, if all goes on like that
+            "flash_writes_a_day": self._storage.files.syncs * 24 // hours,  # of one block each, at this rate
             "refused": self._transport.refused(),
             "failure": None if self.failure is None else repr(self.failure),
         }
@@ -208,11 +202,10 @@ class Board(Actor):
     # The actor
 
     def on_start(self) -> None:
-        """Begin as a follower."""
         self._raft.on_start()
 
     def on_receive(self, message) -> None:
-        """Handle a message of the network, the timer, the storage or a user."""
+        """Handle a message from the network, the timer, the storage or a user."""
         if type(message) is Request:
             self._serve(message)
         elif type(message) is Response:
@@ -220,19 +213,18 @@ class Board(Actor):
                 self._answer.set(message)
         else:
             if type(message) is Tick:
-                self._storage.go_on()  # if it had no space, it may have some again
+                self._storage.go_on()  # space may have been freed
             self._raft.on_receive(message)
 
     def on_drained(self) -> None:
-        """Write, send and answer what the messages of this turn require."""
+        """Flush the batch's writes, messages and replies."""
         self._raft.on_drained()
 
     def on_stop(self) -> None:
-        """Go down on request."""
         self._go_down("this member was stopped")
 
     def on_failure(self, exception_type, exception_value, traceback) -> None:
-        """Go down, because the state of the node cannot be trusted after an error."""
+        """Stop, since the node's state cannot be trusted after an error."""
         self.failure = exception_value
         self._go_down("this member has failed")
 
@@ -242,7 +234,7 @@ class Board(Actor):
         self._raft.abandon(reason)
 
     def _serve(self, request: Request) -> None:
-        """Propose the command of a member, or repeat the answer to it."""
+        """Propose a member's command, or resend the response to a duplicate."""
         sender = request.sender
         last = self._served.get(sender, -1)
         if last // NUMBERS == request.number // NUMBERS and last >= request.number:
@@ -270,11 +262,11 @@ class Board(Actor):
     # The timer (see `raft.driver.ports.Timer`) and the observer
 
     def set(self, deadline_ms: int) -> None:
-        """Wake the node at a time; replaces the last one."""
+        """Set the timer, replacing the previous deadline."""
         self._deadline_ms = deadline_ms
         if self._alarm is not None:
             if deadline_ms >= self._rings_ms:
-                return  # the task looks at the deadline when it wakes
+                return  # the task rechecks the deadline when it wakes
             self._alarm.cancel()
         self._rings_ms = deadline_ms
         self._alarm = asyncio.create_task(self._ring())

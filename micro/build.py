@@ -27,7 +27,7 @@ UNUSED = {
     "Log.check",
     "Leader.check",
     "Progress.check",
-    # Only servers, the simulator and old programs for CPython use these.
+    # Only servers, the simulator and older CPython code use these.
     "DISTRIBUTION",
     "REFUSALS",
     "from_leader",

@@ -1,10 +1,9 @@
-"""Messages as bytes: the rows that the daemons send (`transport_zmq/wire/codec.py`), without a library.
+"""Encodes messages as the same rows that daemons send (`transport_zmq/wire/codec.py`), without a msgpack library.
 
-Each message is a row: an array of msgpack with the number of its kind and its fields, without the sender. The entries
-of an `Append` follow as rows of their own, and a `SnapshotChunk` has the fields of its snapshot in place of the
-snapshot. So nothing is nested. A nil ends the rows.
+A row is a msgpack array with the message's kind and its fields, except the sender. Nothing is nested: the entries of an
+`Append` follow as separate rows, and a `SnapshotChunk` inlines the fields of its snapshot. A nil ends the rows.
 
-This module checks what the bytes can say wrong. `Message.problem`, in the core, checks the values.
+This module validates the encoding; the core's `Message.problem` validates the values.
 """
 
 from raft import const
@@ -17,9 +16,9 @@ from raft.snapshot import Snapshot
 from .requests import Request, Response
 
 END = b"\xc0"  # nil
-MAX_ROWS = 64  # in one body, so that a short one cannot fill the memory of a board with objects
+MAX_ROWS = 64  # per body, so that a small body cannot exhaust a board's memory with objects
 
-# The core's kinds have the same numbers as in the frames of the daemons, and more may come there.
+# The core's kinds have the same numbers as in the daemons' frames, where more may be added.
 _REQUEST = const(126)
 _RESPONSE = const(127)
 
@@ -35,7 +34,7 @@ _ROW = const(0x90)  # up to 15 fields
 
 
 class Malformed(Exception):
-    """The bytes are not what `pack` writes. It says no more, because texts take memory on boards."""
+    """The bytes are not a valid encoding. There is no message, because strings cost memory on boards."""
 
 
 def _add_number(row: bytearray, code: int, value: int) -> None:
@@ -72,19 +71,18 @@ def _row(*values) -> bytes:
 
 
 def pack(message, size: int, limit_bytes: int) -> "list[tuple[bytes, int]]":
-    """Return a message as a list of (bytes, number of rows); the rows of all may follow each other in one body.
+    """Encode a message as a list of (bytes, number of rows); the parts may be concatenated into one body.
 
-    What the protocol can do without is left out, and what it can divide is divided. An `Append` becomes several ones
-    with consecutive entries. Of a `SnapshotChunk` only the first part remains: the leader goes on from what has
-    arrived.
+    An `Append` is split into several with consecutive entries. A `SnapshotChunk` is truncated: the leader resumes from
+    what has arrived.
 
     Args:
-        message: of the core, a `Request` or a `Response`.
-        size: no part is longer if the protocol allows it.
-        limit_bytes: the same for a chunk whose other fields leave little room in `size`.
+        message: a core message, a `Request` or a `Response`.
+        size: the maximum size of a part, where the protocol allows it.
+        limit_bytes: the same for a chunk whose other fields take up most of `size`.
 
     Raises:
-        Malformed: a number in it is out of range.
+        Malformed: a number is out of range.
     """
     kind = type(message)
     if kind is Append:
@@ -135,17 +133,10 @@ def _chunk(message: SnapshotChunk, size: int, limit_bytes: int) -> bytes:
 
 
 def unpack(body: bytes, at: int, sender: str, signature: "tuple[int, int]") -> "list[object]":
-    """Return all messages of a body of any origin.
+    """Decode the messages in an untrusted body, starting at offset `at`.
 
-    Args:
-        body: the bytes.
-        at: where the rows begin.
-        sender: the member that sent them.
-        signature: its incarnation and its cluster, 0 for none. All three are set on each message.
-
-    Raises:
-        Malformed: any part of it is malformed. No other error is ever raised, whatever the bytes, except that memory
-            may run out.
+    Each is stamped with `sender` and its `signature`: the incarnation and the cluster id, 0 for none. Invalid input
+    raises only `Malformed`, unless memory runs out.
     """
     incarnation, cluster = signature
     messages = []
@@ -156,7 +147,7 @@ def unpack(body: bytes, at: int, sender: str, signature: "tuple[int, int]") -> "
             kind = _kind(fields.pop(0))
             others = len(Snapshot.FIELDS) - 1 if kind is SnapshotChunk else 0
             if len(fields) != len(kind.FIELDS) - 1 + others:
-                raise Malformed  # a wrong number of fields
+                raise Malformed  # wrong number of fields
             left -= 1
             if kind is Append:
                 fields[-1], at = _entries(body, at, fields[-1], left)
@@ -178,7 +169,7 @@ def unpack(body: bytes, at: int, sender: str, signature: "tuple[int, int]") -> "
     except IndexError:
         raise Malformed  # the end is missing
     except (FatalError, ValueError):
-        raise Malformed  # a configuration or a text could not be decoded
+        raise Malformed  # a configuration or a string could not be decoded
     if at + 1 != len(body):
         raise Malformed  # data after the end
     return messages
@@ -208,9 +199,9 @@ def _entries(body: bytes, at: int, count: object, left: int) -> "tuple[tuple[Ent
 
 
 def _fields(body: bytes, at: int):
-    """Return the fields of the row that begins there, and where the next one begins.
+    """Return the fields of the row at an offset, and the offset of the next row.
 
-    What is cut off seems to go on behind the body, where `unpack` misses the end.
+    A truncated row yields an offset past the body, so `unpack` fails to find the terminator.
     """
     length = body[at] - _ROW
     if not 1 <= length <= 15:
@@ -229,7 +220,7 @@ def _fields(body: bytes, at: int):
         elif _BYTES <= code <= _BYTES + 2 or _TEXT <= code <= _TEXT + 2:
             is_text = code >= _TEXT
             size, at = _number(body, at, code - (_TEXT if is_text else _BYTES))
-            if size > len(body):  # more than a slice of a board can take
+            if size > len(body):  # may be too large for a slice index on a board
                 raise Malformed
             data = body[at : at + size]
             fields.append(data.decode() if is_text else data)

@@ -1,27 +1,25 @@
-"""ESP-NOW: boards with an ESP32 speak with each other by radio, without an access point.
+"""ESP-NOW: direct radio links between ESP32 boards, without an access point.
 
-The frames are those of UDP (see `link.py`), in datagrams of 250 bytes.
+The frames are the same as over UDP (see `link.py`), in datagrams of 250 bytes.
 """
 
 from .transport import DatagramTransport
 
-SCHEME = "espnow://"  # of addresses
+SCHEME = "espnow://"
 DATAGRAM_BYTES = 250
-PEERS = 20  # that a radio can send to
-IN_TRANSIT = 8  # datagrams whose end the radio has not reported yet; with more, its `send` could wait for seconds
-SILENT_MS = 500  # after so long without a report, none will come
+PEERS = 20  # the radio's limit
+IN_TRANSIT = 8  # maximum datagrams in flight; with more, the radio's `send` could block for seconds
+SILENT_MS = 500  # timeout for the radio's send reports
 RECEIVE_BUFFER_BYTES = 4096  # 15 datagrams
 
 
 class EspNowTransport(DatagramTransport):
-    """The connection to the other members.
+    """The transport over ESP-NOW.
 
     Args:
-        id: this member.
         link: `espnow:` and the channel.
-        peers: see `DatagramTransport`; the addresses are like `espnow://a4:cf:12:0b:5e:01`.
-        random, now_ms: see `Board`.
-        radio: the carrier; by default that of this board.
+        peers: see `DatagramTransport`; addresses look like `espnow://a4:cf:12:0b:5e:01`.
+        radio: the carrier; by default, this board's radio.
 
     Raises:
         ValueError: the channel or an address is invalid, or there are too many peers.
@@ -36,7 +34,7 @@ class EspNowTransport(DatagramTransport):
 
 
 def channel_of(link: str) -> int:
-    """Return the channel that a link names."""
+    """Parse the channel of a link."""
     name, _, channel = link.partition(":")
     if name != "espnow" or not channel.isdigit() or not 1 <= int(channel) <= 13:
         raise ValueError(f"the link must be like espnow:6, with a channel from 1 to 13, not {link}")
@@ -44,7 +42,7 @@ def channel_of(link: str) -> int:
 
 
 def address_of(text: str) -> bytes:
-    """Return the hardware address that is written like `espnow://a4:cf:12:0b:5e:01`."""
+    """Parse a MAC address such as `espnow://a4:cf:12:0b:5e:01`."""
     digits = text[len(SCHEME) :].split(":")
     try:
         if text.startswith(SCHEME) and len(digits) == 6:
@@ -55,22 +53,17 @@ def address_of(text: str) -> bytes:
 
 
 class Radio:
-    """The radio of an ESP32; it belongs to ESP-NOW alone, because an access point would choose the channel.
-
-    Args:
-        channel: the same for all members.
-        now_ms: the clock.
-    """
+    """An ESP32's radio. ESP-NOW needs it exclusively, because an access point would choose the channel."""
 
     def __init__(self, channel: int, now_ms) -> None:
         from espnow import ESPNow  # type: ignore[import-not-found]
         from network import WLAN  # type: ignore[import-not-found]
 
         station = WLAN(WLAN.IF_STA)
-        station.active(False)  # a soft reset leaves it as it was
+        station.active(False)  # a soft reset does not reset the radio
         station.active(True)
         station.disconnect()
-        station.config(channel=channel, pm=WLAN.PM_NONE)  # a radio that saves power sleeps through datagrams
+        station.config(channel=channel, pm=WLAN.PM_NONE)  # power saving drops datagrams
         self.source = ESPNow()
         self.source.config(rxbuf=RECEIVE_BUFFER_BYTES)
         self.source.active(True)
@@ -78,10 +71,10 @@ class Radio:
         self._peers: "list[bytes]" = []
         self._reported = 0  # datagrams that the radio has reported on
         self._since_ms = 0  # when that number last changed
-        self._forgotten = 0  # datagrams on which no report will come
+        self._forgotten = 0  # datagrams whose report timed out
 
     def send(self, address: bytes, datagram: bytes) -> bool:
-        """Begin to send a datagram; return False if the radio is busy."""
+        """Start sending a datagram; return False if the radio is busy."""
         if self._in_transit() >= IN_TRANSIT:
             return False
         try:
@@ -90,7 +83,7 @@ class Radio:
                 self._peers.append(address)
             self.source.send(address, datagram, False)
         except OSError:
-            pass  # lost, like any that nobody hears
+            pass  # treat it as packet loss
         return True
 
     def _in_transit(self) -> int:
@@ -107,6 +100,6 @@ class Radio:
         return pending - self._forgotten
 
     def receive(self) -> "tuple[bytes, bytes] | None":
-        """Return the next datagram that has arrived, with the address of its sender."""
+        """Return the next datagram, with its sender's address."""
         address, datagram = self.source.recv(0)
         return None if address is None else (address, datagram)

@@ -1,7 +1,7 @@
-"""The files of a member: a flat folder of a board's file system, or of any other.
+"""A member's files, in one flat directory.
 
-On MicroPython `flush` makes a file durable; elsewhere `os.fsync` does, and the folder needs it too. A file in flash is
-written once, from beginning to end: to change its middle would copy all that follows.
+On MicroPython, `flush` makes a file durable; elsewhere the file and its directory need `os.fsync`. Files are written
+sequentially, because changing the middle of a file in flash would copy everything after it.
 """
 
 import os
@@ -10,21 +10,16 @@ _fsync = getattr(os, "fsync", None)
 
 
 def errors():
-    """Return the module with the errors of storage: a board loads it when it has one."""
+    """Import the storage errors on first use, to save memory."""
     from raft.storage import errors
 
     return errors
 
 
 class Files:
-    """The files in one folder, which is created if it does not exist.
+    """The files in one directory, which is created if necessary.
 
-    Args:
-        folder: its path.
-
-    Attributes:
-        written_bytes: how much was written since the start.
-        syncs: how often something was made durable since the start: each time costs the flash at least one block.
+    `written_bytes` and `syncs` count from startup. Each sync writes at least one flash block.
     """
 
     def __init__(self, folder: str) -> None:
@@ -37,21 +32,17 @@ class Files:
             os.mkdir(folder)
 
     def names(self) -> "list[str]":
-        """Return the names of all files, sorted."""
         return sorted(os.listdir(self._folder))
 
     @property
     def free_bytes(self) -> int:
-        """How much space the file system has left."""
         found = os.statvfs(self._folder)
         return found[1] * found[4]
 
     def open(self, name: str, mode: str = "rb"):
-        """Open a file."""
         return open(self._folder + "/" + name, mode)
 
     def write(self, file, data) -> None:
-        """Write to an open file."""
         file.write(data)
         self.written_bytes += len(data)
 
@@ -63,7 +54,7 @@ class Files:
         self.syncs += 1
 
     def rename(self, name: str, new: str) -> None:
-        """Rename a file, in one step: a file of the new name is replaced."""
+        """Rename a file atomically, replacing any file with the new name."""
         os.rename(self._folder + "/" + name, self._folder + "/" + new)
         self.syncs += 1
         if _fsync is not None:

@@ -1,7 +1,7 @@
-"""The stable storage of a member on a board: a write-ahead log and snapshots in a folder of its file system.
+"""A board's stable storage: a write-ahead log and snapshots in one directory.
 
-`Flash` is the port `raft.driver.ports.Storage`. A write is durable when it returns. It also keeps the log within its
-capacity: it tells the node how much room is left, and holds back a reserve for what is never refused.
+`Flash` implements `raft.driver.ports.Storage` with synchronous writes. It also keeps the log within its capacity: it
+reports the free space to the node, and holds back a reserve for entries that cannot be rejected.
 """
 
 import os
@@ -29,23 +29,20 @@ if TYPE_CHECKING:
 _SAVED = const("saved.part")
 _RECEIVED = const("received.part")
 _LEAST_BYTES = const(4096)
-MAX_ENTRY_BYTES = 3840  # of a command; more would not fit into what a `link.Link` takes at once
-_MEMBER_BYTES = const(40)  # of a configuration, beside the id
+MAX_ENTRY_BYTES = 3840  # of a command; more would exceed the largest body of a `link.Link`
+_MEMBER_BYTES = const(40)  # per member in a configuration, excluding the id
 _MARGIN_BYTES = const(1 << 14)  # a few blocks for the file system itself
 
 
 class Flash:
-    """The stored data of one member.
+    """One member's stored data.
 
     Args:
-        files: the path of a folder, which belongs to this member alone; created if it does not exist.
-        capacity_bytes: the largest total of `Entry.size_bytes` in the log. `fitting` returns settings for it.
-        tell: puts a message into the mailbox of the node's actor.
-        node: the id of the member. Storage that is created for one member is refused to any other.
-        is_witness: whether it is a witness, which never changes.
-
-    Attributes:
-        files: counts what was written, see `files.Files`.
+        files: the path of a directory for this member alone; created if necessary.
+        capacity_bytes: the limit on the log's total `Entry.size_bytes`. `fitting` returns settings for it.
+        tell: posts to the node's mailbox.
+        node: the member's id. Storage created for another member is rejected.
+        is_witness: fixed when the storage is created.
     """
 
     def __init__(self, files: str, capacity_bytes: int, tell, node: str, is_witness: bool = False) -> None:
@@ -61,11 +58,11 @@ class Flash:
             self._ring = Ring(capacity_bytes)
         self._wal = Wal(self.files, self._ring, node, is_witness)
         self._snapshots: "list[SnapshotFile]" = []  # the last two
-        self._saving: "Iterator[None] | None" = None  # saves a snapshot as far as there is space
+        self._saving: "Iterator[None] | None" = None  # a save in progress, paused while there is no space
         self._received: "SnapshotFile | None" = None
-        self._free_bytes = 0  # how much more of a snapshot there is certainly space for
+        self._free_bytes = 0  # space known to be free for more snapshot data
         self._taken_bytes = 0  # total size of the entries written since the start
-        self._told = (-1, False)  # the last report of `SpaceLeft`
+        self._told = (-1, False)  # the last `SpaceLeft` reported
 
     def load(self) -> Restored:
         """Return everything durable; create the storage if the folder has none.
@@ -94,7 +91,7 @@ class Flash:
             raise errors().DamagedStorage(wal.FILE, 0, "it is missing")
         else:
             stored.incarnation = 1 + int.from_bytes(os.urandom(7), "big")
-        stored.rewrite()  # without a torn end, and with nothing that a crashed process has written but not synced
+        stored.rewrite()  # drops a torn tail, and syncs what a crashed process left unsynced
         self._report_space(self._ring.used_bytes)
         return Restored(
             stored.term,
@@ -122,7 +119,7 @@ class Flash:
             stored.base = write.base
         for entry in write.entries:
             self._taken_bytes += entry.size_bytes
-        # Between installing a snapshot and restoring it, the ring still has the log from before.
+        # Between installing a snapshot and restoring it, the ring still holds the old log.
         is_current = not ring or ring[0].index == stored.base[0] + 1
         if stored.size > ring.used_bytes + self._capacity_bytes and is_current:
             stored.rewrite()
@@ -132,7 +129,7 @@ class Flash:
         return True
 
     def go_on(self) -> None:
-        """Go on with a snapshot that waits for space. Call it now and then: a member that is full writes nothing."""
+        """Resume a snapshot that is waiting for space. Call this periodically: a full member gets no writes."""
         if self._saving is not None:
             for _ in self._saving:
                 break
@@ -146,12 +143,12 @@ class Flash:
         self._wal.close()
 
     def _report_space(self, used_bytes: int) -> None:
-        """Report how much room the log has for commands, if that has risen, or whether it is full, if that has changed.
+        """Report the log's free space for commands if it has grown, or if the log has become or ceased to be full.
 
-        It is full when even the reserve is half used, or when no snapshot can be saved, so that nothing will leave it.
+        The log is full when half of the reserve is used, or when it cannot be compacted because no snapshot fits.
         """
         if self._is_witness:
-            return  # without commands there is always room
+            return  # a witness stores no commands, so it never fills up
         capacity_bytes = self._capacity_bytes
         reserve_bytes = _reserve_bytes(capacity_bytes)
         limit_bytes = self._taken_bytes + capacity_bytes - reserve_bytes - used_bytes
@@ -163,12 +160,12 @@ class Flash:
     # Snapshots
 
     def save_snapshot(self, snapshot: "Snapshot", chunks: "Iterable[bytes]") -> None:
-        """Store a snapshot of the state machine: at once if there is space, otherwise see `go_on`."""
+        """Store a snapshot, immediately if there is space; otherwise see `go_on`."""
         self._saving = self._save(SnapshotFile(self.files, snapshot), chunks)
         self.go_on()
 
     def _save(self, saved: SnapshotFile, chunks: "Iterable[bytes]") -> "Iterator[None]":
-        """Save a snapshot; yields when there is no space, to be continued when there may be some."""
+        """Save a snapshot, yielding whenever there is no space."""
         saved.begin(_SAVED)
         self._free_bytes = 0
         for data in chunks:
@@ -180,7 +177,7 @@ class Flash:
         self._tell(SnapshotSaved(saved.snapshot))
 
     def receive_chunk(self, chunk: "SnapshotChunk") -> None:
-        """Store a piece of a leader's snapshot; a crash loses them all."""
+        """Store a chunk of the leader's snapshot. A crash discards the whole download."""
         if chunk.offset == 0:
             self._drop_received()
             self._received = SnapshotFile(self.files, chunk.snapshot)
@@ -200,7 +197,6 @@ class Flash:
             self._tell(DownloadChecked(chunk.snapshot, fits))
 
     def read_chunk(self, request: "ChunkRequest") -> None:
-        """Read a piece of a stored snapshot."""
         stored = self._stored(request.snapshot)
         if stored is None:
             self._tell(ChunkRead(request, 0, None, False))
@@ -210,7 +206,6 @@ class Flash:
         self._tell(ChunkRead(request, stored.fingerprint, data, last))
 
     def read_snapshot(self, snapshot: "Snapshot") -> "Iterable[bytes]":
-        """Return the content of a stored snapshot."""
         stored = self._stored(snapshot)
         assert stored is not None, "only a stored snapshot can be read"
         return stored
@@ -234,7 +229,7 @@ class Flash:
         self._report_space(0)
 
     def _keep(self, newest: SnapshotFile) -> None:
-        """Keep this snapshot and the previous one, which may be on its way to a follower."""
+        """Keep this snapshot and the previous one, which a follower may still be downloading."""
         while len(self._snapshots) > 1:
             self.files.remove(self._snapshots.pop(0).name)
         self._snapshots.append(newest)
@@ -246,7 +241,7 @@ class Flash:
             self.files.remove(_RECEIVED)
 
     def _has_space(self, size: int) -> bool:
-        """Whether there is space for so much more of a snapshot, beside what the log may need."""
+        """Whether `size` more bytes of a snapshot fit, besides what the log may need."""
         if size > self._free_bytes:
             self._free_bytes = self.files.free_bytes - 3 * self._capacity_bytes - _MARGIN_BYTES
         self._free_bytes -= size
@@ -254,21 +249,21 @@ class Flash:
 
 
 def _reserve_bytes(capacity_bytes: int) -> int:
-    """Return how much of the log is kept for no-ops and configurations, which are never refused."""
+    """Return the log space reserved for no-ops and configurations, which are never rejected."""
     return 1024 + capacity_bytes // 16
 
 
 def fitting(capacity_bytes: int, is_witness: bool = False, members=()) -> "dict[str, int]":
-    """Return the settings of `raft.config.Config` with which a log of this capacity never stays full.
+    """Return `raft.config.Config` settings under which a log of this capacity never stays full.
 
-    A third each is for entries that wait to be committed, for those that the next snapshot will cover, and for the tail
-    that stays after it. So a follower always has room for the next command, even if it must first replace what an
-    earlier leader has left. This holds if all members have settings for the smallest capacity among them.
+    Uncommitted entries, entries awaiting the next snapshot, and the tail kept after it get a third each. A follower
+    thus always has space for the next command, even if it must first overwrite an earlier leader's entries. This holds
+    only if all members use the settings for the smallest capacity among them.
 
     Args:
-        capacity_bytes: 4096 or more.
-        is_witness: whether the member is a witness, which needs no room for commands.
-        members: the ids of all that may ever be in the cluster at once. The log has to hold lists of them.
+        capacity_bytes: at least 4096.
+        is_witness: a witness needs no space for commands.
+        members: all ids that may ever be in the cluster at once, since configuration entries list them.
 
     Raises:
         InvalidConfig: the capacity is too small.

@@ -1,32 +1,31 @@
-"""The datagrams between two members: authenticated, each of them taken once. No IO: UDP and radio carry them.
+"""Authenticated, replay-protected datagrams between two members. Sans-IO: UDP or a radio carries them.
 
     magic     2 bytes   b"QB"
     version   1 byte    of everything after it
-    sender, receiver    the ids, each after one byte with its length less 1
+    sender, receiver    the ids, each prefixed by one byte with its length minus 1
     kind      1 byte    HELLO, WELCOME, DATA, PART or GOT
-    to        8 bytes   number that the receiver has drawn
-    number    8 bytes   number that the sender has drawn
-    room      2 bytes   the largest body that the sender takes, in units of 64 bytes
-    counter   4 bytes   counts the datagrams of one session
+    to        8 bytes   the receiver's nonce
+    number    8 bytes   the sender's nonce
+    room      2 bytes   the largest body that the sender accepts, in units of 64 bytes
+    counter   4 bytes   sequence number within the session
     body
-    mac      16 bytes   the first half of the HMAC-SHA256 of all that, by the key that only these two members have
+    mac      16 bytes   the first half of the HMAC-SHA256 of all the above, under the pair's shared key
 
-Two members agree on a *session*: a number drawn by either. A datagram counts only in the session in which it was sent,
-and only once. So one that is repeated, by the network or by somebody who has recorded it, changes nothing, after a
-restart of either member too.
+A *session* is a pair of nonces, one from each member. A datagram is accepted only in the session in which it was sent,
+and only once. So duplicates and replays have no effect, even after either member restarts.
 
     a                                  b
-    HELLO    to 0,  number a1    →          b answers anybody, and remembers nothing
-    WELCOME  to a1, number b1    ←          only b could answer a1, and only just now: a begins the session (a1, b1)
-    DATA     to b1, number a1    →          only a could answer b1, and only just now: b begins it, too
-    DATA     to a1, number b1    ←          a is connected, and says no more HELLO
+    HELLO    to 0,  number a1    →          b responds to anyone, and keeps no state
+    WELCOME  to a1, number b1    ←          only b could answer a1, and only just now: a starts the session (a1, b1)
+    DATA     to b1, number a1    →          only a could answer b1, and only just now: b starts it too
+    DATA     to a1, number b1    ←          a is connected, and stops sending HELLO
 
-Each number is used for one session: the next one is drawn when a session begins. That is why the third step cannot be
-replayed. Whoever begins a session by a WELCOME says HELLO from time to time until the other member uses the session,
-so it does not matter which datagrams are lost, or that both begin at once. No answer to a HELLO is longer than it.
+Each nonce serves one session: the next is drawn when a session starts, so the third step cannot be replayed. A member
+that starts a session on WELCOME repeats HELLO until its peer uses the session, so the handshake survives any loss, and
+simultaneous starts. No response to a HELLO is longer than the HELLO.
 
-A body has the incarnation and the cluster of the sender, 8 bytes each, and then rows (see `codec.py`). One that does
-not fit into a datagram travels in parts (see `parts.py`).
+A body has the sender's incarnation and cluster id, 8 bytes each, followed by rows (see `codec.py`). A body that does
+not fit in a datagram is fragmented (see `parts.py`).
 """
 
 import hashlib
@@ -38,7 +37,7 @@ from raft.errors import InvalidConfig
 from .codec import END, MAX_ROWS, Malformed, pack, unpack
 from .parts import Arrival, Departure
 
-HELLO_MS = 250  # between two of them
+HELLO_MS = 250  # interval between HELLOs
 
 _MAGIC = const(b"QB\x01")
 _HELLO = const(1)
@@ -52,10 +51,10 @@ _MAC_BYTES = const(16)
 _SIGNATURE_BYTES = const(16)
 _SMALLEST_BODY = const(64)
 _UNIT = const(64)  # of `room`
-_WINDOW = const(30)  # datagrams may overtake each other by less than this; a small integer on every board
-_MAX_FRAMES = const((1 << 30) - 1)  # in one session
+_WINDOW = const(30)  # replay window, in datagrams; its bitmap is a small integer on every board
+_MAX_FRAMES = const((1 << 30) - 1)  # per session
 
-# Why a datagram is refused, or a message not sent.
+# Reasons for rejecting a datagram or dropping a message.
 OTHER = "not for this link"
 FORGED = "not authentic"
 REPLAYED = "repeated, or of another session"
@@ -66,24 +65,22 @@ QUEUE = "too much is waiting to be sent"
 
 
 class Link:
-    """The link from one member to one other.
+    """The link to one peer.
 
     Args:
-        member: the id of this member.
-        peer: the id of the other one.
-        key: 32 bytes that these two members have, and nobody else.
-        random: returns as many random bytes as it is asked for, like `os.urandom`.
-        datagram_bytes: the largest datagram.
-        max_bytes: the largest body that this member takes; the peer is told.
+        key: a 32-byte secret shared only by these two members.
+        random: like `os.urandom`.
+        datagram_bytes: the maximum datagram size.
+        max_bytes: the largest body that this member accepts; advertised to the peer.
 
     Raises:
-        InvalidConfig: the key has another length, or a datagram has no room for the ids.
+        InvalidConfig: the key has the wrong length, or the ids do not fit in a datagram.
 
     Attributes:
         connected: whether the peer has used the current session.
-        received: the number of datagrams that counted. The peer is where the last one of these came from.
-        refused: the number of refused datagrams, and of bodies that could not be sent, by reason.
-        max_bytes_of_peer: the largest body that the peer takes, as it has said.
+        received: the number of accepted datagrams. The source of the last one is the peer's address.
+        refused: the number of rejected datagrams and unsendable bodies, by reason.
+        max_bytes_of_peer: the limit that the peer has advertised.
     """
 
     def __init__(
@@ -107,26 +104,23 @@ class Link:
         self.received = 0
         self.refused: "dict[str, int]" = {}
         self._hello_at = 0
-        self._number = b""  # that the peer must use in this session, and
-        self._number_of_peer = b""  # that this member must use; both empty before the first session
+        self._number = b""  # the nonce that the peer must use in this session
+        self._number_of_peer = b""  # the one that we must use; both are empty before the first session
         self._next_number: bytes = random(8)  # for the next session
         self._begin(b"", 0)
 
     @property
     def deadline(self) -> "int | None":
-        """When `tick` is due; None if only a message can make it due."""
+        """When `tick` is next due; None while idle."""
         repeat_at = self._departure.repeat_at
         if self.connected:
             return repeat_at
         return self._hello_at if repeat_at is None else min(self._hello_at, repeat_at)
 
     def send(self, messages, signature: "tuple[int, int]", now: int) -> "list[bytes]":
-        """Return the datagrams with these messages; none before the first session, or if memory runs out.
+        """Return the datagrams for these messages; none before the first session, or if memory runs out.
 
-        Args:
-            messages: of the core, requests and responses.
-            signature: the incarnation and the cluster of this member.
-            now: the time in milliseconds.
+        `signature` is this member's incarnation and cluster id. `now` is in milliseconds.
         """
         try:
             return self._send(messages, signature, now) if self._number_of_peer else []
@@ -134,9 +128,9 @@ class Link:
             return self._refuse(MEMORY)[1]
 
     def receive(self, datagram: bytes, now: int) -> "tuple[list[object], list[bytes]]":
-        """Return the messages in a datagram of any origin, and the datagrams that answer it. Never raises.
+        """Return the messages in an untrusted datagram, and the datagrams to send in response. Never raises.
 
-        The answers belong to where it came from, which need not be where the peer is.
+        Send the responses to the datagram's source, which need not be the peer's address.
         """
         try:
             return self._receive(datagram, now)
@@ -193,19 +187,18 @@ class Link:
         return self._messages(body), answers
 
     def _begin(self, number: bytes, room: int) -> None:
-        """Begin a session."""
         self._number_of_peer = number
         self.max_bytes_of_peer = room * _UNIT
         self.connected = False
         self.incarnation = 0  # of the peer, once it has sent a message in this session
         self._sent = 0
-        self._newest = 0  # the highest counter that has arrived
-        self._seen = 0  # bit n: whether that less n has arrived
+        self._newest = 0  # the highest counter received
+        self._seen = 0  # bit n: whether counter `_newest - n` was received
         self._arrival = Arrival(self._room * _UNIT)
         self._departure = Departure(self._body_bytes)
 
     def _is_fresh(self, counter: int) -> bool:
-        """Whether no datagram with this counter has arrived in this session; from now on one has."""
+        """Record a counter; return whether it is new in this session."""
         ahead = counter - self._newest
         if ahead > 0:
             self._newest = counter
@@ -228,7 +221,7 @@ class Link:
         left = MAX_ROWS
         for message in messages:
             if getattr(message, "candidate", 0) not in (0, self.incarnation):
-                continue  # a vote for another disk with the peer's id and key: here it could elect a second leader
+                continue  # a vote for another incarnation of the peer; sending it could elect a second leader
             for rows, count in pack(message, self._body_bytes - around, self.max_bytes_of_peer - around):
                 if len(body) > 1 and (len(rows) > room or count > left):
                     datagrams += self._send_body(body, now)
@@ -255,7 +248,6 @@ class Link:
         return [self._data(_PART, part) for part in parts]
 
     def _data(self, kind: int, body: bytes) -> bytes:
-        """Return a datagram of this session."""
         self._sent += 1
         datagram = self._datagram(kind, self._number_of_peer, self._number, self._sent, body)
         if self._sent == _MAX_FRAMES:
@@ -267,7 +259,7 @@ class Link:
         return datagram + self._mac(datagram)
 
     def _mac(self, data) -> bytes:
-        """Return the first bytes of the HMAC-SHA256 (RFC 2104); MicroPython has no module for it."""
+        """Return a truncated HMAC-SHA256 (RFC 2104); MicroPython has no `hmac` module."""
         inner = hashlib.sha256(self._inner)
         inner.update(data)
         outer = hashlib.sha256(self._outer)
@@ -288,7 +280,7 @@ class Link:
 
 
 def sender_of(datagram: bytes) -> "str | None":
-    """Return the id of the member that a datagram claims to come from; None if it is none of ours."""
+    """Return a datagram's claimed sender; None if it is not in our format."""
     begin = len(_MAGIC) + 1
     if not datagram.startswith(_MAGIC) or len(datagram) < begin:
         return None
@@ -308,7 +300,7 @@ def _padded(key: bytes, pad: int) -> bytes:
 
 
 def _are_equal(a: bytes, b: bytes) -> bool:
-    """Compare in the same time wherever they differ, which would tell a forger how much is right."""
+    """Compare in constant time, so that timing does not reveal how much of a forged MAC is right."""
     difference = len(a) ^ len(b)
     for x, y in zip(a, b):
         difference |= x ^ y

@@ -1,13 +1,13 @@
-"""The program of a board: a member of the cluster that `board.json` describes.
+"""A board's entry point: runs the member that `board.json` describes.
 
 A board starts it from its own `main.py`:
 
     import micro.main
     micro.main.run()
 
-The light shows the role: steady for the leader, a short flash for a follower, quick flashes while there is no leader.
-The button stores the id of this board under the key `button`. At the prompt can be called: `status()`, and with
-`await` `put("key", "value")`, `get("key")` and `delete("key")`.
+The LED is steady on the leader, blinks briefly on a follower, and blinks fast while there is no leader. The button
+stores this board's id under the key `button`. The prompt offers `status()`, `await put("key", "value")`,
+`await get("key")` and `await delete("key")`.
 """
 
 import asyncio
@@ -29,18 +29,17 @@ TYPE_CHECKING = const(False)
 if TYPE_CHECKING:
     from .transport import DatagramTransport
 
-_WATCHDOG_MS = const(8000)  # unless it is fed for so long, the board starts anew
+_WATCHDOG_MS = const(8000)  # the board resets unless the watchdog is fed within this time
 
 
 class Clock:
-    """Milliseconds since the start; the counter of a board begins anew after some days, and this one goes on."""
+    """Milliseconds since startup. Unlike the board's tick counter, this does not wrap around."""
 
     def __init__(self) -> None:
         self._last: int = time.ticks_ms()  # type: ignore[attr-defined]  # of MicroPython
         self._now = 0
 
     def now_ms(self) -> int:
-        """Return the time."""
         read: int = time.ticks_ms()  # type: ignore[attr-defined]
         self._now += int(time.ticks_diff(read, self._last))  # type: ignore[attr-defined]
         self._last = read
@@ -48,7 +47,7 @@ class Clock:
 
 
 def make_board(settings, transport, now_ms, machine=None) -> Board:
-    """Return the member that the settings describe, not started yet; with a state machine of its own, or a `Map`."""
+    """Create the member that the settings describe, without starting it. The default state machine is a `Map`."""
     id = settings["id"]
     peers = settings["peers"]
     capacity_bytes = settings.get("capacity_bytes", 16384)
@@ -73,7 +72,7 @@ def make_board(settings, transport, now_ms, machine=None) -> Board:
 
 
 def make_transport(settings, now_ms) -> "DatagramTransport":
-    """Return the connection to the peers, by the link that the settings name."""
+    """Create the transport for the link in the settings."""
     arguments = settings["id"], settings["link"], settings["peers"], os.urandom, now_ms
     if settings["link"].startswith("espnow:"):
         from .espnow import EspNowTransport
@@ -85,7 +84,7 @@ def make_transport(settings, now_ms) -> "DatagramTransport":
 
 
 async def console(names: "dict[str, object]") -> None:
-    """Evaluate what is typed, line by line; `aiorepl` of MicroPython's library does that better, if it is installed."""
+    """Run a REPL: MicroPython's `aiorepl` if it is installed, otherwise a minimal one."""
     try:
         import aiorepl  # type: ignore[import-not-found]
     except ImportError:
@@ -96,7 +95,7 @@ async def console(names: "dict[str, object]") -> None:
     reader = asyncio.StreamReader(sys.stdin)  # type: ignore[arg-type]  # of MicroPython
     line = ""
     while True:
-        # To ask for a line would stop the whole program until Enter is pressed.
+        # Reading a whole line would block the event loop until Enter is pressed.
         key: str = await reader.read(1)  # type: ignore[assignment]  # text, on MicroPython
         if not key:
             return
@@ -143,7 +142,7 @@ async def serve(settings) -> None:
 
 
 def run(file: str = "board.json") -> None:
-    """Run the member that a file describes. A fault in the settings or the flash is printed in one line."""
+    """Run the member that a file describes. Errors in the settings or the flash are printed as one line."""
     try:
         with open(file) as opened:
             settings = json.load(opened)

@@ -1,7 +1,6 @@
-"""Freezes what a board needs into a firmware: `include("…/micro/manifest.py")` in the manifest of your board.
+"""Freezes the modules into a firmware: add `include("…/micro/manifest.py")` to your board's manifest.
 
-Frozen modules run from flash, so they leave most of the heap free. Only MicroPython's build reads this file; it does so
-from this folder.
+Frozen modules run from flash, leaving most of the heap free. Only MicroPython's build runs this file, from here.
 """
 
 import runpy

@@ -1,4 +1,4 @@
-"""The replicated key-value map of a mesh: texts by name, in bounded memory. See `raft.driver.ports.StateMachine`."""
+"""A mesh's replicated map of strings, in bounded memory. Implements `raft.driver.ports.StateMachine`."""
 
 from raft import const
 
@@ -7,16 +7,12 @@ _DELETE = const(2)
 
 
 def put(key: str, value: str) -> bytes:
-    """Return the command that stores a value under a key.
-
-    Raises:
-        ValueError: the key must have 1 to 255 bytes in UTF-8.
-    """
+    """Encode a put. Raises `ValueError` unless the key is 1 to 255 bytes in UTF-8."""
     return _with_key(_PUT, key) + value.encode()
 
 
 def delete(key: str) -> bytes:
-    """Return the command that deletes a key."""
+    """Encode a delete."""
     return _with_key(_DELETE, key)
 
 
@@ -30,9 +26,7 @@ def _with_key(kind: int, key: str) -> bytes:
 class Map:
     """The state machine.
 
-    Args:
-        capacity_bytes: the most that keys and values may take together. It decides what a `put` comes to, so it must be
-            the same on every member.
+    `capacity_bytes` limits the total size of keys and values. It must be the same on every member, or replicas diverge.
     """
 
     def __init__(self, capacity_bytes: int = 4096) -> None:
@@ -41,7 +35,7 @@ class Map:
         self._values: "dict[bytes, bytes]" = {}
 
     def apply(self, entry) -> str:
-        """Apply a command; return an empty text, or why it had no effect."""
+        """Apply a command; return an empty string, or the reason why it had no effect."""
         data = entry.data
         end = 2 + data[1] if len(data) > 2 else 0
         if not end or end > len(data) or data[0] not in (_PUT, _DELETE):
@@ -66,18 +60,17 @@ class Map:
         return ""
 
     def read(self, query):
-        """Return the value of a key, None if there is none; or all keys if the query is None."""
+        """Return a key's value, None if it is absent, or all keys if the query is None."""
         if query is None:
             return sorted([key.decode() for key in self._values])
         value = self._values.get(query.encode())
         return None if value is None else value.decode()
 
     def snapshot(self):
-        """Return everything as records: the lengths of key (1 byte) and value (3 bytes), and both."""
+        """Return one record per key: key length (1 byte), value length (3 bytes), key, value."""
         return _records(sorted(self._values.items()))
 
     def restore(self, chunks) -> None:
-        """Store what a snapshot holds, and nothing else."""
         content = b"".join(chunks)
         self._values = {}
         self._size_bytes = at = 0

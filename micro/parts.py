@@ -1,7 +1,7 @@
-"""Bodies that do not fit into a datagram travel in parts, one body after the other.
+"""Fragments and reassembles bodies that do not fit in a datagram, one body at a time.
 
-Each part begins with the number of the body, the number of the part and how many there are. The receiver answers each
-with the parts that it has, as bits. The sender repeats only the missing ones.
+Each part begins with the body's number, the part's number and the part count. The receiver acknowledges each with a
+bitmap of the parts that it has, and the sender retransmits only the missing ones.
 """
 
 import struct
@@ -11,22 +11,18 @@ from raft import const
 from .codec import Malformed
 
 _REPEAT_MS = const(100)
-_TRIES = const(30)  # without an answer, until a body is given up
-_IN_FLIGHT = const(8)  # parts that are sent before the first answer, so that no buffer on the way overflows
-_WAITING = const(2)  # bodies, with the one under way
+_TRIES = const(30)  # unacknowledged attempts before a body is dropped
+_IN_FLIGHT = const(8)  # send window, in parts, so that no buffer on the path overflows
+_WAITING = const(2)  # queued bodies, including the one in flight
 
 _HEAD = const(">IHH")
 _HEAD_BYTES = const(8)
-_SMALLEST = const(32)  # no part but the last is smaller
-_MAXIMUM = const(4096)  # parts of a body, so that the answer fits into a datagram
+_SMALLEST = const(32)  # minimum size of every part but the last
+_MAXIMUM = const(4096)  # parts per body, so that the acknowledgement fits in a datagram
 
 
 class Arrival:
-    """Puts one body together at a time.
-
-    Args:
-        max_bytes: the largest one.
-    """
+    """Reassembles one body at a time, of at most `max_bytes`."""
 
     def __init__(self, max_bytes: int) -> None:
         self._capacity_bytes = max_bytes
@@ -37,10 +33,9 @@ class Arrival:
         self._size_bytes = 0
 
     def take(self, part: bytes) -> "tuple[bytes, bytes]":
-        """Return the body if this part completes it, else no bytes; and the answer.
+        """Return the body (empty until it is complete) and the acknowledgement.
 
-        Raises:
-            Malformed: the part does not fit to the others, or the body would be too large.
+        Raises `Malformed` if the part is inconsistent with the others, or the body would be too large.
         """
         if len(part) <= _HEAD_BYTES:
             raise Malformed  # an empty part
@@ -55,7 +50,7 @@ class Arrival:
         elif number < self._number:
             raise Malformed  # a part of an earlier body
         if count != self._count or index >= count:
-            raise Malformed  # another number of parts
+            raise Malformed  # the part count has changed
         body = b""
         if not self._got >> index & 1:
             self._size_bytes += len(part) - _HEAD_BYTES
@@ -72,13 +67,9 @@ class Arrival:
 
 
 class Departure:
-    """Sends bodies in parts.
+    """Sends bodies in parts of at most `part_bytes`, including the header.
 
-    Args:
-        part_bytes: the largest part, with its head.
-
-    Attributes:
-        repeat_at: when `repeat` is due; None if nothing is under way.
+    `repeat_at` is when `repeat` is due; None if nothing is in flight.
     """
 
     def __init__(self, part_bytes: int) -> None:
@@ -92,14 +83,14 @@ class Departure:
         self._tries = 0
 
     def add(self, body: bytes) -> bool:
-        """Put a body at the end of the queue; return False if there is no room."""
+        """Queue a body; return False if the queue is full."""
         if len(self._waiting) == _WAITING:
             return False
         self._waiting.append(body)
         return True
 
     def begin(self, now: int) -> "list[bytes]":
-        """Return the first parts of the next body, unless one is under way."""
+        """Return the first parts of the next body, unless one is in flight."""
         if self.repeat_at is not None or not self._waiting:
             return []
         self._number += 1
@@ -110,7 +101,7 @@ class Departure:
         return [self._part(index) for index in range(self._sent)]
 
     def got(self, answer: bytes, now: int) -> "list[bytes]":
-        """Handle an answer; return the part, or the first parts of the next body, that can follow."""
+        """Handle an acknowledgement; return the next part, or the first parts of the next body."""
         number = int.from_bytes(answer[:4], "big")
         if number != self._number or self.repeat_at is None:
             return []

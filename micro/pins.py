@@ -1,4 +1,4 @@
-"""The light and the button of a board. `main.py` loads this only if the settings name their pins."""
+"""A board's LED and button. `main.py` imports this only if the settings name their pins."""
 
 import asyncio
 
@@ -6,11 +6,11 @@ from raft import const
 
 from .board import Board
 
-_LOOK_MS = const(50)  # how often light and button are looked after
+_LOOK_MS = const(50)  # polling interval
 
 
 def serve(board: Board, pins) -> "list[asyncio.Task[None]]":
-    """Return the tasks that look after the pins of the settings."""
+    """Return the tasks that drive the configured pins."""
     import machine  # type: ignore[import-not-found]
 
     tasks = []
@@ -23,7 +23,7 @@ def serve(board: Board, pins) -> "list[asyncio.Task[None]]":
 
 
 async def show_role(board: Board, light) -> None:
-    """Let the light show the role."""
+    """Show the role on the LED."""
     count = 0
     while True:
         count = (count + 1) % 40

@@ -1,14 +1,13 @@
-"""What a link carries beside the messages of the core: a command on its way to the leader, and the answer."""
+"""The messages that a link carries besides the core's: a command forwarded to the leader, and the response."""
 
 
 class Request:
     """Asks the leader to propose a command for the sender.
 
     Attributes:
-        sender: the id of the member that asks.
-        number: chosen by the sender; the response repeats it.
-        command: bytes for the state machine.
-        term: in which the receiver leads, as far as the sender knows. One that has lost its memory since leads another.
+        number: chosen by the sender, and echoed in the response.
+        term: the term in which the sender believes that the receiver leads. A leader that has restarted, and so
+            forgotten which requests it has seen, has a different term.
     """
 
     FIELDS = ("sender", "number", "command", "term")
@@ -23,13 +22,11 @@ class Request:
 
 
 class Response:
-    """Answers a `Request`.
+    """The response to a `Request`.
 
     Attributes:
-        sender: the id of the member that answers.
-        number: as in the request.
-        error: what went wrong; None if the command was applied.
-        result: of the state machine, or more about the error: None, a boolean, a number from 0 on, text or bytes.
+        error: None if the command was applied.
+        result: the state machine's result, or details of the error: None, bool, non-negative int, str or bytes.
     """
 
     FIELDS = ("sender", "number", "error", "result")

@@ -1,8 +1,7 @@
-"""The entries of the log in fixed memory.
+"""A fixed-size ring buffer of log entries.
 
-`Ring` has the operations of a list that `raft.log.Log` uses, so the log keeps its entries in it. All memory is taken at
-the start: one area of bytes, in which entries follow each other in a circle, and a table of where each begins. `Entry`
-objects exist only while somebody looks at them.
+`Ring` implements the list operations that `raft.log.Log` uses. All memory is allocated up front: a circular byte
+buffer, and a table of each entry's offset. `Entry` objects are created on access.
 """
 
 import struct
@@ -15,16 +14,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
 _HEADER = const("<QQIB")  # term, log time, size of the data, kind
-_HEADER_BYTES = const(21)  # less than OVERHEAD_BYTES, so entries never take more than they count
+_HEADER_BYTES = const(21)  # less than OVERHEAD_BYTES, so entries never exceed their accounted size
 
 
 class RingIsFull(Exception):
-    """An entry does not fit into the memory for the log.
-
-    Args:
-        entry: the entry.
-        ring: the memory.
-    """
+    """An entry does not fit in the log's memory."""
 
     def __init__(self, entry: Entry, ring: "Ring") -> None:
         super().__init__(
@@ -34,16 +28,9 @@ class RingIsFull(Exception):
 
 
 class Ring:
-    """A list of consecutive entries.
+    """A list of consecutive entries, whose `Entry.size_bytes` total at most `capacity_bytes`.
 
     A slice is a view: use it before the ring changes.
-
-    Args:
-        capacity_bytes: the largest total of `Entry.size_bytes`.
-
-    Attributes:
-        capacity_bytes: see above.
-        used_bytes: the total of all entries in the ring.
     """
 
     __slots__ = ("_bytes", "_count", "_end", "_first", "_index", "_offsets", "capacity_bytes", "used_bytes")
@@ -51,9 +38,9 @@ class Ring:
     def __init__(self, capacity_bytes: int) -> None:
         self.capacity_bytes = capacity_bytes
         self.used_bytes = 0
-        # A header may begin in the last byte of the circle; it is never divided, data is.
+        # A header may begin in the ring's last byte. Only data wraps around; headers never do.
         self._bytes = memoryview(bytearray(capacity_bytes + _HEADER_BYTES))
-        self._offsets = [0] * (capacity_bytes // OVERHEAD_BYTES)  # where the entries begin in `_bytes`, in a circle too
+        self._offsets = [0] * (capacity_bytes // OVERHEAD_BYTES)  # each entry's offset in `_bytes`; also circular
         self._first = 0  # position of the first entry in `_offsets`
         self._count = 0
         self._end = 0  # where the next entry begins
@@ -63,7 +50,7 @@ class Ring:
         return self._count
 
     def __getitem__(self, key):
-        # A range knows what an index or a slice means; boards cannot read the bounds of a slice.
+        # Let `range` interpret the index or slice, because boards cannot read a slice's bounds.
         where = range(self._count)[key]
         return self._entry(where) if isinstance(where, int) else Part(self, where)
 
@@ -72,7 +59,7 @@ class Ring:
             yield self._entry(position)
 
     def runs(self) -> "Iterator[tuple[Entry, int]]":
-        """Yield each entry with the number of entries like it from there on, see `terms.Terms`."""
+        """Yield (entry, run length) pairs; see `terms.Terms`."""
         for entry in self:
             yield entry, 1
 
@@ -129,7 +116,7 @@ class Ring:
 
 
 class Part:
-    """A slice of a ring: consecutive entries, made when they are looked at."""
+    """A slice of a ring, whose entries are created on access."""
 
     __slots__ = ("_ring", "_where")
 

@@ -33,37 +33,30 @@ _PIECE_BYTES = const(512)
 
 
 def name_of(index: int) -> str:
-    """Return the name of the file with the snapshot at an index."""
+    """Return the file name of the snapshot at an index."""
     return str(index) + SUFFIX
 
 
 class SnapshotFile:
     """One snapshot, complete or being written.
 
-    Args:
-        files: see `files.py`.
-        snapshot: its description.
-
-    Attributes:
-        snapshot: see above.
-        fingerprint: of the content so far, see `raft.driver.ports.Storage.receive_chunk`.
+    `fingerprint` covers the content so far; see `raft.driver.ports.Storage.receive_chunk`.
     """
 
     def __init__(self, files: "Files", snapshot: Snapshot) -> None:
         self.snapshot = snapshot
         self.fingerprint = EMPTY
         self._files = files
-        self._begin = 0  # where the content begins
+        self._begin = 0
         self._file: "BufferedWriter" = None  # type: ignore[assignment]  # open while it is being written
 
     @property
     def name(self) -> str:
-        """The name of the file, once it is complete."""
+        """The file's final name."""
         return name_of(self.snapshot.index)
 
     @property
     def size_bytes(self) -> int:
-        """The size of the content."""
         return self.fingerprint >> 32
 
     # Writing
@@ -79,12 +72,11 @@ class SnapshotFile:
         self._files.write(self._file, _MAGIC + struct.pack("<II", _VERSION, len(body)) + body)
 
     def add(self, data: bytes) -> None:
-        """Write more of the content."""
         self.fingerprint = extended(self.fingerprint, data)
         self._files.write(self._file, data)
 
     def finish(self) -> None:
-        """Make the file durable and give it its name."""
+        """Sync the file and rename it into place."""
         end = struct.pack("<Q", self.fingerprint)
         self._files.write(self._file, end + struct.pack("<I", crc32(end)))
         self._files.sync(self._file)
@@ -92,13 +84,11 @@ class SnapshotFile:
         self._files.rename(self._part, self.name)
 
     def abandon(self) -> None:
-        """Close the file."""
         self._file.close()
 
     # Reading
 
     def read(self, offset: int, limit: int) -> bytes:
-        """Return at most `limit` bytes of the content, from an offset on."""
         with self._files.open(self.name) as file:
             file.seek(self._begin + offset)
             data: bytes = file.read(max(min(limit, self.size_bytes - offset), 0))
@@ -113,11 +103,7 @@ class SnapshotFile:
 
 
 def find(files: "Files", name: str) -> SnapshotFile:
-    """Return the stored snapshot in a file.
-
-    Raises:
-        DamagedStorage, NewerFormat: it is not readable.
-    """
+    """Load the snapshot in a file. Raises `DamagedStorage` or `NewerFormat` if it is unreadable."""
     with files.open(name) as file:
         head = file.read(16)
         if len(head) < 16 or head[:8] != _MAGIC:

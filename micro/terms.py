@@ -1,8 +1,8 @@
-"""The log of a witness: which term each entry has, and the configurations.
+"""A witness's log: the term of each entry, run-length encoded, and the configurations.
 
-A witness never leads, and its entries have no commands. So thousands of them take as little memory as one: what busy
-servers have in flight would not fit into a usual `Ring`. What it tells of its entries is enough to vote and to be
-counted: each has the kind of a command, unless it is a configuration, and the log time of the newest.
+A witness never leads and stores no commands, so thousands of entries take no more memory than one. The entries that
+busy servers have in flight would not fit in an ordinary `Ring`. The reconstructed entries suffice for voting and for
+quorums: each is a command unless it is a configuration, and has the log time of the newest entry.
 """
 
 from raft import const
@@ -22,13 +22,13 @@ class Terms(Ring):
 
     def __init__(self) -> None:
         Ring.__init__(self, 0)
-        self._begins: "list[int]" = []  # the indexes at which another term begins
+        self._begins: "list[int]" = []  # the first index of each term
         self._terms: "list[int]" = []  # those terms
         self._configurations: "list[Entry]" = []
         self._stamp_ms = 0
 
     def runs(self) -> "Iterator[tuple[Entry, int]]":
-        """Yield entries, each with the number of entries like it from there on."""
+        """Yield (entry, run length) pairs."""
         ends = self._begins[1:] + [self._index + self._count]
         for entry in self._configurations:
             ends += [entry.index, entry.index + 1]

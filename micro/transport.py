@@ -1,8 +1,8 @@
-"""The port `raft.driver.ports.Transport` over datagrams: a `Link` to each peer, whatever carries them.
+"""Implements `raft.driver.ports.Transport` over datagrams, with a `Link` to each peer.
 
-A carrier, such as a socket or a radio, has two methods, and neither waits. `send(address, datagram)` returns False if
-there is no room at the moment. `receive()` returns (address, datagram), or None if nothing has arrived. Its `source` is
-what MicroPython's loop waits for: an object that can be polled.
+A carrier, such as a socket or a radio, has two non-blocking methods. `send(address, datagram)` returns False if its
+buffer is full. `receive()` returns (address, datagram), or None if nothing has arrived. Its `source` is a pollable
+object for MicroPython's event loop.
 """
 
 import asyncio
@@ -12,22 +12,19 @@ from .link import Link, sender_of
 
 _QUEUE = getattr(asyncio, "core", None)  # None on CPython
 
-WAITING = 16  # datagrams that wait for the carrier; one more takes the place of the oldest, as if that were lost
-AT_ONCE = 8  # datagrams received in a row, before others have their turn
-LOOK_MS = 10  # how often the carrier is looked after while it has no room, or where nothing can be waited for
-REST_MS = 100  # how often the links are, while nothing arrives
+WAITING = 16  # send queue length; on overflow, the oldest datagram is dropped
+AT_ONCE = 8  # datagrams received in a row before yielding to other tasks
+LOOK_MS = 10  # polling interval while the carrier is busy, or if it cannot be waited on
+REST_MS = 100  # polling interval of the links while nothing arrives
 
 
 class DatagramTransport:
-    """The connection to the other members.
+    """The transport over any carrier.
 
     Args:
-        id: this member.
-        peers: by member, an entry as in `board.json`: its `address`, and the `key` that the two share.
-        address_of: returns the address for the carrier, given that of an entry.
-        carrier: see above.
-        datagram_bytes: the largest datagram that it takes.
-        random, now_ms: see `Board`.
+        peers: by member, an entry as in `board.json`: its `address` and the shared `key`.
+        address_of: converts an entry's address to the carrier's format.
+        datagram_bytes: the carrier's maximum datagram size.
     """
 
     def __init__(
@@ -40,11 +37,11 @@ class DatagramTransport:
         self.links = {
             peer: Link(id, peer, bytes.fromhex(peers[peer]["key"]), random, datagram_bytes) for peer in self._names
         }
-        self._strangers = 0  # datagrams that no link could take
+        self._strangers = 0  # datagrams from unknown peers
         self._waiting = []  # type: ignore[var-annotated]  # (address, datagram)
 
     def open(self, board) -> None:
-        """Deliver what arrives to an actor, until it stops."""
+        """Deliver incoming messages to an actor until it stops."""
         asyncio.create_task(self._run(board, self._rest))
         if _QUEUE is not None:
             asyncio.create_task(self._run(board, self._arrival))
@@ -54,14 +51,14 @@ class DatagramTransport:
             try:
                 board.actor_ref.tell(message)
             except (MailboxFull, ActorDeadError):
-                pass  # lost, as if by the network
+                pass  # treat it as packet loss
 
         while not board.is_stopped:
             try:
                 while self.look(tell):
                     await asyncio.sleep(0)
             except MemoryError:
-                pass  # there was no room for a datagram: it is lost, and the next one may find some
+                pass  # this datagram is lost, but the next may fit
             await wait()
 
     def _arrival(self):
@@ -82,13 +79,13 @@ class DatagramTransport:
         await asyncio.sleep(wait_ms / 1000)
 
     def refused(self) -> "dict[str, object]":
-        """Return how many datagrams were refused, by peer and by reason; `strangers` were no peers."""
+        """Count rejected datagrams by peer and reason; `strangers` came from unknown peers."""
         refused: "dict[str, object]" = {peer: self.links[peer].refused for peer in self._names}
         refused["strangers"] = self._strangers
         return refused
 
     def send(self, messages) -> None:
-        """Send a list of (receiver, message). Members that are no peers get nothing."""
+        """Send (receiver, message) pairs, skipping unknown peers."""
         by_receiver = {}  # type: ignore[var-annotated]
         for receiver, message in messages:
             by_receiver.setdefault(receiver, []).append(message)
@@ -101,7 +98,7 @@ class DatagramTransport:
         self._send()
 
     def look(self, tell) -> bool:
-        """Pass on what has arrived, and send what is due; return whether more may have arrived."""
+        """Deliver what has arrived and send what is due; return whether more may have arrived."""
         now = self._now()
         left = AT_ONCE
         while left:
@@ -132,7 +129,7 @@ class DatagramTransport:
     def _add(self, address, datagrams: "list[bytes]") -> None:
         for datagram in datagrams:
             if len(self._waiting) == WAITING:
-                self._send()  # a leader has more followers than datagrams may wait
+                self._send()  # a leader may have more followers than the send queue has slots
             if len(self._waiting) == WAITING:
                 self._waiting.pop(0)
             self._waiting.append((address, datagram))

@@ -1,4 +1,4 @@
-"""UDP: members speak over Wi-Fi, Ethernet or the loopback of one machine."""
+"""The UDP transport, for Wi-Fi, Ethernet or loopback."""
 
 import errno
 import select
@@ -6,21 +6,19 @@ import socket
 
 from .transport import DatagramTransport
 
-DATAGRAM_BYTES = 1200  # no network divides these
+DATAGRAM_BYTES = 1200  # small enough to avoid IP fragmentation
 
 
 class UdpTransport(DatagramTransport):
-    """The connection to the other members.
+    """The transport over UDP.
 
     Args:
-        id: this member.
-        link: where it listens, like `udp://0.0.0.0:7400`.
-        peers: see `DatagramTransport`; the addresses are like `udp://192.168.1.12:7400`. Names are looked up once.
-        random, now_ms: see `Board`.
+        link: the listen address, like `udp://0.0.0.0:7400`.
+        peers: see `DatagramTransport`; addresses look like `udp://192.168.1.12:7400`. Names are resolved once.
 
     Raises:
         ValueError: an address is malformed, or a name is unknown.
-        OSError: another program listens there.
+        OSError: the port is in use.
     """
 
     def __init__(self, id: str, link: str, peers: "dict[str, dict[str, str]]", random, now_ms) -> None:
@@ -28,7 +26,7 @@ class UdpTransport(DatagramTransport):
 
 
 def address_of(text: str):
-    """Return what sockets take as the address that is written like `udp://host:port`; interpreters differ in that."""
+    """Resolve `udp://host:port` to a socket address, whose type depends on the interpreter."""
     host, colon, port = text[len("udp://") :].rpartition(":")
     if not text.startswith("udp://") or not host or not port.isdigit() or int(port) > 65535:
         raise ValueError(f"the address must be like udp://192.168.1.12:7400, not {text}")
@@ -39,14 +37,7 @@ def address_of(text: str):
 
 
 class Socket:
-    """A socket as a carrier.
-
-    Args:
-        address: where it listens.
-
-    Attributes:
-        source: the socket, which the loop waits for.
-    """
+    """A UDP socket as a carrier."""
 
     def __init__(self, address) -> None:
         self.source = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -56,16 +47,16 @@ class Socket:
         self._arrival.register(self.source, select.POLLIN)
 
     def send(self, address, datagram: bytes) -> bool:
-        """Send a datagram; return False if there is no room at the moment."""
+        """Send a datagram; return False if the send buffer is full."""
         try:
             self.source.sendto(datagram, address)
         except OSError as error:
-            return error.errno != errno.EAGAIN  # other reasons do not pass by waiting: it is lost
+            return error.errno != errno.EAGAIN  # other errors are not transient: drop it
         return True
 
     def receive(self):
-        """Return the next datagram that has arrived, with the address of its sender; None if there is none."""
-        if not self._arrival.poll(0):  # asking costs less memory than the exception of an empty socket
+        """Return the next datagram with its sender's address, or None."""
+        if not self._arrival.poll(0):  # polling allocates less than the exception from an empty socket
             return None
         try:
             datagram, address = self.source.recvfrom(DATAGRAM_BYTES)
@@ -74,5 +65,4 @@ class Socket:
         return address, datagram
 
     def close(self) -> None:
-        """Free the port."""
         self.source.close()

@@ -1,11 +1,10 @@
-"""The write-ahead log of a member: one file, which only grows until a new one replaces it.
+"""A member's write-ahead log: one append-only file, compacted by replacing it.
 
-    head     magic, version, checksum, then whose it is: incarnation, witness or not, id
+    head     magic, version, checksum, then the owner: incarnation, witness flag, id
     frames   checksum, size, then term, vote, cluster id, base, and the entries of one write
 
-Each frame is made durable before the next one is begun, and the first before the file gets its name. So after a power
-cut only the last one may be incomplete: it is cut off. Other damage is not from a power cut, and no member starts from
-it.
+Each frame is synced before the next is written, and the first before the file is renamed into place. So a power loss
+can tear only the last frame, which is discarded. Any other damage is corruption, and the member refuses to start.
 """
 
 import struct
@@ -40,11 +39,7 @@ _PIECE_BYTES = const(256)
 class Wal:
     """The stored term, vote and log.
 
-    Args:
-        files: see `files.py`.
-        ring: receives the stored entries, and is then kept up to date by the node's log.
-        node: the id of the member.
-        is_witness: whether it is a witness.
+    `ring` receives the stored entries, and is then kept up to date by the node's log.
 
     Attributes:
         incarnation: drawn at random when the storage is created.
@@ -69,13 +64,13 @@ class Wal:
     def append(self, first: int, entries) -> None:
         """Store the current term, vote, cluster id and base, and entries that replace the log from `first` on.
 
-        With `first` 0 the log stays.
+        If `first` is 0, the log is unchanged.
         """
         self._write_frame(self._file, first, lambda: [(entry, 1) for entry in entries])
         self._files.sync(self._file)
 
     def rewrite(self) -> None:
-        """Replace the file by one that has only what is in force, with the entries in the ring."""
+        """Compact the file: replace it with the current state and the entries in the ring."""
         self.close()
         node, is_witness = self._owner
         with self._files.open(_NEW_FILE, "wb") as file:
@@ -89,7 +84,6 @@ class Wal:
         self._file = self._files.open(FILE, "ab")
 
     def close(self) -> None:
-        """Close the file."""
         if self._file is not None:
             self._file.close()
 
@@ -97,7 +91,7 @@ class Wal:
         state = struct.pack(_STATE, self.term, self.cluster, self.base[0], self.base[1], first) + pack_text(self.vote)
         size = len(state)
         checksum = crc32(state, self.size)
-        for entry, count in runs():  # twice, so that no copy of them all is needed
+        for entry, count in runs():  # iterate twice, to avoid copying them all
             checksum = crc32(entry.data, crc32(_header(entry, count), checksum))
             size += _ENTRY_BYTES + len(entry.data)
         write = self._files.write
@@ -170,7 +164,7 @@ class Wal:
             at += _ENTRY_BYTES + size
 
     def _move_base(self, index: int, term: int) -> None:
-        """Remove the entries up to a new base; all of them if the log did not have that one."""
+        """Drop the entries up to a new base, or all of them if the log lacks that entry."""
         if index == self.base[0]:
             return
         ring = self._ring
@@ -187,7 +181,7 @@ def _header(entry: Entry, count: int) -> bytes:
 
 
 def _intact_bytes(file, at: int, end: int) -> int:
-    """Return the size of the frame at an offset, or 0 if none is there or it is not intact."""
+    """Return the size of the frame at an offset, or 0 if it is missing or damaged."""
     file.seek(at)
     header = file.read(_FRAME_BYTES)
     if len(header) < _FRAME_BYTES:

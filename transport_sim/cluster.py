@@ -1,6 +1,6 @@
 """A simulated cluster: hosts that run real nodes, a network between them, and the checker.
 
-A cluster does nothing by itself. A random run (`simulation.py`) or a script (`scenario.py`) drives it.
+A cluster is passive: a random run (`simulation.py`) or a script (`scenario.py`) drives it.
 """
 
 from __future__ import annotations
@@ -47,23 +47,20 @@ class Setting:
     """The settings of a cluster.
 
     Attributes:
-        ids: all hosts, members and standby machines.
+        ids: all hosts, both members and spares.
         configuration: the initial configuration.
-        witnesses: the hosts whose first disk is for a witness.
-        config: the `Config` of every node.
-        limits: limits of client sessions, until the log sets others.
-        wanted_limits: limits that some hosts set when they lead; hosts that are not listed keep `limits`.
-        network_conditions: quality of the network.
-        disk_speed: speed of every disk.
+        witnesses: the hosts that start as witnesses.
+        limits: the session limits, until the log sets others.
+        wanted_limits: the limits that some hosts propose when they lead; the rest keep `limits`.
         policy: when the disks sync entries.
-        storage: the storage on every disk, one of `STORAGES`.
+        storage: one of `STORAGES`.
         busy, slow_restores, failing_snapshots, long_snapshots, compare_ms, boards: see `World`.
         drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this.
-        drifts_ppm: clock drift of individual hosts; positive runs fast. Used if `drift_ppm` is 0.
-        programs: the feature level of the first program on each machine, see `Programs`.
+        drifts_ppm: clock drift by host; positive runs fast. Used if `drift_ppm` is 0.
+        programs: the feature level of each host's initial release, see `Programs`.
         application: the state machine under test.
-        reserve_bytes: log space that every disk reserves in advance; more than the largest entry.
-        may_move: whether machines may restart at another address.
+        reserve_bytes: log space that every disk preallocates; more than the largest entry.
+        may_move: whether hosts may restart at another address.
     """
 
     ids: Sequence[str]
@@ -91,7 +88,7 @@ class Setting:
 
     @property
     def storage_option(self) -> str:
-        """The value of `--storage` that repeats this run: with "real", the disks would always sync."""
+        """The value of `--storage` that reproduces this run: with "real", the disks would always sync."""
         return "mixed" if self.storage == REAL and self.policy is not ALWAYS else self.storage
 
 
@@ -99,26 +96,20 @@ class Cluster:
     """The hosts and the network of a setting. No host runs until `start`.
 
     Args:
-        rng: source of all random decisions that the setting leaves open.
-        setting: the settings.
-        scheduler: virtual time; given if another cluster shares it.
-        heritage: the initial state, if the cluster was made from another one.
+        scheduler: given if the cluster shares virtual time with another one.
+        heritage: the initial state, if the cluster was created from another one.
 
     Attributes:
-        scheduler: virtual time.
-        loop: the event loop for clients that wait.
-        leadership: informs clients about the current leader.
-        rng, setting: as above.
-        faults: number of faults so far, by kind.
-        network, checker, levels, audit, liveness: see their classes.
-        programs: the programs on the machines.
+        loop: the event loop of the clients.
+        leadership: tracks the leader for clients.
+        faults: the number of faults so far, by kind.
+        programs: the release installed on each host.
         situations: the rare situations reached so far.
-        hosts: all hosts, in the order of the setting.
-        role_changed: replaceable hook, called as role_changed(host, role) when a node changes its role.
-        overheard: replaceable hook, called as overheard(receiver, message) for each delivered message, or None.
-        looked_at: replaceable hook, called with a host after its turn was checked.
-        storage_failed: replaceable hook, called with a host whose node stopped because its disk failed.
-        trace: the recorder of the trace, which registers itself here, or None.
+        role_changed: a hook, called with (host, role) when a node changes its role.
+        overheard: an optional hook, called with (receiver, message) for each delivered message.
+        looked_at: a hook, called with a host after each of its batches was checked.
+        storage_failed: a hook, called with a host whose node stopped because its disk failed.
+        trace: the trace recorder, which registers itself here, or None.
         witness_degraded: how often a leader entered degraded mode, in which a witness gets the whole log.
     """
 
@@ -205,7 +196,6 @@ class Cluster:
         return self.rng.fork(f"drift {id}").pick((-drift_ppm, drift_ppm))
 
     def host(self, id: str) -> Host:
-        """Return the host with this id."""
         return self._host[id]
 
     def start(self) -> None:
@@ -215,7 +205,6 @@ class Cluster:
                 host.start()
 
     def close(self) -> None:
-        """Stop every node."""
         for host in self.hosts:
             if host.actor is not None:
                 host.actor.kill()
@@ -254,10 +243,9 @@ class Cluster:
         return self._digest.hexdigest()
 
     def forget_history(self, stopped: Callable[[str, Exception], None]) -> None:
-        """End all checks that rely on one committed log, and cut off the clients, which rely on it too.
+        """Disable the checks that assume a single committed log, and disconnect the clients, which assume it too.
 
-        Args:
-            stopped: called instead of `report_failure` when a node stops with an error.
+        `stopped` replaces `report_failure` for nodes that stop with an error.
         """
         world = self.world
         world.checker = world.levels = world.audit = world.coverage = cast("Any", _Unchecked())
@@ -328,12 +316,12 @@ def _getter(fields: tuple[str, ...]) -> Callable[[Message], object]:
 
 
 def described(error: Exception) -> str:
-    """Return the text of an error with the place where it was raised."""
+    """Return an error's message and source location."""
     where = traceback.extract_tb(error.__traceback__)[-1]
     return f"{type(error).__name__}: {error} ({where.filename}:{where.lineno})"
 
 
 def place_of(error: Exception) -> str:
-    """Return a key that identifies an error: its type and where it was raised."""
+    """Return a key that identifies an error: its type and source location."""
     where = traceback.extract_tb(error.__traceback__)[-1]
     return f"{type(error).__name__} at {where.filename}:{where.lineno}"

@@ -1,4 +1,4 @@
-"""Scripted runs: a real cluster under virtual time and all checks. Only the faults that the script names happen.
+"""Scripted runs: a real cluster in virtual time, with all checks. Only the scripted faults occur.
 
     with Scenario(nodes=3, seed=7, lease_promise_ms=1000) as cluster:
         cluster.elect("n1")
@@ -6,7 +6,7 @@
         cluster.run_until(lambda: cluster.leader() != "n1")
         cluster.expect_success(cluster.propose())
 
-At the end of the block all faults are healed: the cluster must recover and have kept its promises. A run is a pure
+At the end of the block all faults are healed: the cluster must recover, and every invariant must hold. A run is a pure
 function of its script. If an expectation fails, the error lists the events so far.
 """
 
@@ -55,14 +55,7 @@ class ScenarioError(AssertionError):
 
 
 class PendingRequest:
-    """A request that the script has made, and its answer once that arrives.
-
-    Attributes:
-        what: describes the request.
-        settled: whether an answer has arrived.
-        error: the error in the answer, or None.
-        result: the result in the answer.
-    """
+    """A request made by the script. `what` describes it; once it is `settled`, it has an `error` or a `result`."""
 
     def __init__(self, what: str) -> None:
         self.what = what
@@ -72,11 +65,10 @@ class PendingRequest:
 
     @property
     def succeeded(self) -> bool:
-        """Whether the answer has arrived and is not an error."""
+        """Whether the request completed without an error."""
         return self.settled and self.error is None
 
     def settle(self, error: Exception | None, result: object) -> None:
-        """Record the answer."""
         self.settled = True
         self.error = error
         self.result = result
@@ -86,30 +78,30 @@ class PendingRequest:
 
 
 class Scenario:
-    """A cluster under the control of a script.
+    """A cluster controlled by a script.
 
     Args:
-        nodes: number of initial members: n1, n2, …
-        spares: number of standby machines; their names continue those of the members.
-        witnesses: the machines whose first disk is for a witness.
+        nodes: the number of initial members: n1, n2, …
+        spares: the number of spare hosts, numbered after the members.
+        witnesses: the hosts that start as witnesses.
         seed: determines what the script leaves open: timeouts and latencies.
         priorities: priorities of the initial members, where not 0.
-        drifts_ppm: clock drift of some machines in parts per million; positive runs fast.
-        reserve_bytes: log space that every disk reserves in advance.
-        programs: the feature level of the first program on each machine; None to run the current one everywhere.
+        drifts_ppm: clock drift by host, in parts per million; positive runs fast.
+        reserve_bytes: log space that every disk preallocates.
+        programs: the feature level of each host's initial release; None to run the current release everywhere.
         sync: when the disks sync entries, see `SyncPolicy`.
-        storage: the storage on the disks, one of `host.STORAGES`.
-        wanted_limits: limits of client sessions that some machines set when they lead.
-        may_move: whether machines may restart at another address, see `move`.
-        compare_ms: the period of comparisons; 0 to compare by the number of entries alone.
+        storage: one of `host.STORAGES`.
+        wanted_limits: the session limits that some hosts propose when they lead.
+        may_move: whether hosts may restart at another address, see `move`.
+        compare_ms: the interval between state comparisons; 0 to compare by entry count only.
         machine: creates the state machine, see `Application`; None for a list of commands with several versions.
-        settings: settings of `Config`; defaults apply where none is given.
+        settings: overrides for `Config`.
 
     Attributes:
         traffic: counts every message sent.
         story: the events so far, one line each.
-        acknowledged: the commands that were answered with a result, each with its result.
-        refused: the commands that certainly did not take effect.
+        acknowledged: the commands that succeeded, each with its result.
+        refused: the commands that certainly had no effect.
     """
 
     def __init__(
@@ -192,7 +184,6 @@ class Scenario:
 
     @property
     def hosts(self) -> Sequence[Host]:
-        """All machines."""
         return self._cluster.hosts
 
     @property
@@ -221,15 +212,14 @@ class Scenario:
         return self._cluster.faults
 
     def host(self, id: str) -> Host:
-        """Return the machine with this id."""
         return self._cluster.host(id)
 
     def node(self, id: str) -> Node:
-        """Return the node that runs, or last ran, on a machine."""
+        """Return a host's running node, or the last one that ran."""
         return self.host(id).node
 
     def runs(self, id: str) -> bool:
-        """Whether a node is running on this machine."""
+        """Whether the host's node is running."""
         return self.host(id).actor is not None
 
     def leader(self) -> str | None:
@@ -242,7 +232,7 @@ class Scenario:
         return self._leading().node.configuration
 
     def degraded(self) -> bool:
-        """Whether the leader is in degraded mode (contract M8)."""
+        """Whether the leader is in degraded mode, in which a witness gets the whole log (contract M8)."""
         role = self._leading().node.leading
         assert role is not None
         return role.witness_mode.degraded
@@ -276,7 +266,7 @@ class Scenario:
             raise self._failure(f"timed out waiting for {what or 'a condition of the script'}")
 
     def runs_into(self, condition: Callable[[], bool], timeout_ms: int | None = None) -> bool:
-        """Run until the condition holds or the timeout is over; return whether it holds."""
+        """Run until the condition holds or the timeout expires; return whether it holds."""
         if condition():
             return True
         timeout_ms = TIMEOUTS * self.election_timeout_ms if timeout_ms is None else timeout_ms
@@ -289,22 +279,22 @@ class Scenario:
         self.run_until(lambda: self.delivered >= goal, what=f"the arrival of {count} messages")
 
     def run_events(self, count: int) -> None:
-        """Run this many events: a delivered message, a completed write or an alarm."""
+        """Run this many events: message deliveries, completed writes and timers."""
         goal = self._cluster.scheduler.events + count
         self.run_until(lambda: self._cluster.scheduler.events >= goal, what=f"{count} events")
 
     # Faults
 
     def crash(self, *ids: str) -> None:
-        """Cut the power of machines; unsynced data is lost."""
+        """Cut the hosts' power; unsynced data is lost."""
         for id in ids:
             self._tell(f"{id} crashes")
             self.host(id).crash()
 
     def kill(self, *ids: str) -> None:
-        """Kill node processes; the machines keep running, so data that reached the operating system survives.
+        """Kill node processes. The hosts keep running, so data that reached the operating system survives.
 
-        The other members hear of it soon, because the machines refuse connections (contract E13).
+        The other members notice quickly, because their connections are refused (contract E13).
         """
         for id in ids:
             self._tell(f"{id} is killed")
@@ -312,7 +302,7 @@ class Scenario:
             self._cluster.scheduler.after(RECONNECT_US, self._refuse, id)
 
     def _refuse(self, id: str) -> None:
-        """Let members that reach a machine learn that no node runs there."""
+        """Report a refused connection to the members that can reach a host."""
         if not self.runs(id):
             for host in self.hosts:
                 if (host.id, id) not in self._cluster.network.cut:
@@ -327,9 +317,9 @@ class Scenario:
             self.host(id).start()
 
     def move(self, *ids: str, swap: bool = False) -> None:
-        """Restart machines at other addresses, with their disks: at new ones, or with `swap` each at that of the next.
+        """Restart hosts with their disks at new addresses, or with `swap`, each at the address of the next.
 
-        The moved machines learn all current addresses. The others are not informed.
+        The moved hosts learn all current addresses. The others are not informed.
         """
         places = self._cluster.network.places
         assert places is not None, "machines may move only with may_move=True"
@@ -340,20 +330,20 @@ class Scenario:
         self.restart(*ids)
 
     def upgrade(self, *ids: str, level: int | None = None) -> None:
-        """Restart nodes with the next program version, or with one that supports the feature level."""
+        """Restart nodes with the next release, or with one that supports the feature level."""
         for id in ids:
             self._cluster.programs.upgrade(id, level)
             self._tell(f"{id} gets a newer program")
             self.restart(id)
 
     def lose(self, *ids: str) -> None:
-        """Lose machines for good, together with their disks."""
+        """Lose hosts permanently, with their disks."""
         for id in ids:
             self.lose_disk(id)
             self._gone.add(id)
 
     def lose_disk(self, id: str, joins: bool = True, witness: bool | None = None) -> None:
-        """Crash a machine and replace its disk; see `Host.lose_disk`."""
+        """Crash a host and replace its disk; see `Host.lose_disk`."""
         self.crash(id)
         self._tell(f"{id} gets a new disk")
         self.host(id).lose_disk(joins, witness)
@@ -373,11 +363,11 @@ class Scenario:
         self.host(id).restoring_us = milliseconds * 1000
 
     def fail_snapshots(self, id: str, probability: float = 1.0) -> None:
-        """From now on, this member's state machine raises instead of giving its snapshot; with 0 it works again."""
+        """Make this member's snapshots raise with this probability; 0 repairs them."""
         self.host(id).failing_snapshots = probability
 
     def slow_snapshots(self, id: str, milliseconds: int) -> None:
-        """From now on, this member's state machine takes this long to give a snapshot, and the member stands still."""
+        """From now on, this member's snapshots take this long, and stall it meanwhile."""
         self.host(id).snapshot_us = milliseconds * 1000
 
     def fill_disk(self, id: str) -> None:
@@ -400,7 +390,7 @@ class Scenario:
         self._cluster.network.cut = self._cluster.network.cut.union(links)
 
     def isolate(self, *ids: str) -> None:
-        """Cut these members off from all others."""
+        """Partition these members from all others."""
         others = [host.id for host in self._cluster.hosts if host.id not in ids]
         self.cut(*[link for id in ids for other in others for link in ((id, other), (other, id))])
 
@@ -486,7 +476,7 @@ class Scenario:
         return self._asked(outcome, host.propose(plain(command), reply))
 
     def read(self, at: str | None = None, consistency: str = LINEARIZABLE) -> PendingRequest:
-        """Read the number of applied commands; a stale answer breaks a promise."""
+        """Read the number of applied commands; a stale result violates an invariant."""
         host = self._at(at)
         outcome = PendingRequest(f"a {consistency} read at {host.id}")
         if consistency == STALE:
@@ -501,7 +491,7 @@ class Scenario:
         return self._asked(outcome, host.transfer(to, outcome.settle))
 
     def change(self, *changes: Change, at: str | None = None) -> PendingRequest:
-        """Ask the leader to change the membership; joining machines are started first."""
+        """Ask the leader to change the membership; joining hosts are started first."""
         host = self._at(at)
         for change in changes:
             if change.part != REMOVED and not self.runs(change.member):
@@ -511,7 +501,7 @@ class Scenario:
         return self._asked(outcome, host.change(list(changes), outcome.settle))
 
     def joining(self, id: str, part: str = VOTER) -> Change:
-        """Return the change that adds a machine, with the incarnation on its disk."""
+        """Return the change that adds a host, with the incarnation on its disk."""
         host = self.host(id)
         return Change(id, part, host.address, host.disk.incarnation, host.is_witness)
 
@@ -536,7 +526,7 @@ class Scenario:
         return self.change(*[Change(id, REMOVED) for id in ids])
 
     def replace(self, old: Sequence[str], new: Sequence[str]) -> PendingRequest:
-        """Replace some voters by others in one change."""
+        """Replace some voters with others in one change."""
         return self.change(*[self.joining(id) for id in new], *[Change(id, REMOVED) for id in old])
 
     def _at(self, at: str | None) -> Host:
@@ -550,18 +540,18 @@ class Scenario:
     # Expectations
 
     def expect_settled(self, *outcomes: PendingRequest) -> None:
-        """Run until all requests are answered."""
+        """Run until all requests have completed."""
         self.run_until(lambda: all(outcome.settled for outcome in outcomes), what=f"an answer to each of {outcomes!r}")
 
     def expect_success(self, *outcomes: PendingRequest) -> None:
-        """Run until all requests are answered; fail if one got an error."""
+        """Run until all requests have completed; fail if any of them failed."""
         self.expect_settled(*outcomes)
         for outcome in outcomes:
             if outcome.error is not None:
                 raise self._failure(f"{outcome!r}")
 
     def expect_error(self, outcome: PendingRequest, kind: type[Exception]) -> Exception:
-        """Run until the request is answered with an error of this type; return the error."""
+        """Run until the request fails with an error of this type; return the error."""
         self.expect_settled(outcome)
         if not isinstance(outcome.error, kind):
             raise self._failure(f"{outcome!r}; expected {kind.__name__}")
@@ -572,20 +562,16 @@ class Scenario:
         self.run_until(lambda: self.leader() in ids and self._leads_all(), what=f"the leadership of {' or '.join(ids)}")
         return self._leading().id
 
-    # The end
+    # Teardown
 
     def abandon(self) -> None:
         """End the script without healing, for a cluster that cannot recover by itself."""
         self._recovered = True
 
     def recover(self, without: Sequence[str] = ()) -> None:
-        """Heal everything except machines that are lost for good, and check all promises.
+        """Heal everything except lost hosts; raise `InvariantError` unless the cluster recovers and all checks pass.
 
-        Args:
-            without: members that need not run or recover.
-
-        Raises:
-            InvariantError: the cluster did not recover, or broke a promise.
+        The members in `without` need not run or recover.
         """
         self._recovered = True
         self.heal()
@@ -605,7 +591,7 @@ class Scenario:
         if not self.runs_into(lambda: not self._readings.unanswered):
             raise InvariantError("L1", f"a read at {self._readings.unanswered} was never answered")
 
-    # The list of events
+    # Event log
 
     def _tell(self, event: str) -> None:
         self.story.append(f"{self._cluster.scheduler.now_us / 1000:10.3f} ms  {event}")

@@ -11,28 +11,20 @@ from raft.quorum import WON, tally
 
 
 class Leadership(LeaderTracker):
-    """Observes every node of a cluster and knows its leader; the port `Observer` of `actors.ports`.
-
-    Args:
-        loop: the event loop on which clients wait for changes.
-
-    Attributes:
-        level: the level of events that it needs.
-    """
+    """An `Observer` of every node in a cluster, which tracks the leader. Clients wait for changes on `loop`."""
 
     level = ESSENTIAL
 
     def __init__(self, loop: Tasks = GEVENT) -> None:
         super().__init__(loop)
         self._roles: dict[str, RoleChanged] = {}
-        self._configurations: dict[str, Configuration] = {}  # the one in force at each node
+        self._configurations: dict[str, Configuration] = {}  # each node's current one
 
     def begin(self, node: str, configuration: Configuration) -> None:
-        """Note that a node has started with the configuration in its storage."""
+        """Record the stored configuration with which a node has started."""
         self._configurations[node] = configuration
 
     def observe(self, event: object) -> None:
-        """Note a change of role or configuration; ignore all other events."""
         if isinstance(event, RoleChanged):
             self._roles[event.node] = event
             self._wake()
@@ -41,7 +33,7 @@ class Leadership(LeaderTracker):
             self._wake()
 
     def forget(self, node: str) -> None:
-        """Note that a node has gone down."""
+        """Record that a node has gone down."""
         self._roles.pop(node, None)
         self._configurations.pop(node, None)
         self._wake()
@@ -49,7 +41,7 @@ class Leadership(LeaderTracker):
     def leader(self) -> str | None:
         """Return the leader that a majority of the voters agree on, or None.
 
-        The voters are those of the leader's configuration. If that is joint, a majority of each half must agree.
+        The voters are those in the leader's configuration. A joint configuration needs a majority of both voter sets.
         """
         for claim in self._roles.values():
             if claim.role == "leader":

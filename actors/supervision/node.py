@@ -1,8 +1,7 @@
 """One member of a cluster as a gevent actor: `raft.driver.actor.RaftActor` with its ports and a mailbox.
 
-The node always goes down in the same way, whatever ends the actor: it sets no alarm, sends no message and writes
-nothing after that. A client that waits for a proposal learns that the outcome is unknown, or, if the proposal was still
-in the mailbox, that it was refused.
+Whatever stops the actor, the node then sets no timer, sends no message and writes nothing. A pending proposal fails
+with an unknown outcome, or is rejected if it was still in the mailbox.
 """
 
 from __future__ import annotations
@@ -41,31 +40,24 @@ class NodeActor(GeventActor):
     """Runs one node.
 
     Args:
-        id: this member's id; it must be in `configuration`, if that is given.
-        configuration: the members of a new cluster; None for a member that joins later. Ignored if the storage holds a
-            configuration.
-        config: timeouts and limits.
+        id: must be in `configuration`, if that is given.
+        configuration: the members of a new cluster; None to join an existing one. A stored configuration overrides it.
         seed: seeds the election timeouts; must differ between members and between starts.
-        clock: the time.
-        storage: this member's storage; loaded before the actor starts.
-        transport: sends messages to the other members.
+        storage: loaded before the actor starts.
         machine: a fresh state machine, which the node restores from its snapshot and log; None for a witness.
-        limits: limits of client sessions that apply until the log sets others; the same on every member.
-        wanted_limits: limits that this member writes to the log when it leads; the same when None (see
-            `SessionMachine`).
-        observer: receives the node's events.
-        metrics: what to measure; nothing when None. Its counters need the events, too.
-        on_down: called when the node has gone down: with the exception if it failed, with None if it was asked to stop.
-            Not called after `crash`.
-        tracing: learns which entries the node stores and applies; None if nothing is traced.
+        limits: the session limits that apply until the log sets others; the same on every member.
+        wanted_limits: the limits that this member proposes when it leads; `limits` if None (see `SessionMachine`).
+        metrics: optional. Its counters need the events, too.
+        on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
+        tracing: optional; notified of the entries that the node stores and applies.
 
     Raises:
         InvalidConfig: the id is not a member.
-        InvalidRestore: the stored data contradicts itself.
+        InvalidRestore: the stored data is inconsistent.
 
     Attributes:
-        on_turn: may be set to a function that is called after each turn; the status changes only within turns. It must
-            neither wait nor raise.
+        on_turn: an optional callback after each batch of messages, which is when the status may have changed. It must
+            not block or raise.
     """
 
     on_turn: Callable[[], object] | None = None
@@ -122,11 +114,11 @@ class NodeActor(GeventActor):
             metrics.begin(self, self._node)
 
     def status(self) -> Status:
-        """Return the status of the node. It is always consistent, since no other greenlet runs during a turn."""
+        """Return the node's status. It is consistent, because no other greenlet runs during a batch."""
         return self._node.status()
 
     def staleness_ms(self) -> int | None:
-        """Return how long ago the state machine was last known to have every committed entry; None if it never was."""
+        """Return the time since the state machine was last known to be up to date; None if it never was."""
         return self._node.staleness_ms(self._clock.now_ms())
 
     @property
@@ -136,7 +128,7 @@ class NodeActor(GeventActor):
 
     @property
     def configuration(self) -> Configuration:
-        """The configuration in force, committed or not (contract M3)."""
+        """The latest configuration in the log, which takes effect even before it is committed (contract M3)."""
         return self._node.configuration
 
     @property
@@ -147,7 +139,7 @@ class NodeActor(GeventActor):
 
     @property
     def committed_on_disk(self) -> tuple[int, Configuration]:
-        """Like `committed`, but only as far as the log is durable on this node's own disk."""
+        """Like `committed`, but limited to what is durable on the local disk."""
         log = self._node.log
         return log.appliable_index, log.configurations.at(log.appliable_index)
 
@@ -158,17 +150,17 @@ class NodeActor(GeventActor):
 
     @property
     def incarnation(self) -> int:
-        """The incarnation of this member's storage; 0 if it has none (contract M6)."""
+        """Identifies this member's storage, so that peers detect a replaced disk; 0 if it has none (contract M6)."""
         return self._node.identity.incarnation
 
     @property
     def feature_level(self) -> int:
-        """The feature level in force, as far as the node knows (contract M10)."""
+        """The active feature level, as far as the node knows (contract M10)."""
         return self._node.features.level
 
     @property
     def machine_version(self) -> dict[str, Any] | None:
-        """The name of the state machine, its version in force and the newest it has; None for a witness."""
+        """The state machine's name, active version and newest supported version; None for a witness."""
         if self._sessions is None:
             return None
         version = self._sessions.version
@@ -176,12 +168,12 @@ class NodeActor(GeventActor):
 
     @property
     def machine_failures(self) -> int:
-        """How many commands and alarms have raised an exception that the state machine contained."""
+        """The number of commands and alarms whose exception the state machine caught."""
         return 0 if self._sessions is None else self._sessions.failures
 
     @property
     def diverged(self) -> tuple[str, ...]:
-        """The members whose state differed at their last comparison; only the leader knows (contract M16)."""
+        """The members that failed their last state comparison; known only to the leader (contract M16)."""
         if self._sessions is None or self._node.leading is None:
             return ()
         return tuple(id for id in self._sessions.state.diverged if id in self._node.configuration.members)
@@ -198,28 +190,28 @@ class NodeActor(GeventActor):
 
     @property
     def session_limits(self) -> SessionLimits | None:
-        """The limits of client sessions, as far as this node has applied the log; None for a witness."""
+        """The session limits as of the last applied entry; None for a witness."""
         return None if self._sessions is None else self._sessions.limits
 
     @property
     def sessions(self) -> int | None:
-        """How many clients have a session, as far as this node has applied the log; None for a witness."""
+        """The number of client sessions as of the last applied entry; None for a witness."""
         return None if self._sessions is None else self._sessions.sessions
 
     @property
     def snapshot_failure(self) -> Exception | None:
-        """The exception because of which the state machine has given no newer snapshot, so that the log grows."""
+        """The exception from the last snapshot, if it failed. The log grows until one succeeds."""
         return None if self._raft.snapshots is None else self._raft.snapshots.failure
 
     @property
     def position(self) -> dict[str, Any]:
-        """Its term, role and commit index, for lines of the log. This may be read in any thread."""
+        """The term, role and commit index, for log lines. Safe to read from any thread."""
         node = self._node
         role = "down" if self.actor_stopped.is_set() else node.role.name
         return {"term": node.term, "role": role, "index": node.log.commit_index}
 
     def listen(self, level: int) -> None:
-        """Give the observer events up to another level from now on."""
+        """Change the level of the events that the observer receives."""
         self._node.tracer.listen(level)
 
     def insides(self) -> dict[str, Any]:
@@ -230,17 +222,16 @@ class NodeActor(GeventActor):
         }
 
     def on_start(self) -> None:
-        """Open the ports on this mailbox and set the first alarm."""
         self._storage.open(self.actor_ref)
         self._transport.open(self.actor_ref)
         self._raft.on_start()
 
     def on_receive(self, message: Any) -> None:
-        """Handle a message; its effects follow at the end of the turn."""
+        """Handle a message; its effects are deferred to the end of the batch."""
         self._raft.on_receive(message)
 
     def on_drained(self) -> None:
-        """Write, send and reply what the messages of this turn require."""
+        """Flush the batch's writes, messages and replies."""
         self._raft.on_drained()
         if self._metrics is not None:
             self._metrics.after_turn(self._node, self._until_s - MAX_TURN_S)
@@ -248,12 +239,11 @@ class NodeActor(GeventActor):
             self.on_turn()
 
     def on_undelivered(self, message: Any) -> None:
-        """Refuse a request that the node has not seen before it went down."""
+        """Reject a request that was still in the mailbox when the node went down."""
         if hasattr(message, "reply"):
             message.reply(NodeStopped(self.id, self._failure), None)
 
     def on_stop(self) -> None:
-        """Go down on request."""
         self._take_down(f"node {self.id} was stopped")
         self._on_down(None)
 
@@ -263,7 +253,7 @@ class NodeActor(GeventActor):
         exception_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        """Go down, because the node's state cannot be trusted after an error, and report the error."""
+        """Stop and report the error, since the node's state can no longer be trusted."""
         assert exception_value is not None
         self._failure = describe(exception_value)
         try:
@@ -272,7 +262,7 @@ class NodeActor(GeventActor):
             self._on_down(exception_value)
 
     def crash(self) -> None:
-        """Go down at once, as in a power failure: the mailbox and unfinished writes are lost."""
+        """Stop immediately, as in a power failure: the mailbox and unfinished writes are lost."""
         self._take_down(f"node {self.id} was killed")
         super().crash()
 

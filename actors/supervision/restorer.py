@@ -1,7 +1,6 @@
 """The `Restorer` port: restores a state machine from a snapshot while the event loop keeps running.
 
-`restore(chunks)` is a single call in a greenlet of its own. When it asks for its next chunk and has used the loop for
-long enough, other greenlets run first.
+`restore(chunks)` runs in its own greenlet, which yields between chunks once it has used up its time slice.
 """
 
 from __future__ import annotations
@@ -23,11 +22,7 @@ PAUSE_S = 1e-6
 
 
 class GeventRestorer:
-    """Restores the state machine of one node.
-
-    Args:
-        tell: puts a message into the mailbox of the node.
-    """
+    """Restores one node's state machine; `tell` posts to the node's mailbox."""
 
     def __init__(self, tell: Callable[[object], object]) -> None:
         self._tell = tell
@@ -35,7 +30,7 @@ class GeventRestorer:
         self._is_closed = False
 
     def restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int | None) -> bool:
-        """Restore the machine. Return True if that is done; else `MachineRestored` follows."""
+        """Return True if the restore completed synchronously; otherwise `MachineRestored` follows."""
         if size_bytes is not None and size_bytes <= SMALL_BYTES:
             machine.restore(chunks)
             return True

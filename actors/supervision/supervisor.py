@@ -1,7 +1,7 @@
-"""Supervision of one member: it starts the actor, stops it, and remembers why it failed.
+"""Starts and stops one member's actor, and records why it failed.
 
-A node that has failed is not restarted automatically. Its state cannot be trusted, and the cause, such as a broken disk
-or a state machine that raises, would make it fail again. A person who has read the cause decides.
+A failed node is not restarted automatically: its state cannot be trusted, and the cause, such as a broken disk or a
+state machine that raises, would recur. That decision is left to an operator.
 """
 
 from __future__ import annotations
@@ -26,24 +26,22 @@ from raft.status import Status
 from .node import NodeActor
 
 Reply = Callable[[Exception | None, Any], None]
-Request = Callable[[Reply], object]  # makes the message that asks a node for something; the node calls the reply
+Request = Callable[[Reply], object]  # builds a request message, given the callback for its reply
 
 
 @dataclass(frozen=True)
 class MemberStatus:
-    """The status of one member, as `LocalCluster.status` returns it.
+    """The status of one member, as returned by `LocalCluster.status`.
 
     Attributes:
         id: the member's id.
-        raft: the state of its node: role, term, log, configuration; None while it is down.
-        failure: the exception that stopped it; None if it runs, was killed or was stopped.
-        refused: why the other members refuse this node; None if they do not. They refuse it when its id belongs to a
-            node with another storage, for example after `LocalCluster.erase`. Remove the member, then add it again.
-        sessions: how many clients have a session, as far as the node has applied the log; None while it is down, and
-            for a witness.
-        snapshot_failure: the exception that the state machine has raised instead of giving its last snapshot; None if
-            it gave one. The log grows until the node has one: it goes on trying.
-        diverged: at the leader, the members whose state differed at their last comparison.
+        raft: its role, term, log and configuration; None while it is down.
+        failure: the exception that stopped it; None if it is running, or was killed or stopped.
+        refused: why its peers reject it, or None. They do so if its id is bound to other storage, for example after
+            `LocalCluster.erase`. Remove the member, then add it again.
+        sessions: the number of client sessions as of its last applied entry; None while it is down, and for a witness.
+        snapshot_failure: the exception from its last snapshot, if that failed. The log grows until a retry succeeds.
+        diverged: on the leader, the members that failed their last state comparison.
     """
 
     id: str
@@ -56,14 +54,14 @@ class MemberStatus:
 
     @property
     def running(self) -> bool:
-        """Whether the member runs."""
+        """Whether the member is running."""
         return self.raft is not None
 
     @property
     def state(self) -> str:
         """The member's state in a few words: its role, "removed", "refused by n2", or "down" with the cause.
 
-        The role of a node whose disk is full ends with "disk full".
+        "disk full" is appended to the role if the disk is full.
         """
         if self.raft is not None:
             role = "removed" if self.raft.removed else self.raft.role
@@ -76,7 +74,6 @@ class Supervisor:
     """Starts and stops one member.
 
     Args:
-        id: the member's id.
         spawn: starts the member's actor from its storage; its argument becomes `on_down` of `NodeActor`.
         on_down: called with the id after the node has gone down, for any reason.
     """
@@ -96,12 +93,7 @@ class Supervisor:
         self._refused: Refused | None = None
 
     def start(self) -> None:
-        """Start the node from its storage.
-
-        Raises:
-            AlreadyRunning: the node runs.
-            InvalidRestore: the stored data contradicts itself.
-        """
+        """Start the node from its storage. Raises `AlreadyRunning`, or `InvalidRestore` if the data is inconsistent."""
         if self._actor is not None:
             raise AlreadyRunning(self.id)
         self._failure = None
@@ -109,11 +101,7 @@ class Supervisor:
         self._actor = self._spawn(self._went_down)
 
     def crash(self) -> None:
-        """Stop the node at once, as a power failure would. This never waits, so nothing can happen in between.
-
-        Raises:
-            NotRunning: the node is down.
-        """
+        """Stop the node as a power failure would, without yielding to other greenlets. Raises `NotRunning`."""
         actor = self._actor
         if actor is None:
             raise NotRunning(self.id)
@@ -123,11 +111,7 @@ class Supervisor:
         actor.crash()
 
     def stop(self) -> None:
-        """Let the node finish the messages in its mailbox, stop it, and wait until it is down.
-
-        Raises:
-            NotRunning: the node is down.
-        """
+        """Let the node drain its mailbox, and wait until it has stopped. Raises `NotRunning`."""
         actor = self._actor
         if actor is None:
             raise NotRunning(self.id)
@@ -135,7 +119,7 @@ class Supervisor:
         actor.join(1.0)
 
     def join(self) -> None:
-        """Wait until the greenlet of a crashed node has ended."""
+        """Wait for a crashed node's greenlet to exit."""
         if self._crashed is not None:
             self._crashed.join(1.0)
             self._crashed = None
@@ -150,7 +134,6 @@ class Supervisor:
         return future
 
     def status(self) -> MemberStatus:
-        """Return the status of the member."""
         actor = self._actor
         if actor is None:
             return MemberStatus(self.id, None, self._failure, self._refused)
@@ -165,7 +148,7 @@ class Supervisor:
         )
 
     def observe(self, event: object) -> None:
-        """Note when other members begin or cease to refuse this one, and log why there is no snapshot."""
+        """Track whether peers reject this member, and log failed snapshots."""
         if isinstance(event, SnapshotFailed) and self._actor is not None:
             logger.bind(event="SnapshotFailed").warning(
                 "the state machine of node {} gives no snapshot, so the log grows; next attempt in {:g} s: {}",
@@ -184,7 +167,6 @@ class Supervisor:
 
     @property
     def running(self) -> bool:
-        """Whether the node runs."""
         return self._actor is not None
 
     def _went_down(self, error: BaseException | None) -> None:
@@ -198,14 +180,9 @@ class Supervisor:
 
 
 def hand_over(supervisor: Supervisor, deadline: Deadline) -> None:
-    """Let a node transfer its leadership, so that it can stop without leaving the cluster leaderless.
+    """Transfer leadership away from a node, so that stopping it does not leave the cluster leaderless.
 
-    Returns once the node does not lead, at once if it never did. It also returns when no other member can lead, and
-    when the time is up.
-
-    Args:
-        supervisor: the node's supervisor.
-        deadline: when to give up.
+    Returns once the node is not the leader, no other member can lead, or the deadline has passed.
     """
     pause = Pause(deadline, SOON_S)
     while True:
@@ -215,7 +192,7 @@ def hand_over(supervisor: Supervisor, deadline: Deadline) -> None:
         try:
             supervisor.ask(partial(TransferLeadership, None)).get(timeout=deadline.left_s)
         except (TransferRefused, TransferFailed):
-            gevent.sleep(pause.take_s())  # the others may just be starting, or this leader is cut off and steps down
+            gevent.sleep(pause.take_s())  # the others may be starting, or this leader may be about to step down
         except (NotLeader, NodeStopped, OutcomeUnknown, Timeout):
             return
 

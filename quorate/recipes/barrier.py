@@ -64,8 +64,8 @@ class Barrier:
 class AsyncBarrier:
     """A `Barrier` for an `AsyncClient`, with the same arguments and errors."""
 
-    # Each party has a key with a lease, and follows the other keys change by change, from before it writes its own. So
-    # it notices when all were there, even if some have left by the time it looks.
+    # Each party has a leased key, and starts watching the other keys before it writes its own. It therefore sees the
+    # moment when all were present, even if some have left since.
 
     def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
         if type(parties) is not int or not 1 <= parties <= MAX_PARTIES:
@@ -78,7 +78,7 @@ class AsyncBarrier:
         # Always the same key: if a failed `enter` has left it behind, this party must not count twice.
         self._key = self._prefix + secrets.token_hex(8).encode()
         self._keepalive: LeaseKeepalive | None = None
-        self._taken = False  # whether this party enters or has entered
+        self._taken = False  # whether this party is entering or has entered
 
     def __repr__(self) -> str:
         return f"AsyncBarrier({self._name!r}, {self._parties})"

@@ -1,4 +1,4 @@
-"""Checks that a recipe gets a client of the right kind: the blocking ones and those for asyncio look alike."""
+"""Checks that a recipe gets the right kind of client; blocking and asyncio clients are easy to mix up."""
 
 from __future__ import annotations
 

@@ -28,7 +28,6 @@ class Seen:
         return [key for _, key in sorted((other, key) for key, other in self.places.items() if other < place)]
 
     def without(self, gone: set[bytes]) -> Seen:
-        """Return the same queue without some keys."""
         return Seen({key: place for key, place in self.places.items() if key not in gone}, self.revision)
 
 
@@ -42,7 +41,7 @@ class FrontWaiter:
     def __init__(self, loop: Loop) -> None:
         self.seen: Seen | None = None
         self._loop = loop
-        self._waiting: dict[int, Event] = {}  # by place
+        self._waiting: dict[int, Event] = {}  # by queue position
 
     @staticmethod
     def of(calls: AsyncKeyValueCalls, prefix: bytes) -> FrontWaiter:

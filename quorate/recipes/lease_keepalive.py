@@ -20,7 +20,7 @@ from raft.errors import OutcomeUnknown, RaftError
 from .clients import coroutines_of
 
 RETRY_S = 0.05  # the pause after a failed renewal
-CERTAIN_PART = 0.95  # of the lease's time to live: this clock and the leader's may differ by a percent or two
+CERTAIN_PART = 0.95  # of the TTL: the local clock and the leader's may drift by a percent or two
 SHORT_S = 3.0  # new connections may take longer than the last third of a shorter lease
 
 _CLOCK = MonotonicClock()
@@ -44,7 +44,7 @@ class LeaseKeepalive:
         self._calls = calls
         self._until_s = asked_s + CERTAIN_PART * lease.ttl
         self._is_lost = False
-        self._waiting: list[Callable[[], object]] = []  # wake those who wait until it is lost, in their threads
+        self._waiting: list[Callable[[], object]] = []  # wake the callers of `wait_lost`, in their threads
         self._process = this_process()
         self._stops: list[Stop] = []
         connect = calls.in_background()
@@ -64,7 +64,7 @@ class LeaseKeepalive:
         return cls(calls, await calls.grant(ttl, timeout), asked_s)
 
     def stop_renewing(self) -> None:
-        """End the renewals, from any thread. The lease expires when its time to live is over."""
+        """Stop renewing, from any thread. The lease then expires after its TTL."""
         for stop in self._stops:
             stop()
 
@@ -125,7 +125,7 @@ class LeaseKeepalive:
             try:
                 await connect().keep_alive(self.lease, max(0.0, self._until_s - asked_s))
             except (OutcomeUnknown, Unavailable):
-                await loop.sleep(RETRY_S)  # it does not count, but another attempt may
+                await loop.sleep(RETRY_S)  # this attempt failed, but the next may succeed
             except RaftError:
                 self._end()  # the lease has expired, or the client is closed
             else:

@@ -14,7 +14,7 @@ from raft.machines.kv_ranges import after_prefix
 
 CALL_S = 5.0  # the timeout of a single call when the caller waits without a limit
 
-_NAME = re.compile(rb"[0-9a-f]{16}")  # what the keys of all recipes have after the prefix
+_NAME = re.compile(rb"[0-9a-f]{16}")  # the suffix of every recipe's keys
 
 
 class PrefixCache:
@@ -84,7 +84,6 @@ class PrefixCache:
             self._unconfirmed.clear()
 
     def close(self) -> None:
-        """Stop following the changes."""
         self._watch.close()
 
     def _fits(self, key: bytes) -> bool:

@@ -85,10 +85,10 @@ class WaitQueue:
                         await self._enter(value, deadline)
                     self._is_holder = await self._become_holder(deadline)
                 except (LeaseExpired, PlaceLost):
-                    await self._give_up()  # and join the queue again, at its end
+                    await self._give_up()  # and rejoin at the back of the queue
                 except (Unavailable, OutcomeUnknown):
                     if deadline is not None and self._keepalive is None:
-                        raise  # it is not even in the queue
+                        raise  # it never joined the queue
                 if deadline is not None and not self._is_holder and not deadline.left_s:
                     return False
         finally:
@@ -162,7 +162,7 @@ class WaitQueue:
             try:
                 gone = await self._wait_for_changes(ahead, seen.revision, deadline)
             except Compacted:
-                seen = None  # after a long wait the history is gone: read the queue again
+                seen = None  # the history was compacted during a long wait: reread the queue
             except (Overloaded, TooManyReads):
                 if now_s() - self._begun_s < NEWCOMER_S:
                     raise
@@ -184,7 +184,6 @@ class WaitQueue:
         return seen if seen.ahead_of(self._token) else None
 
     async def _read_all(self, deadline: Deadline | None) -> Seen:
-        """Read the whole queue."""
         items, revision = await items_under(self._calls, self.prefix, deadline)
         return Seen({item.key: item.revision for item in items if is_place(self.prefix, item)}, revision)
 

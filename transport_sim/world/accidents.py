@@ -1,6 +1,6 @@
-"""Ways in which a member on the real storage stops: power loss, the end of its process, or a failed sync.
+"""Ways to stop a member that runs on the real storage: a power loss, a killed process, or a failed sync.
 
-Each can happen again during the next start.
+Each can happen again during recovery.
 """
 
 from __future__ import annotations
@@ -30,11 +30,7 @@ def end_process(files: FaultyDisk, rng: RandomSource) -> None:
 
 
 def suppose_stop(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSource) -> bool:
-    """Stop a copy of a disk before an operation, in a random way.
-
-    Returns:
-        Whether unsynced data may be lost: after a power loss or a failed sync.
-    """
+    """Crash a copy of a disk before an operation, in a random way; return whether unsynced data may be lost."""
     if rng.happens(0.5):
         files.crash(rng, rng.pick((0.0, rng.unit(), 1.0)))
         return True
@@ -45,14 +41,7 @@ def suppose_stop(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSourc
 
 
 def stop_while_starting(files: FaultyDisk, segment_bytes: int, rng: RandomSource, loses_power: bool) -> None:
-    """Start a member and stop it before the start is complete.
-
-    Args:
-        files: the files of its storage.
-        segment_bytes: size of the segments.
-        rng: source of the random decisions.
-        loses_power: whether the machine stops; otherwise a sync fails and the machine keeps running.
-    """
+    """Interrupt a member's startup with a power loss, or with a failed sync if not `loses_power`."""
     left = rng.between(1, MAX_START)
 
     def count(operation: tuple[Any, ...]) -> None:

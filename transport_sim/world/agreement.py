@@ -15,13 +15,7 @@ _ADVICE = "it must depend on the commands alone, not on clocks, random numbers, 
 
 @dataclass(frozen=True)
 class _Replica:
-    """A replica between two starts.
-
-    Attributes:
-        name: its name.
-        program: which of the versions of the machine it runs, from 0.
-        is_restored: whether its state comes from a snapshot.
-    """
+    """A replica between two starts. `program` is the index of the machine version that it runs."""
 
     name: str
     program: int
@@ -29,13 +23,9 @@ class _Replica:
 
 
 class Agreement:
-    """The results and states of the first replica, which all others must match (contract S5, for users' machines).
+    """Compares every replica's results and states with the first to reach the same position (contract S5).
 
-    Args:
-        examples: an unused machine of each version, oldest first.
-
-    Attributes:
-        is_active: whether a difference is an error.
+    `examples` has an unused machine of each version, oldest first. Divergence is an error only while `is_active`.
     """
 
     def __init__(self, examples: Sequence[object]) -> None:
@@ -45,7 +35,7 @@ class Agreement:
         self._replicas: dict[str, _Replica] = {}
         self._results: dict[int, tuple[bytes | None, _Replica]] = {}  # by position: the result, and the replica
         self._states: dict[int, tuple[bytes, _Replica]] = {}  # by position: the snapshot's digest, and the replica
-        self._failures: dict[int, str] = {}  # by position: an exception that a replica has contained there
+        self._failures: dict[int, str] = {}  # by position: an exception that a replica caught there
         self._fields: dict[int, Mapping[str, int]] = {}  # by position: the checksums of the fields in that snapshot
 
     @property
@@ -54,21 +44,15 @@ class Agreement:
         return {position: digest for position, (digest, _) in self._states.items()}
 
     def started(self, owner: str, program: int) -> None:
-        """Note that a replica starts without a state, and which of the versions it runs, from 0."""
+        """Record that a replica starts empty; `program` is the index of its machine version."""
         self._replicas[owner] = _Replica(owner, program)
 
     def applied(self, owner: str, position: int, command: bytes, answer: Answer, failure: str = "") -> None:
-        """Check the result of a command that a replica has applied.
+        """Raise `InvariantError` if another replica got a different result for this command.
 
         Args:
-            owner: the replica.
-            position: the number of steps of the machine: commands, and times that it was told.
-            command: the command.
-            answer: its result.
-            failure: the exception that the machine has contained, as a sentence; empty if there was none.
-
-        Raises:
-            InvariantError: another replica got a different result.
+            position: the number of steps that the machine has taken: commands and time updates.
+            failure: describes the exception that the machine caught; empty if there was none.
         """
         replica = self._replicas[owner]
         result, other = self._results.setdefault(position, (answer.encoded, replica))
@@ -88,18 +72,12 @@ class Agreement:
     def reached(
         self, owner: str, position: int, commands: int, digest: bytes, restored: bool, fields: Mapping[str, int]
     ) -> None:
-        """Check a snapshot that a replica has taken.
+        """Raise `InvariantError` if another replica's snapshot at this position was different.
 
         Args:
-            owner: the replica.
-            position: see `applied`.
-            commands: number of commands whose effects it contains.
-            digest: digest of the snapshot.
+            commands: the number of commands that the snapshot covers.
             restored: whether the replica was just restored from a snapshot.
             fields: a checksum of each field of a typed machine.
-
-        Raises:
-            InvariantError: another replica reached a different state.
         """
         replica = self._replicas[owner]
         if restored:
@@ -134,7 +112,7 @@ class Agreement:
         return f"two versions of {self._machine} behave differently"
 
     def _cause(self, one: _Replica, other: _Replica, position: int, mark: str) -> str:
-        """Say why two replicas may differ; `mark` is what typed machines mark new things with."""
+        """Explain why two replicas may have diverged; `mark` is how typed machines declare additions."""
         if one.program == other.program:
             restored = one.is_restored or other.is_restored
             return f"{_ADVICE}, or on something that a snapshot lacks" if restored else _ADVICE

@@ -1,4 +1,4 @@
-"""Alarms of the storage in virtual time; see `actors/storage/alarms.py`."""
+"""The storage's timers in virtual time; see `actors/storage/alarms.py`."""
 
 from __future__ import annotations
 
@@ -14,11 +14,9 @@ class SimAlarm:
         self._action: Callable[[], None] | None = action
 
     def stop(self) -> None:
-        """Cancel the call."""
         self._action = None
 
     def ring(self) -> None:
-        """Make the call, unless it was cancelled."""
         if self._action is not None:
             self._action()
 
@@ -30,11 +28,9 @@ class SimAlarms:
         self._scheduler = scheduler
 
     def now_us(self) -> int:
-        """Return the virtual time."""
         return self._scheduler.now_us
 
     def after(self, delay_us: int, action: Callable[[], None]) -> SimAlarm:
-        """Call `action` after a delay in microseconds."""
         alarm = SimAlarm(action)
         self._scheduler.after(delay_us, alarm.ring)
         return alarm

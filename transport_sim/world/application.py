@@ -1,4 +1,4 @@
-"""The state machine under test, and the conditions that must hold for it."""
+"""The state machine under test, and its invariants."""
 
 from __future__ import annotations
 
@@ -29,23 +29,22 @@ class Application:
     """The state machine that every node of a run replicates.
 
     Args:
-        make: creates one; None if the nodes replicate only the list of commands. Several are versions of one machine,
-            oldest first: the members begin with the first, and are upgraded one by one.
-        invariant: called with a node's machine after each turn that changed it; raises or returns False on a violation.
-        at_end: like `invariant`, but called for every member when all faults are healed and all logs are equal.
+        make: the machine's factory; None to replicate only the list of commands. Several factories are versions of one
+            machine, oldest first: members start with the first, and are upgraded one by one.
+        invariant: called with a node's machine after each batch that changed it; raises or returns False if violated.
+        at_end: like `invariant`, but called for every member once all faults are healed and all logs are equal.
         of_users: whether a user wrote the machine or the clients.
 
     Raises:
-        InvalidConfig: `make` creates no state machine.
+        InvalidConfig: `make` does not return a state machine.
 
     Attributes:
-        of_users: as above.
-        stopwatch: measures the machine, the conditions and the clients.
+        stopwatch: times the machine, the invariants and the clients.
         examples: an unused machine of each version, to look up which methods it has.
-        example: the last of them; None if there is none.
-        journal: records what the undisturbed replica is asked; None to record nothing.
-        follows_levels: whether a typed machine follows the feature level of the cluster; else it is at the newest.
-        last_failure: returns the last exception that a typed machine has contained, as text.
+        example: the last of them, or None.
+        journal: optionally records the calls to the undisturbed replica.
+        follows_levels: whether a typed machine follows the cluster's feature level, rather than using the newest.
+        last_failure: returns the last exception that a typed machine caught, as a string.
     """
 
     def __init__(
@@ -67,32 +66,30 @@ class Application:
         self.example = self.examples[-1] if self.examples else None
         self._versions = MachineVersions()
         self._agreement = Agreement(self.examples)
-        # Without these methods nodes take no snapshots, like outside the simulator.
+        # Without these methods, nodes take no snapshots, as in production.
         kept_as_log = self._makes != () and not (self._can("snapshot") and self._can("restore"))
         self._machine = Machine if kept_as_log else SnapshotMachine
 
     def anew(self) -> Application:
-        """Return the same application for another cluster, whose replicas are not compared with those of this one."""
+        """Return a copy for another cluster, whose replicas are not compared with this one's."""
         return Application(self._makes or None)
 
     def stop_comparing(self) -> None:
-        """Let replicas differ from now on, because they may apply different logs."""
+        """Allow replicas to diverge from now on, because they may apply different logs."""
         self._agreement.is_active = self._versions.is_active = False
 
     @property
     def versions(self) -> int:
-        """How many versions of the machine there are."""
         return len(self._makes) or MACHINES
 
     @property
     def founding(self) -> bytes | None:
-        """The command that precedes all others in a new cluster, if the first version of the machine needs one."""
+        """The command that bootstraps a new cluster, if the machine's first version needs one."""
         version = MachineVersion(self.machine(agrees=False, version=1))
         return version.command(version.newest) if version.newest > 1 else None
 
     @property
     def name(self) -> str:
-        """The name of the machine's class."""
         return type(self.example).__name__
 
     @property
@@ -111,11 +108,10 @@ class Application:
         return self._can("watcher")
 
     def text_of(self, command: bytes) -> str:
-        """Return a command of the machine as text."""
         return text_of(self.example, command)
 
     def in_words(self, proposal: object) -> tuple[str, str] | None:
-        """Return who proposes a command of a user's machine, and the command as text; None for any other proposal."""
+        """Return the client and the text of a user's command; None for any other proposal."""
         if not self.of_users or not isinstance(proposal, bytes):
             return None
         found = sender_and_payload(decode(proposal).payload)
@@ -127,10 +123,7 @@ class Application:
     def machine(self, owner: str = _MODEL, *, agrees: bool = True, version: int = MACHINES) -> Machine:
         """Return a new state machine for a node or for the checker's model.
 
-        Args:
-            owner: the node.
-            agrees: whether it is compared with the other replicas.
-            version: which one of the versions, from 1 on.
+        It is compared with the other replicas if `agrees`. Versions count from 1.
         """
         journal = self.journal if owner == _MODEL else None
         versions = self._versions if agrees else None
@@ -154,11 +147,7 @@ class Application:
         return machine
 
     def turn_ended(self, host: Host) -> None:
-        """Check the invariant and the blocking queries after a turn of a node.
-
-        Raises:
-            InvariantError: it does not hold, or a query has missed a change.
-        """
+        """After a batch, raise `InvariantError` if the invariant is violated or a blocking query missed a change."""
         machine = host.machine
         if machine.is_changed:
             machine.is_changed = False
@@ -167,11 +156,7 @@ class Application:
                 self.stopwatch.run(CONDITIONS, _hold, "invariant", self._invariant, host)
 
     def ended(self, hosts: Iterable[Host]) -> None:
-        """Check the final states of hosts that have applied the same commands.
-
-        Raises:
-            InvariantError: they differ, or the final condition does not hold.
-        """
+        """Raise `InvariantError` if hosts that applied the same commands have diverged, or `at_end` is violated."""
         for host in hosts:
             if host.is_witness or not self._makes:
                 continue

@@ -1,11 +1,11 @@
-"""A simulated disk with real files: faults hit single bytes, and a model tells what the storage must recover.
+"""A simulated disk with real files: faults hit single bytes, and a model predicts what the storage must recover.
 
-The state of the model disk, `SimDisk`, is maintained in parallel. After every crash the storage must recover exactly
-what was acknowledged, plus possibly the first of the pending writes (contract D1, D3, D5). If entries are synced at
-intervals, power loss may also take the last acknowledged entries, but nothing else (contract D6).
+The model is a `SimDisk`, maintained in parallel. After every crash the storage must recover exactly what was
+acknowledged, plus possibly a prefix of the pending writes (contract D1, D3, D5). With interval syncing, a power loss
+may also drop the last acknowledged entries, but nothing else (contract D6).
 
-If only the process ends, the next one may read data that is not on the disk. So the fate of the pending writes is known
-only after the storage has started.
+After a process crash, the next process may read data that is only in the page cache, so the fate of pending writes is
+known only once the storage has reopened.
 """
 
 from __future__ import annotations
@@ -49,19 +49,11 @@ SUPPOSED = 0.002
 
 
 class ByteDisk(SimDisk):
-    """A disk with files, and the model of what must be durable.
+    """A disk with files, and a model of what must be durable.
 
-    See `SimDisk` for the attributes. Its faults differ in three ways. A write takes several steps, and the power may
-    fail between any two, also during recovery. A full disk still has the space that was reserved. Corruption may hit
-    unused bytes or be repaired.
-
-    Args:
-        owner: the member.
-        policy: `always` or `interval(ms)`.
-        scheduler, rng, speed, tell, changed, is_witness, cut: see `SimDisk`.
-
-    Attributes:
-        files: the files.
+    Arguments and attributes are those of `SimDisk`, but `policy` must be `always` or `interval(ms)`. Its faults differ
+    in three ways. A write takes several steps, and the power may fail between any two, even during recovery. A full
+    disk still has its preallocated space. Corruption may hit unused bytes, or be repaired.
     """
 
     def __init__(
@@ -90,7 +82,7 @@ class ByteDisk(SimDisk):
         """Start as a new disk with a new incarnation."""
         super().format()
         self.files = FaultyDisk(SECTOR_BYTES)
-        self._left = Job([])  # the job interrupted by the end of the process, until the storage has started again
+        self._left = Job([])  # the job that a process crash interrupted, until the storage reopens
         self._may_fail_again = False
         self._is_shaken = False  # whether acknowledged entries that were not synced may be lost
         self._fell_back_from = (0, 0)  # the base of the log before a corrupt snapshot was dropped
@@ -147,14 +139,14 @@ class ByteDisk(SimDisk):
         self._worker.stall(self._scheduler.now_us + duration_us)
 
     def retime(self) -> None:
-        """Apply a higher speed to the running job, too; see `DiskWorker.retime`."""
+        """Apply a higher speed to the running job too; see `DiskWorker.retime`."""
         self._worker.retime()
 
     def interrupt(self, kind: str, share: float, action: Callable[[], None]) -> None:
         """Call `action` while the disk is busy; see `DiskWorker.interrupt`."""
         self._worker.interrupt(kind, share, action)
 
-    # Starts
+    # Startup
 
     def _open(self) -> Store:
         """Start the storage, perhaps after failed attempts, and compare what it recovers with the model."""
@@ -175,14 +167,14 @@ class ByteDisk(SimDisk):
         stop_while_starting(self.files, self._segment_bytes, rng, loses_power)
         self._find_outcome()
 
-    # What power loss may take (contract D6)
+    # What a power loss may drop (contract D6)
 
     def _sync_later(self, entries: int) -> None:
         self._unsynced += entries
         self._acknowledged += entries
 
     def _await_interval(self) -> None:
-        """Check the sync interval: everything acknowledged now must be durable when the next interval is over."""
+        """Check that everything acknowledged so far is durable by the end of the next sync interval."""
         if self._unsynced:
             over_us = self._scheduler.now_us + (self.policy.interval_ms or 0) * 1000 + 1
             self._scheduler.at(over_us, self._interval_is_over, self._power_cycles, self._acknowledged)
@@ -195,12 +187,12 @@ class ByteDisk(SimDisk):
     def _synced(self, acknowledged: int) -> None:
         self._unsynced = min(self._unsynced, self._acknowledged - acknowledged)
 
-    # Rot
+    # Corruption
 
     def rot(self, share: float) -> None:
-        """Corrupt a byte in a file: the one at the relative position 0 <= share < 1 in the directory.
+        """Corrupt the byte at the relative position 0 <= share < 1 in the directory.
 
-        In the log, only the part that a header names as durable is hit: corruption behind it looks like a torn write.
+        In the log, only the part that a header marks as durable is hit: corruption after it looks like a torn write.
         """
         self._switch_off()
         newest = recover(self.files).segments[-1].number
@@ -236,7 +228,7 @@ class ByteDisk(SimDisk):
     # Crashes
 
     def crash(self, loses_power: bool = True) -> int:
-        """Lose power, or only end the process; return the number of lost writes, as far as known."""
+        """Lose power, or only kill the process; return the number of writes known to be lost."""
         jobs = self._worker.power_off()
         self._left = jobs[0] if jobs else Job([])
         self._may_fail_again = self.has_failed
@@ -265,9 +257,9 @@ class ByteDisk(SimDisk):
         return len(outcome.writes)
 
     def _suppose_crash(self, operation: tuple[Any, ...]) -> None:
-        """From time to time, check on a copy what the storage would recover if the power failed now.
+        """Occasionally check, on a copy, that the storage would recover and stay usable if the power failed now.
 
-        Frequent for sequences of operations that are new, rare for common ones. The storage must also be able to go on.
+        New sequences of operations are checked often, common ones rarely.
         """
         rng = self._supposed
         job = self._worker.jobs[0]
@@ -288,11 +280,7 @@ class ByteDisk(SimDisk):
         return self._outcome(started(self._owner, recover, self.files), self.files, self._left, self._is_shaken)
 
     def _outcome(self, found: Recovered, files: FaultyDisk, job: Job, is_shaken: bool) -> CrashState:
-        """Return what a crash has left of the interrupted job and of unsynced entries.
-
-        Raises:
-            InvariantError: the storage recovered something that no crash may leave.
-        """
+        """Return what survived of the interrupted job and unsynced entries; raise `InvariantError` if it is illegal."""
         possible = [*outcomes(job)]
         if is_shaken and self._unsynced:
             possible += without_unsynced(job, found, self.end[1] - self._unsynced)

@@ -1,4 +1,4 @@
-"""The checker's record of one node, and the errors that report a broken promise."""
+"""The checker's record of one node, and the errors that report a violated invariant."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 class InvariantError(PortableError):
-    """A promise was broken.
+    """An invariant was violated.
 
     Attributes:
-        invariant: the number of the promise in the contract.
+        invariant: its number in the contract.
         node: the node on which it was observed, or None.
-        place: for an error in the code, its type and where it was raised.
+        place: for an unexpected exception, its type and source location.
     """
 
     def __init__(self, invariant: str, message: str, place: str | None = None) -> None:
@@ -47,13 +47,13 @@ class CheckerState:
         self.chain = [0]  # chain[i] identifies the prefix that ends with entry i
         self.disk_chain = [0]
         self.lost_chain: list[int] = []  # the chain of the disk that was lost last
-        self.lost_power: set[int] = set()  # chains of the prefixes whose last entry was lost with the power
-        self.synced_index = 0  # last entry that no power loss can take, whatever the policy
+        self.lost_power: set[int] = set()  # chains of the prefixes whose last entry a power loss dropped
+        self.synced_index = 0  # last entry that survives any power loss, whatever the policy
         self.disk_memberships: MembershipHistory | None = None  # None while the disk holds no configuration
         self.memberships = MembershipHistory(0, Membership())  # the configurations in its log
-        self.membership = Membership()  # the newest one at the end of the last turn
+        self.membership = Membership()  # the newest one after the last batch
         self.membership_index = 0  # index of its entry
-        self.rolled_ms = 0  # when it came into force
+        self.rolled_ms = 0  # when it took effect
         self.votes = False  # whether it makes the node a voter
         self.understood: Configuration | None = None  # how the node itself decoded it
         self.disk_term = 0
@@ -64,23 +64,23 @@ class CheckerState:
         self.applied_index = 0
         self.applied_commands = 0
         self.is_restoring = False
-        self.leads: int | None = None  # the term that it led at the end of the last turn
+        self.leads: int | None = None  # the term that it led after the last batch
         self.role: object = None  # its role at that time
-        self.refusable: set[str] = set()  # senders of anything but requests from its own cluster, in this turn
+        self.refusable: set[str] = set()  # senders of anything but requests from its own cluster, in this batch
         self.replied: set[str] = set()  # senders of replies to pre-votes, since its term last changed
-        self.heard_ms: int | None = None  # when a leader of its term was last heard, before this turn
-        self.down: str | None = None  # whose process is said to have ended, unless it was heard since
-        self.down_spoke = False  # whether a heartbeat or an append of it has arrived since
+        self.heard_ms: int | None = None  # last contact with a leader of its term, before this batch
+        self.down: str | None = None  # the peer reported dead, unless it has been heard from since
+        self.down_spoke = False  # whether a heartbeat or an append from that peer has arrived since
         self.granted: set[tuple[str, int, int]] = set()  # votes received: (voter, term, incarnation)
         self.led_since_ms = 0
         self.echoes: dict[str, int] = {}  # arrival of each member's last heartbeat reply in the term it leads
-        self.hearing: int | None = None  # term of a leader whose message is handled in this turn
-        # Other messages handled in this turn: the campaigns of pre-vote requests, the terms of vote requests, and the
-        # terms of all other messages that may raise the node's term.
+        self.hearing: int | None = None  # term of a leader whose message is in this batch
+        # Other messages in this batch: the campaigns of pre-vote requests, the terms of vote requests, and the terms of
+        # all other messages that may raise the node's term.
         self.asked: set[int] = set()
         self.vote_terms: set[int] = set()
         self.other_terms: set[int] = set()
-        self.reported: list[tuple[int, list[int]]] = []  # commit indexes reported in this turn, with their chains
+        self.reported: list[tuple[int, list[int]]] = []  # commit indexes reported in this batch, with chains
         self.turns = 0
 
     def misses_commands_of(self, host: Host) -> bool:

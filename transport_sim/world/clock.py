@@ -1,4 +1,4 @@
-"""The clock of a simulated machine, and the alarm of its node."""
+"""A simulated host's clock, and its node's timer."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from .scheduler import Scheduler
 
 
 class SimClock:
-    """The clock of one host: virtual time since it was switched on. Implements the clock port.
+    """The clock port of one host.
 
     Args:
-        offset_us: the time it shows when the run begins.
+        offset_us: its reading when the run begins.
         drift_ppm: clock drift in parts per million; positive runs fast.
 
     Attributes:
-        ahead_us: how long the current turn has lasted already; virtual time follows after it.
+        ahead_us: the time spent in the current batch; virtual time catches up afterwards.
     """
 
     def __init__(self, scheduler: Scheduler, offset_us: int, drift_ppm: int) -> None:
@@ -31,7 +31,6 @@ class SimClock:
         self._offset_us = max(self._offset_us + by_us, 0)
 
     def now_ms(self) -> int:
-        """Return the time that the clock shows."""
         return ((self._scheduler.now_us + self.ahead_us) * self._rate_ppm // 1_000_000 + self._offset_us) // 1000
 
     def lasts_us(self, milliseconds: int) -> int:
@@ -44,7 +43,7 @@ class SimClock:
 
 
 class SimTimer:
-    """The alarm of one running node. Implements the timer port."""
+    """The timer port of one running node."""
 
     def __init__(self, scheduler: Scheduler, clock: SimClock, tell: Callable[[object], None]) -> None:
         self._scheduler = scheduler
@@ -54,12 +53,12 @@ class SimTimer:
         self._deadline_ms = 0
 
     def follow_clock(self) -> None:
-        """Recompute the alarm after a jump of the clock."""
+        """Reschedule the timer after a clock jump."""
         if self._setting:
             self.set(self._deadline_ms)
 
     def set(self, deadline_ms: int) -> None:
-        """Set the alarm, replacing the previous one."""
+        """Set the deadline, replacing the previous one."""
         self._setting += 1
         self._deadline_ms = deadline_ms
         self._scheduler.at(self._clock.when_us(deadline_ms), self._ring, self._setting)

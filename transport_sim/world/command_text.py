@@ -7,12 +7,12 @@ MAX_COMMAND_LENGTH = 200
 
 
 def text_of(machine: object, command: bytes) -> str:
-    """Return a command as the machine's `describe(command)` shows it, or else its bytes; shortened if it is long."""
+    """Format a command with the machine's `describe`, or else as bytes; truncate it if it is long."""
     describe = getattr(machine, "describe", None)
     if callable(describe):
         try:
             text = describe(command)
-        except Exception:  # it only serves people, so it must not end a run
+        except Exception:  # a broken `describe` must not abort the run
             text = None
         if isinstance(text, str):
             return shortened(text)
@@ -20,6 +20,6 @@ def text_of(machine: object, command: bytes) -> str:
 
 
 def shortened(text: str, longest: int = MAX_COMMAND_LENGTH) -> str:
-    """Return a text with at most `longest` characters, on one line."""
+    """Truncate a string to one line of at most `longest` characters."""
     text = text[: longest + 1].replace("\n", "\\n")
     return text if len(text) <= longest else text[: longest - 1] + "…"

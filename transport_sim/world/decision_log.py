@@ -1,8 +1,8 @@
-"""The log of random decisions: every fault and every client action has a key and can be suppressed in a replay.
+"""The log of random decisions: every fault and client action has a key, and can be suppressed in a replay.
 
-A key names the kind of the fault, the random stream that decided, and the decision's position in it: `drop n1>n2 17`.
-It does not depend on other streams. If some faults are removed from a run, the others therefore still happen, as long
-as the run takes the same course. This makes it possible to shrink a failing run.
+A key names the kind of fault, the random stream that decided it, and its position in that stream: `drop n1>n2 17`. Keys
+do not depend on other streams, so removing some faults leaves the rest intact as long as the run takes the same course.
+This is what makes shrinking possible.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Write latency of a disk: the setting, and a measurement from the outside."""
+"""Disk write latency, as configured and as measured."""
 
 from __future__ import annotations
 
@@ -43,14 +43,13 @@ class Delays:
 
     def __init__(self, scheduler: Scheduler) -> None:
         self.slowest_us = 0
-        self._slow_at_us = 0  # when a write last took about that long
-        self._reported_us = 0  # its value when `look` last reported a change
+        self._slow_at_us = 0  # when a write last took about this long
+        self._reported_us = 0  # the estimate when `look` last reported a change
         self._scheduler = scheduler
         self._begun_us: dict[int, int] = {}  # start of each pending write by number, oldest first
         self._done_in_us = -1  # slowest write completed since the last look; -1 for none
 
     def begin(self, number: int) -> None:
-        """Record the start of a write."""
         self._begun_us[number] = self._scheduler.now_us
 
     def end(self, number: int) -> None:
@@ -66,8 +65,7 @@ class Delays:
     def look(self, timeout_us: int) -> bool:
         """Update `slowest_us`; return whether the disk has become much slower or faster.
 
-        Args:
-            timeout_us: the election timeout. Latencies well below it count as fast.
+        Latencies well below the election timeout, `timeout_us`, count as fast.
         """
         now_us = self._scheduler.now_us
         lasts_us, self._done_in_us = self._done_in_us, -1

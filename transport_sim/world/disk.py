@@ -1,9 +1,8 @@
 """A model of a member's disk: slow and asynchronous; a crash loses what was not durable.
 
-It fails like real disks. After a failed sync it reports nothing more as durable. The next start may still read the
-failed writes, as from an operating system's cache, although they are not on the disk: unless they are written again,
-the next power loss removes them and everything behind them. Writes wait while there is no space, see `space.py`.
-Corruption is detected on reading, and no node can start from a corrupt disk.
+It fails like a real disk. After a failed sync, nothing more is reported as durable. The next start may still read the
+failed writes from the page cache; unless they are rewritten, the next power loss removes them and everything after
+them. Writes wait while the disk is full, see `space.py`. Corruption is detected on reading, and prevents a start.
 """
 
 from __future__ import annotations
@@ -38,32 +37,27 @@ class DamagedStorage(Exception):
 class SimDisk(Storage):
     """The storage port over a simulated disk.
 
-    Several writes can be pending, and they may finish in any order, like a queue of syncs. Each builds on the one
-    before, so the durable state is the contiguous prefix of finished writes. A crash keeps that prefix and possibly
-    some more writes; of the next one it may keep a part, see `torn`. Of a snapshot that is being received it keeps a
-    prefix.
+    Pending writes may finish in any order, like a queue of syncs. Each builds on the previous one, so the durable state
+    is the contiguous prefix of finished writes. A crash keeps that prefix, possibly further writes, and possibly part
+    of the next one, see `torn`. It also keeps a prefix of a snapshot download.
 
     Args:
-        tell: puts a message in the node's mailbox.
-        changed: called with every write when it becomes durable.
-        is_witness: whether the disk belongs to a witness.
+        tell: posts to the node's mailbox.
+        changed: called with each write when it becomes durable.
         policy: when entries are synced (contract D6). With `interval`, "durable" here means that the data has reached
-            the operating system: power loss may take the entries of the last interval, and nothing else.
-        cut: called with the index of the last remaining entry when power loss takes entries.
+            the operating system: a power loss may drop the entries of the last interval, and nothing else.
+        cut: called with the index of the last remaining entry when a power loss drops entries.
 
     Attributes:
         term, vote, cluster, base, entries: the durable state.
         snapshots: the durable snapshots with their contents, newest last.
         download: the received part of a newer snapshot, or None.
         incarnation: a random number, drawn when the disk is formatted.
-        is_witness, policy: as above.
-        space: the free space.
-        delays: measures the writes.
-        power_loss: probability that a crash is a power loss, not only the end of the process.
-        takes_all: whether power loss takes everything it may take, instead of a random part.
+        power_loss: probability that a crash is a power loss rather than a process crash.
+        takes_all: whether a power loss drops everything that it may, rather than a random part.
         fails: whether the next write to finish will fail.
         has_failed: whether a write has failed since the last start; nothing is written after that.
-        has_just_failed: whether it failed synchronously, in the current turn.
+        has_just_failed: whether it failed synchronously, in the current batch.
         is_damaged: whether the content is corrupt and cannot be loaded.
         tearing: probability that a crash tears the pending write.
     """
@@ -119,7 +113,7 @@ class SimDisk(Storage):
         self.is_damaged = False
         self.download: Download | None = None
         self._received = b""
-        self._unsynced = 0  # number of entries at the end that power loss may take
+        self._unsynced = 0  # number of trailing entries that a power loss may drop
         self._shown: list[Write] = []  # writes that the next start reads, although they may not be on the disk
         self._hole: int | None = None  # first entry that is not really on the disk, although it can be read
 
@@ -181,7 +175,7 @@ class SimDisk(Storage):
         self._write_again()
 
     def _write_again(self) -> None:
-        """Rewrite the data that was only readable, as the storage does at each start; now it is on the disk."""
+        """Rewrite data that was only in the cache, as the real storage does at each start."""
         self._hole = None
 
     def write(self, write: Write) -> bool:
@@ -208,7 +202,7 @@ class SimDisk(Storage):
         self._scheduler.at(done_us, self._finish, self._power_cycles, write.number)
 
     def stall(self, duration_us: int) -> None:
-        """Finish no write that starts from now on until the stall is over; pending ones are not delayed."""
+        """Delay writes that start from now on until the stall is over; pending ones are not affected."""
         self._last_done_us = self._scheduler.now_us + duration_us
 
     def make_space(self) -> None:
@@ -231,11 +225,7 @@ class SimDisk(Storage):
         self.is_damaged = True
 
     def crash(self, loses_power: bool = True) -> int:
-        """Lose pending writes, and possibly power; return the number of lost writes.
-
-        Args:
-            loses_power: whether the machine may crash, and not only the process; see `power_loss`.
-        """
+        """Drop pending writes and return how many. If `loses_power`, this may be a power loss; see `power_loss`."""
         for _ in self._waiting:
             self._in_flight.pop()
         if self.has_failed and self._cache.happens(0.7):
@@ -274,7 +264,7 @@ class SimDisk(Storage):
             self._shown.append(self._in_flight.popleft())
 
     def _fall_into_hole(self, first: int) -> None:
-        """Lose the entries that were never written, and everything behind them."""
+        """Lose the entries that were never written, and everything after them."""
         self._hole = None
         if first <= self.end[1] and first > self.base[0]:
             del self.entries[first - 1 - self.base[0] :]
@@ -312,7 +302,7 @@ class SimDisk(Storage):
         self.space.written(write)
         must_sync = self._syncs_all_of(write)
         if write.term is not None or write.cluster:
-            self._unsynced = 0  # a ballot is synced together with everything written before it
+            self._unsynced = 0  # hard state is synced together with everything written before it
         if write.term is not None:
             self.term = write.term
             self.vote = write.vote
@@ -390,7 +380,7 @@ class SimDisk(Storage):
             self._drop_download()
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
-        """Store a chunk of a snapshot; after the last one, tell the node whether the checksum matches."""
+        """Store a snapshot chunk; after the last one, report whether the checksum matches."""
         self._receive(chunk)
         if chunk.last:
             self._scheduler.at(self._scheduler.now_us, self._check_download, self._power_cycles, chunk)
@@ -436,17 +426,16 @@ class SimDisk(Storage):
         self._tell(ChunkRead(request, 0, None, False))
 
     def read_snapshot(self, snapshot: Snapshot) -> Iterable[bytes]:
-        """Return the content of a snapshot."""
         return self.in_parts(*[content for stored, content in self.snapshots if stored == snapshot])
 
     in_parts = staticmethod(in_parts)
 
 
 def torn(write: Write, share: float) -> Write | None:
-    """Return the part of a torn write that recovery finds: the ballot and some of the entries, but not all.
+    """Return the part of a torn write that recovery finds: the hard state and some, but not all, of the entries.
 
-    Returns None if nothing is found. A snapshot is never installed by a torn write, and without any of its entries the
-    log stays unchanged.
+    Returns None if nothing is found. A torn write never installs a snapshot, and leaves the log unchanged unless at
+    least one entry survives.
     """
     kept = write.entries[: int(share * len(write.entries))]
     if not kept and write.term is None:

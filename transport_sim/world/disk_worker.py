@@ -45,15 +45,14 @@ class Job:
 
 
 class DiskWorker:
-    """Executes one job after the other. A job without space is retried, and all others wait for it, or it is given up.
+    """Runs jobs in order. A job that runs out of space is either abandoned, or retried while all others wait.
 
-    The operations of a job take effect when it ends or when the power fails; nobody looks at the disk in between.
+    A job's operations take effect when it completes or the power fails; the disk is not observed in between.
 
     Args:
-        scheduler: virtual time.
         lasts_us: returns the duration of an operation.
         carry_out: executes an operation; raises `OSError` if the disk fails.
-        failed: called with that error; after it nothing more is executed until `power_off`.
+        failed: called with that error; nothing more is executed until `power_off`.
 
     Attributes:
         jobs: the unfinished jobs; the first one is running.
@@ -92,7 +91,7 @@ class DiskWorker:
         self._stalled_until_us = until_us
 
     def retime(self) -> None:
-        """Let the rest of the running job take no longer than it would at the present speed."""
+        """Shorten the rest of the running job to what it would take at the current speed."""
         if not self._due_us:
             return
         job, at_us = self.jobs[0], self._scheduler.now_us
@@ -101,12 +100,9 @@ class DiskWorker:
         self._scheduler.at(at_us, self._end, job)
 
     def interrupt(self, kind: str, share: float, action: Callable[[], None]) -> None:
-        """Call `action` in the middle of the next job that has an operation of this kind, unless the power fails first.
+        """Call `action` during the next job that has an operation of this kind, unless the power fails first.
 
-        Args:
-            kind: one of the operations of `raft/storage/disk.py`.
-            share: when, as a share of the job's duration, 0 <= share < 1.
-            action: the callback.
+        The call comes after the fraction 0 <= share < 1 of the job's duration.
         """
         self._interrupts.append((kind, share, action))
 
@@ -123,7 +119,7 @@ class DiskWorker:
             while not self._has_failed and self._due_us and self._due_us[0] <= self._scheduler.now_us:
                 self._next()
         except OSError:
-            pass  # the disk fails at the moment of the power loss, which nobody notices
+            pass  # a disk error at the moment of the power loss goes unnoticed
         jobs = list(self.jobs)
         self.jobs.clear()
         self._due_us.clear()

@@ -23,7 +23,7 @@ BLOCK_BYTES = 512  # the unit in which a file system tracks unused space
 
 
 class _File:
-    """The content of a file: as it is read, as it is durable, and the unsynced writes."""
+    """A file's cached content, its durable content, and its unsynced writes."""
 
     def __init__(self, size: int) -> None:
         self.content = bytearray(size)
@@ -70,15 +70,12 @@ class FaultyDisk:
         self._changes: list[dict[str, _File]] = []  # the directory after each change since its last sync
 
     def names(self) -> list[str]:
-        """Return the names of all files, sorted."""
         return sorted(self._files)
 
     def size(self, name: str) -> int:
-        """Return the size of a file in bytes."""
         return len(self._file(name).content)
 
     def read(self, name: str, offset: int, limit: int) -> bytes:
-        """Return up to `limit` bytes from an offset."""
         return bytes(self._file(name).content[offset : offset + limit])
 
     @property
@@ -94,7 +91,6 @@ class FaultyDisk:
         self._changes.append(self._files)
 
     def write(self, name: str, offset: int, data: bytes) -> None:
-        """Write to a file."""
         self.before(("write", name, offset, data))
         file = self._file(name)
         self._reserve(max(offset + len(data) - len(file.content), 0))
@@ -128,7 +124,6 @@ class FaultyDisk:
         self._changes.append(self._files)
 
     def delete(self, name: str) -> None:
-        """Delete a file."""
         self.before(("delete", name))
         self._file(name)
         self._files = {kept: self._files[kept] for kept in self._files if kept != name}
@@ -141,10 +136,7 @@ class FaultyDisk:
         self._changes = []
 
     def drop_cache(self, name: str, share: float) -> None:
-        """Drop the cache behind a relative position in a file, so that reads return what is on the disk.
-
-        Data that is still to be written stays in the cache.
-        """
+        """Evict a file's clean pages after a relative position, so that reads return what is on the disk."""
         file = self._file(name)
         held = bytearray(file.durable)
         for offset, data in file.unsynced:
@@ -157,9 +149,8 @@ class FaultyDisk:
         """Lose power.
 
         Args:
-            rng: source of the random decisions.
-            kept: probability that a write, or a sector of it, survives: 0 loses everything, 1 nothing.
-            tears: whether sectors may be torn, too, as on a disk that is worse than most.
+            kept: probability that a write, or a sector of it, survives.
+            tears: whether even sectors may be torn, as on an unusually bad disk.
         """
         count = round(kept * len(self._changes)) if kept in (0, 1) else rng.between(0, len(self._changes))
         self._durable = self._changes[count - 1] if count else self._durable
@@ -219,7 +210,7 @@ def _blocks(offset: int, data: bytes) -> int:
 
 
 def _sectors(offset: int, data: bytes, size: int) -> list[tuple[int, bytes]]:
-    """Split a write at sector boundaries: each sector is written as a whole or not at all."""
+    """Split a write at sector boundaries: each sector is written atomically."""
     pieces = []
     at = 0
     while at < len(data):

@@ -1,4 +1,4 @@
-"""A simulated machine: its disk and clock persist while its node crashes and restarts."""
+"""A simulated host: its disk and clock persist while its node crashes and restarts."""
 
 from __future__ import annotations
 
@@ -56,14 +56,14 @@ Reply = Callable[[Exception | None, object], None]
 MODEL, REAL = STORAGES = ("model", "real")
 """The storage on the disks: a model, or the real code, byte by byte."""
 
-TURN_DELAY_US = 5_000  # longest delay of a busy actor before a turn
-WITNESS_DISKS = 0.3  # share of the new disks that are for a witness, whatever the id was before
-COMPARE_ENTRIES = 50  # after which members compare their states
-UPGRADE_US = 500_000  # time until a program that is too old is replaced
+TURN_DELAY_US = 5_000  # maximum delay of a busy actor before a batch
+WITNESS_DISKS = 0.3  # share of new disks that are formatted for a witness, whatever the member was before
+COMPARE_ENTRIES = 50  # entries between state comparisons
+UPGRADE_US = 500_000  # time until an outdated release is replaced
 
 
 class SnapshotError(Exception):
-    """A state machine gives no snapshot this time."""
+    """An injected snapshot failure."""
 
 
 @dataclass
@@ -71,17 +71,16 @@ class World:
     """Objects and settings that all hosts of a simulation share.
 
     Attributes:
-        reserve_bytes: log space that every disk reserves in advance.
-        storage: the storage on every disk, one of `STORAGES`.
-        leadership: informs clients about the current leader.
-        busy: probability that an actor is delayed before a turn, so that it handles several messages in one; and that
-            it leaves some of a turn's work to the next one.
-        slow_restores: probability that restoring a state machine takes long.
-        failing_snapshots: probability that a state machine raises instead of giving its snapshot.
-        long_snapshots: probability that it takes long to give one, while the node does nothing else.
-        trace: the recorder of the trace, or None.
-        has_clients: whether hosts take requests and answer them.
-        compare_ms: the period of comparisons, see `StateDigest.every_ms`.
+        reserve_bytes: log space that every disk preallocates.
+        storage: one of `STORAGES`.
+        leadership: tracks the leader for clients.
+        busy: probability that an actor is delayed, so that messages pile up into one batch; also the probability that
+            it defers work to the next batch.
+        slow_restores: probability that a restore is slow.
+        failing_snapshots: probability that `snapshot` raises.
+        long_snapshots: probability that `snapshot` is slow, which stalls the node.
+        has_clients: whether hosts serve requests.
+        compare_ms: the interval between state comparisons, see `StateDigest.every_ms`.
         boards: whether members run as boards do, without the optional features of `RaftActor`.
     """
 
@@ -119,22 +118,20 @@ class World:
 
 
 class Host:
-    """A machine with one member of the cluster; implements the transport and observer ports.
+    """A host with one member of the cluster; implements the transport and observer ports.
 
     Attributes:
-        id: the member.
-        disk: the disk, which survives crashes.
         actor: the running actor, or None while the node is down.
         node: the node of the running actor, or of the last one.
-        machine: its state machine, without the client sessions around it.
-        starts: number of starts of the node.
+        machine: its state machine, without the session wrapper.
+        starts: how often the node has started.
         joins: whether it starts without a configuration and waits to be added.
         had_another_disk: whether its disk was ever replaced.
-        level: the least important events that it observes.
-        changes: counts starts, stops, pauses, clock jumps, transfers and membership changes on this machine.
-        restoring_us: how long restoring the state machine takes; None to draw it.
-        failing_snapshots: probability that its snapshots fail; None for that of all hosts.
-        snapshot_us: how long the state machine takes to give one; None to draw it.
+        level: the lowest level of events that it observes.
+        changes: counts starts, stops, pauses, clock jumps, transfers and membership changes on this host.
+        restoring_us: the duration of a restore; random if None.
+        failing_snapshots: overrides `World.failing_snapshots` unless None.
+        snapshot_us: the duration of a snapshot; random if None.
     """
 
     level = DEBUG
@@ -156,7 +153,7 @@ class Host:
         self.joins = id not in world.configuration.members
         self._earlier_lease_reads = 0
         self._paused_until_us = 0
-        self._latest_ms = 0  # the node's time at the end of its last turn
+        self._latest_ms = 0  # the node's time after its last batch
         self._rng = world.rng.fork(id)
         self._clock = SimClock(world.scheduler, self._rng.between(0, 3_600_000_000), drift_ppm)
         self._restores = world.rng.fork(f"restores {id}")
@@ -176,7 +173,6 @@ class Host:
 
     @property
     def now_ms(self) -> int:
-        """The time of the host's clock."""
         return self._clock.now_ms()
 
     @property
@@ -191,7 +187,6 @@ class Host:
 
     @property
     def address(self) -> str:
-        """The current address."""
         places = self._world.network.places
         return first_place(self.id) if places is None else places.of(self.id)
 
@@ -243,7 +238,7 @@ class Host:
         self.actor.launch()
 
     def _try_older_program(self, restored: Restored, known: Configuration | None) -> None:
-        """Check that a program too old for the data on the disk refuses to start (contract M10)."""
+        """Check that a release too old for the data on the disk refuses to start (contract M10)."""
         if not self._world.programs.differ:
             return
         level = Log.restored(restored, Configuration.first(self.id, known)).configurations.newest.feature_level
@@ -260,15 +255,11 @@ class Host:
         )
 
     def upgrade(self) -> None:
-        """Install the next program version, for the next start."""
+        """Install the next release, which runs from the next start."""
         self._world.programs.upgrade(self.id)
 
     def crash(self, loses_power: bool = True) -> None:
-        """Crash the machine; everything that was not durable is lost.
-
-        Args:
-            loses_power: whether power may be lost; otherwise only the process ends, see `SimDisk.crash`.
-        """
+        """Crash the node. Unless `loses_power`, only the process dies; see `SimDisk.crash`."""
         actor, self.actor = self.actor, None
         if actor is not None:
             self.changes += 1
@@ -355,16 +346,16 @@ class Host:
             self.actor.actor_ref.tell(message)
 
     def learn_of_end(self, member: str) -> None:
-        """Tell the node that the process of a member seems to have ended, whether it has or not (contract E13)."""
+        """Report to the node that a peer's process seems to have died, which may be false (contract E13)."""
         if self.actor is not None and not self._world.boards:  # datagrams are never refused
             self._world.checker.reported_down(self, member)
             self._world.coverage.reported_down(self, member)
             self.tell(MemberDown(member))
 
     def propose(self, data: bytes, reply: Reply) -> bool:
-        """Ask the node to replicate a command; return False if it is down.
+        """Propose a command; return False if the node is down.
 
-        Commands that wait in the mailbox one after the other are proposed together, as those of a frame are.
+        Consecutive commands in the mailbox are proposed together, like those that arrive in one frame.
         """
         reply = self._watched("propose", data, reply)
         if self.actor is None:
@@ -409,7 +400,7 @@ class Host:
 
         def answered(error: Exception | None, result: object) -> None:
             if isinstance(error, InvariantError):
-                raise error  # a broken promise, which the node would report as an error of the query
+                raise error  # the node would report the violation as a mere query error
             if world.has_clients:
                 world.coverage.answered(error, result)
                 reply(error, result)
@@ -444,13 +435,13 @@ class Host:
             self._world.leadership.observe(event)
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
         if isinstance(event, TransferBegun) and snapshots is not None and snapshots.is_long:
-            self.changes += 1  # it may hand over because of its next snapshot (contract N9)
+            self.changes += 1  # it may transfer leadership before its next snapshot (contract N9)
         if (
             isinstance(event, SnapshotFailed)
             and snapshots is not None
             and isinstance(snapshots.failure, InvariantError)
         ):
-            raise snapshots.failure  # a broken promise, which the node takes for an error of the state machine
+            raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
         self._world.audit.observe(self, event)
         self._world.coverage.observe(self, event)
 
@@ -478,7 +469,7 @@ class Host:
         return delay_us if self._rng.strikes("busy", world.busy) else 0
 
     def _is_late(self) -> bool:
-        """Return whether the rest of the turn's work should wait for the next turn."""
+        """Whether to defer the remaining work to the next batch."""
         return self._lateness.strikes("busy", self._world.busy)
 
     def _turn_ended(self) -> None:
@@ -487,7 +478,7 @@ class Host:
         if now < self._latest_ms:
             raise InvariantError("E9", f"time went back from {self._latest_ms} to {now} ms on {self.id}")
         self._latest_ms = now
-        # If a synchronous write fails, the node notices it within the turn and finishes the turn.
+        # If a synchronous write fails, the node notices immediately and still finishes the batch.
         failed_in_turn, self.disk.has_just_failed = self.disk.has_just_failed, False
         if self.disk.has_failed and not failed_in_turn:
             raise InvariantError("D2", f"{self.id} keeps running although its disk has failed")
@@ -501,7 +492,7 @@ class Host:
         return lasts_us if rng.strikes("slow-restore", self._world.slow_restores) else 0
 
     def _snapshot(self, content: Sequence[bytes]) -> Iterable[bytes]:
-        """Return the content of a snapshot of the state machine, after a while, or let it fail, or fail to be read."""
+        """Return a snapshot's content, possibly after a delay; or inject a failure, now or while it is read."""
         rng = self._snapshots
         lasts_us = self.snapshot_us
         if lasts_us is None and rng.strikes("long-snapshot", self._world.long_snapshots):
@@ -553,7 +544,7 @@ def _broken_off(content: Sequence[bytes], after: int) -> Iterator[bytes]:
 
 
 class _Replies:
-    """The replies to commands that are proposed together, each to a caller of its own."""
+    """Routes the replies for commands that were proposed together to their separate callers."""
 
     def __init__(self, first: Reply) -> None:
         self.replies = [first]

@@ -12,19 +12,16 @@ from .disk import SimDisk
 from .rng import RandomSource
 
 TERMS = 8
-MAX_REIGN = 6  # entries of one leader
+MAX_REIGN = 6  # maximum entries per leader
 
 
 def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], founding: bytes | None = None) -> None:
-    """Write the logs that some earlier leaders could have left, by the rules of Raft (paper section 5.4.1).
+    """Write logs that earlier leaders could have left under the rules of Raft (paper section 5.4.1).
 
-    In each term, at most one member was elected by a majority, which spent its votes of that term and in which no log
-    was more up to date. The leader appended entries, and some members received a prefix of its log.
+    In each term, at most one member was elected, by a majority that cast its votes in that term and had no log more up
+    to date. The leader appended entries, and some members received a prefix of its log.
 
-    Args:
-        rng: source of the random decisions.
-        disks: the empty disk of each member.
-        founding: the first command that a leader adds to the log of a new cluster, if any.
+    `disks` must be empty. `founding` is the command that bootstraps a new cluster, if any.
     """
     for term in range(1, TERMS + 1):
         leader = rng.pick(sorted(disks))
@@ -39,7 +36,7 @@ def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], foundin
         _reign(rng, disks, leader, term, founding)
     longest = max(_end(disk) for disk in disks.values())
     for member in sorted(disks):
-        # A candidate that nobody heard. A higher term with a shorter log is the case that can block an election.
+        # A candidate whose requests were all lost. A higher term with a shorter log can block an election.
         if rng.happens(0.6 if _end(disks[member]) < longest else 0.1):
             disks[member].term = max(disks[member].term, TERMS) + rng.between(1, 3)
             disks[member].vote = member

@@ -10,25 +10,18 @@ from .scheduler import Scheduler
 
 
 class SimLoop(CoroutineTasks):
-    """Runs coroutines in virtual time, each until it waits.
-
-    Args:
-        scheduler: virtual time.
-    """
+    """Runs coroutines in virtual time, each until it waits."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
 
     @property
     def now_s(self) -> Callable[[], float]:
-        """See `Tasks`."""
         return lambda: self._scheduler.now_us / 1_000_000
 
     def call_next(self, call: Callable[[], None]) -> None:
-        """See `CoroutineTasks`."""
         self._scheduler.next(call)
 
     def call_after(self, seconds: float, call: Callable[[], None]) -> None:
-        """See `CoroutineTasks`."""
         # Rounded up, so that the timeout has passed on the coroutine's clock, too.
         self._scheduler.after(int(seconds * 1_000_000) + 1, call)

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 _MARK = b"@"
 _LENGTH_BYTES = 8
-_OF_VERSION = 1 << 40  # more than there are steps under one version; a later one may be part of the state, too
+_OF_VERSION = 1 << 40  # exceeds the steps under any one version; a later version may be part of the state too
 _ESCAPED = re.compile(rb"\\(.)")
 
 
@@ -51,7 +51,7 @@ def _payload(command: bytes) -> bytes | None:
 
 
 def version_at(position: int) -> int:
-    """Return the version that was in force at a position of the inner machine; 0 for a machine without versions."""
+    """Return the active version at a position of the inner machine; 0 for an unversioned machine."""
     return position // _OF_VERSION
 
 
@@ -62,11 +62,7 @@ def sender_and_payload(command: bytes) -> tuple[str, bytes] | None:
 
 
 class Query:
-    """A query for the inner machine.
-
-    Attributes:
-        query: the query in the format of the inner machine.
-    """
+    """A query for the inner machine, in that machine's format."""
 
     __slots__ = ("query",)
 
@@ -104,19 +100,16 @@ class Machine:
 
     Args:
         inner: the machine under test, or None.
-        owner: the node.
         agreement: compares the replicas; None without an inner machine.
-        stopwatch: measures the inner machine.
-        journal: records what the inner machine is asked.
+        journal: records the calls to the inner machine.
 
     Attributes:
-        commands: all commands applied since the log began.
-        inner: as above.
-        is_changed: whether the inner machine has changed since this was last set to False.
+        commands: all commands applied since the start of the log.
+        is_changed: whether the inner machine has changed since this was last reset.
         is_restoring: whether a restore is in progress, so that nothing may use the machine.
-        in_force: the version in force; 0 for a machine without versions.
+        in_force: the active version; 0 for an unversioned machine.
         typed: the hooks of a typed machine, else None.
-        checks_restores: whether a typed machine is often compared with a restored copy of itself.
+        checks_restores: whether a typed machine is regularly compared with a restored copy of itself.
     """
 
     def __init__(
@@ -140,7 +133,7 @@ class Machine:
         self._journal = journal
         self._measure = (stopwatch or Stopwatch()).run
         self._encode: Callable[[Any], bytes] = getattr(inner, "encode_result", result_codec.encode)
-        self._moments = 0  # how often the inner machine was told the time, which may be part of its state
+        self._moments = 0  # number of time updates, which may be part of the inner machine's state
         self.comparable = getattr(inner, "comparable", False)
         if callable(getattr(inner, "pass_time", None)):
             self.due_ms: Callable[[], int | None] = partial(self._measure, TIME, inner.due_ms)
@@ -151,7 +144,7 @@ class Machine:
             self.watcher = self._watcher
 
     def has_versions(self, name: str, oldest: int, newest: int, versions: MachineVersions | None) -> None:
-        """Give the machine a name and versions, and check which one is in force at each command."""
+        """Give the machine a name and versions, and check the active version at each command."""
         self.name, self.oldest, self.version = name, oldest, newest
         self._versions = versions
         self.use_version = self._use_version
@@ -258,7 +251,7 @@ class Machine:
             raise InvariantError("N7", f"the state machine of {self._owner} {what} while it is being restored")
 
     def _raised(self, error: Exception, what: str) -> InvariantError:
-        if isinstance(error, InvariantError):  # a machine that checks itself has named the promise
+        if isinstance(error, InvariantError):  # a self-checking machine has already named the invariant
             return InvariantError(error.invariant, f"on {self._owner}, {error.message}")
         return self._broken(what)
 
@@ -288,15 +281,15 @@ class Watcher:
 
 
 class SnapshotMachine(Machine):
-    """A machine with snapshots: there is no inner machine, or that supports them.
+    """A machine with snapshots, used unless the inner machine lacks them.
 
-    A snapshot consists of a padding that begins with its length, the length of the list in 8 bytes, the list with one
-    command per line, and the inner machine's snapshot; before that, in 8 bytes, how often the machine was told the
-    time, if it can be. The padding differs between some members, as users' machines may also encode equal states
-    differently: a download must then start again with another leader (contract N2).
+    A snapshot consists of length-prefixed padding, the length of the list (8 bytes), the list with one command per
+    line, the number of time updates (8 bytes, only if the machine takes them), and the inner machine's snapshot. The
+    padding differs between some members, because users' machines may also encode equal states differently: a download
+    must then restart when the leader changes (contract N2).
 
     Attributes:
-        trouble: called with the content of each snapshot; returns the same, or fails at once or while it is read.
+        trouble: called with each snapshot's content; returns it, or fails immediately or while it is read.
     """
 
     def __init__(
@@ -332,7 +325,6 @@ class SnapshotMachine(Machine):
         return answer
 
     def snapshot(self) -> Iterable[bytes]:
-        """Return a snapshot of the current state."""
         content = self._whole_snapshot()
         return content if self.trouble is None else self.trouble(content)
 
@@ -350,7 +342,6 @@ class SnapshotMachine(Machine):
         return [*head, *self._moments_as_bytes(), contents]
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Restore the state from a snapshot."""
         reader = Reader(chunks)
         reader.take(reader.take(1)[0])
         size = int.from_bytes(reader.take(_LENGTH_BYTES), "big")

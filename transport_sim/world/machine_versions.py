@@ -6,10 +6,9 @@ from .checker_state import InvariantError
 
 
 class MachineVersions:
-    """The version that was in force at each command, by the first replica that applied it.
+    """The active version at each command, according to the first replica that applied it.
 
-    Attributes:
-        is_active: whether a difference is an error.
+    A mismatch is an error only while `is_active`.
     """
 
     def __init__(self) -> None:
@@ -17,11 +16,7 @@ class MachineVersions:
         self._known: dict[int, tuple[int, str]] = {}  # by position: the version, and the replica
 
     def applied(self, owner: str, position: int, version: int) -> None:
-        """Check the version under which a replica has applied a command.
-
-        Raises:
-            InvariantError: another replica applied it under another version, or an earlier one under a later version.
-        """
+        """Raise `InvariantError` if replicas disagree on this command's version, or the version went backwards."""
         if not self.is_active:
             return
         known, other = self._known.setdefault(position, (version, owner))

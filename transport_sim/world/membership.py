@@ -1,7 +1,6 @@
-"""The members of a cluster as the checker sees them, decoded from the log without any code of the core.
+"""The checker's view of the membership, decoded from the log without any of the core's code.
 
-The checker compares the core's configurations with these: the voters of each half, the witnesses, and the incarnation
-of each member.
+The checker compares the core's configurations with it: the voter sets, the witnesses and each member's incarnation.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ class Membership:
 
     @classmethod
     def read(cls, data: bytes) -> Membership:
-        """Decode a configuration entry: texts behind their lengths, first of the cluster, then of each member."""
+        """Decode a configuration entry: length-prefixed strings, first for the cluster, then for each member."""
         texts = []
         rest = data
         while rest:
@@ -64,7 +63,7 @@ class Membership:
         return self.counts(id, incarnation) and id not in self.witnesses
 
     def is_that_of(self, configuration: Configuration) -> bool:
-        """Whether the core has decoded the same."""
+        """Whether the core's configuration matches."""
         return (
             self.voter_sets == configuration.voter_sets
             and self.voters == configuration.voters
@@ -90,14 +89,13 @@ class MembershipHistory:
         self._known = [(index, membership)]
 
     def copy(self) -> MembershipHistory:
-        """Return an independent copy."""
         copied = MembershipHistory(*self._known[0])
         copied._known = list(self._known)
         return copied
 
     @property
     def newest(self) -> Membership:
-        """The current one, committed or not."""
+        """The latest membership, committed or not."""
         return self._known[-1][1]
 
     @property
@@ -106,7 +104,7 @@ class MembershipHistory:
         return self._known[-1][0]
 
     def at(self, index: int) -> Membership:
-        """Return the one in force at an index."""
+        """Return the membership in effect at an index."""
         return next((membership for since, membership in reversed(self._known) if since <= index), self._known[0][1])
 
     @property
@@ -120,11 +118,11 @@ class MembershipHistory:
         return memberships[next(at for at in range(len(memberships)) if memberships[at] is membership) + 1 :]
 
     def index_before(self, index: int) -> int:
-        """Return the index of the entry that brought the membership in force before an entry."""
+        """Return the index of the last configuration entry before an index."""
         return next((since for since, _ in reversed(self._known) if since < index), 0)
 
     def since(self, index: int) -> list[Membership]:
-        """Return those that entries after an index have brought."""
+        """Return the memberships from entries after an index."""
         return [membership for since, membership in self._known if since > index]
 
     def append(self, entry: Entry) -> None:
@@ -136,6 +134,6 @@ class MembershipHistory:
         self._known.append((index, membership))
 
     def truncate(self, first: int) -> None:
-        """Remove those that entries from `first` on have brought."""
+        """Remove the memberships from entries at or after `first`."""
         while len(self._known) > 1 and self._known[-1][0] >= first:
             self._known.pop()

@@ -28,7 +28,7 @@ REMEMBERED = 32
 
 
 class Packet(NamedTuple):
-    """A message on its way, with its number in the trace and the address that it was sent to."""
+    """A message in flight, with its number in the trace and its destination address."""
 
     link: tuple[str, str]
     message: Message
@@ -47,7 +47,7 @@ class Hold:
 
 @dataclass
 class NetworkConditions:
-    """The quality of the network.
+    """The network conditions.
 
     Attributes:
         least_us, usual_us: latency in microseconds, see `RandomSource.long_tailed`.
@@ -64,25 +64,20 @@ class NetworkConditions:
 
 
 class Network:
-    """Carries messages between members.
-
-    Links preserve the order of messages, like TCP, unless the weather reorders them.
+    """Carries messages between members. Links preserve order, like TCP, unless reordering is injected.
 
     Args:
-        rng: source of the random decisions; each link has its own fork.
-        deliver: called as deliver(receiver, message) for each arrival; returns whether the receiver is running.
+        rng: forked for each link.
+        deliver: called with (receiver, message) on arrival; returns whether the receiver is running.
 
     Attributes:
         network_conditions: may be changed at any time.
         late: members that receive messages late, with the maximum delay in microseconds.
-        filter: called as filter(sender, receiver, message) for every message; if it returns False, the network does not
-            send the message. None for no filter.
+        filter: optional; called with (sender, receiver, message), and returns False to suppress the message.
         is_tapped: whether a script holds or drops single messages.
-        holds: the holds in force.
         changes: how often links were cut or repaired, or messages held or replayed.
-        delivered: number of delivered messages.
-        places: the addresses of the members, if they may move; None if everyone can always be reached.
-        trace: the recorder of the trace, or None.
+        delivered: the number of delivered messages.
+        places: the members' addresses, if they may move; None if every member is always reachable.
     """
 
     def __init__(
@@ -103,7 +98,7 @@ class Network:
         self.places: Places | None = None
         self.trace: Recorder | None = None
         self._strays_until_us: dict[str, int] = {}  # by sender: when its last reordered message arrives
-        self._conditions_until_us: dict[float, int] = {}  # the same, by the share that the weather reordered
+        self._conditions_until_us: dict[float, int] = {}  # the same, by reorder probability
         self._past: dict[tuple[str, type[Message]], deque[Packet]] | None = None
         self._sent = 0
         self._scheduler = scheduler
@@ -126,7 +121,6 @@ class Network:
             self.trace.record("cut", links=sorted(links))
 
     def send(self, sender: str, messages: Iterable[tuple[str, Message]]) -> None:
-        """Send messages."""
         network_conditions = self.network_conditions
         for receiver, message in messages:
             if self.filter is not None and not self.filter(sender, receiver, message):
@@ -174,11 +168,11 @@ class Network:
         return self._sent
 
     def has_strays_of(self, sender: str) -> bool:
-        """Whether reordered messages of a member are still on their way."""
+        """Whether reordered messages from a member are still in flight."""
         return self._strays_until_us.get(sender, 0) > self._scheduler.now_us
 
     def has_strays_beyond(self, share: float) -> bool:
-        """Whether reordered messages are still on their way from weather that reordered more than this share."""
+        """Whether messages reordered at a probability above `share` are still in flight."""
         return any(
             until_us > self._scheduler.now_us for was, until_us in self._conditions_until_us.items() if was > share
         )
@@ -209,7 +203,7 @@ class Network:
         self.cut = {(a, b) for a in members for b in members if a != b and group_of[a] != group_of[b]}
 
     def in_time(self, member: str) -> None:
-        """End the delays of a member."""
+        """Stop delaying a member's messages."""
         self.late.pop(member, None)
 
     def heal(self) -> None:
@@ -224,7 +218,7 @@ class Network:
         return hold
 
     def release(self, hold: Hold) -> None:
-        """End a hold, unless it has ended, and deliver its messages in order."""
+        """Release a hold, if it is still active, and deliver its messages in order."""
         if hold in self.holds:
             self.holds.remove(hold)
             self.changes += 1

@@ -59,15 +59,10 @@ def outcomes(job: Job) -> Iterator[CrashState]:
 
 
 def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[CrashState]:
-    """Yield the states that power loss may leave if the last acknowledged entries were not synced (contract D6).
+    """Yield the states that a power loss may leave if the last acknowledged entries were unsynced (contract D6).
 
-    The entries from some index on are lost, and so is every pending write. A snapshot stays; if the log ends before it,
-    the log starts again behind it.
-
-    Args:
-        job: the interrupted job.
-        found: the recovered log.
-        synced_index: last entry that no power loss may take.
+    The entries from some index after `synced_index` are lost, and so is every pending write. A snapshot survives; if
+    the log ends before it, the log restarts after it.
     """
     if found.last > synced_index or (found.last == synced_index and not found.is_cut_short):
         yield CrashState(end=found)
@@ -76,7 +71,7 @@ def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[
 
 
 def _parts(write: Write) -> Iterator[Write]:
-    """Yield the parts of a write that a crash may leave: its ballot, the ballot and the entries, or everything."""
+    """Yield the parts of a write that a crash may leave: the hard state, that and the entries, or everything."""
     if write.term is not None or write.cluster:
         yield Write(write.number, write.term, write.vote, (), cluster=write.cluster)
     if write.install is not None:
@@ -85,11 +80,7 @@ def _parts(write: Write) -> Iterator[Write]:
 
 
 def started(owner: str, start: Callable[..., _Found], *arguments: object) -> _Found:
-    """Start a storage after a crash with `recover` or `Store`; it must be able to read its files.
-
-    Raises:
-        InvariantError: it cannot.
-    """
+    """Reopen a storage after a crash with `recover` or `Store`; raise `InvariantError` if its files are unreadable."""
     try:
         return start(*arguments)
     except StorageError as error:
@@ -97,7 +88,7 @@ def started(owner: str, start: Callable[..., _Found], *arguments: object) -> _Fo
 
 
 def covered(files: FaultyDisk, number: int) -> int:
-    """Return the offset up to which the headers of an intact segment name it durable."""
+    """Return the offset up to which the headers of an intact segment mark it as durable."""
     name = segment.file_name(number)
     header = segment.read_header(files.read(name, 0, segment.HEADER_BYTES), name)
     assert header is not None, "the storage has just been recovered"
@@ -106,13 +97,7 @@ def covered(files: FaultyDisk, number: int) -> int:
 
 
 def difference(found: Recovered, files: FaultyDisk, model: SimDisk) -> str | None:
-    """Compare a recovered storage with its model; return the first difference, or None.
-
-    Args:
-        found: the recovered state.
-        files: the files of the storage.
-        model: the expected state.
-    """
+    """Compare a recovered storage with its model; return the first difference, or None."""
     restored = found.restored
     newest = model.snapshots[-1] if model.snapshots else None
     values = (
@@ -140,16 +125,9 @@ def difference(found: Recovered, files: FaultyDisk, model: SimDisk) -> str | Non
 
 
 def goes_on(opened: Store, files: FaultyDisk, rng: RandomSource, segment_bytes: int) -> str | None:
-    """Write an entry after a recovery, cut the power and recover again: nothing may be lost, and no old data return.
+    """Write an entry after a recovery, cut the power and recover again; return the problem, or None.
 
-    Args:
-        opened: the storage, opened after a crash.
-        files: its files; they are changed.
-        rng: source of the random decisions.
-        segment_bytes: size of the segments.
-
-    Returns:
-        The problem, or None.
+    Nothing may be lost, and no old data may reappear. This modifies `files`.
     """
     before = opened.restored
     term = before.term or 1

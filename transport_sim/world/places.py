@@ -1,8 +1,8 @@
-"""The addresses of machines, and the addresses that each member knows of the others (contract M11).
+"""The hosts' addresses, and what each member knows of its peers' addresses (contract M11).
 
-Each member runs the real `AddressBook`; this module stands in for its connections and probes. A message arrives if the
-sender has the receiver's address among those it sends to. Machines move with their disks, to new addresses or to each
-other's. Machines that moved learn all current addresses; the others are not informed.
+Each member runs the real `AddressBook`; this module simulates its connections and probes. A message arrives only if one
+of the addresses that it is sent to is the receiver's. Hosts move with their disks, to new addresses or to each other's.
+Those that moved learn all current addresses; the others are not informed.
 """
 
 from __future__ import annotations
@@ -20,27 +20,25 @@ if TYPE_CHECKING:
     from .network import Network
     from .scheduler import Scheduler
 
-GREETING_US = 20_000  # time until a member is connected to a new hint
+GREETING_US = 20_000  # time to connect to a newly learned address
 
 
 def first_place(id: str) -> str:
-    """Return the initial address of a machine."""
+    """Return a host's initial address."""
     return f"{id}:7000"
 
 
 class Places:
-    """The addresses of all machines.
+    """The addresses of all hosts.
 
     Args:
-        scheduler: virtual time.
-        network: knows which links are cut.
-        hosts: all hosts; the list may be filled later.
-        founding: addresses in the initial configuration.
+        hosts: the list may be filled later.
+        founding: the addresses in the initial configuration.
         timeout_us: the election timeout.
 
     Attributes:
-        moves: number of machines that have moved.
-        commits: number of committed changes of addresses.
+        moves: the number of hosts that have moved.
+        commits: the number of committed address changes.
     """
 
     def __init__(
@@ -63,17 +61,17 @@ class Places:
         self._told: dict[str, dict[str, str]] = {}
         self._remembered: dict[str, tuple[int, dict[str, Entry]]] = {}  # with the incarnation of the disk
         self._followed: dict[str, Configuration] = {}
-        self._links: dict[str, dict[str, int]] = {}  # by member: whom it is connected to, and which start of that one
+        self._links: dict[str, dict[str, int]] = {}  # by member: its connected peers, each with its start count
         self._probes_at_us: dict[str, int] = {}
         self._connecting: set[str] = set()
         self._looks_at_us: dict[str, int] = {}
 
     def of(self, id: str) -> str:
-        """Return the current address of a machine."""
+        """Return a host's current address."""
         return self._at.get(id, first_place(id))
 
     def move(self, hosts: Sequence[Host], swap: bool) -> None:
-        """Move machines that are down: to new addresses, or with `swap` each to that of the next one."""
+        """Move stopped hosts to new addresses, or with `swap`, each to the address of the next."""
         places = [self.of(host.id) for host in hosts]
         for number, host in enumerate(hosts):
             self.moves += 1
@@ -81,7 +79,7 @@ class Places:
         self.announce_addresses(hosts)
 
     def move_back(self, hosts: Sequence[Host]) -> None:
-        """Move machines that are down to their initial addresses, unless another machine is there."""
+        """Move stopped hosts back to their initial addresses, where those are free."""
         taken = {self.of(host.id) for host in self._hosts}
         for host in hosts:
             if first_place(host.id) not in taken:
@@ -89,7 +87,7 @@ class Places:
         self.announce_addresses(hosts)
 
     def announce_addresses(self, hosts: Sequence[Host]) -> None:
-        """Give machines a list of all current addresses for their next start."""
+        """Give hosts all current addresses for their next start."""
         for host in hosts:
             self._told[host.id] = {other.id: self.of(other.id) for other in self._hosts}
 
@@ -121,7 +119,7 @@ class Places:
             self._hear(receiver, message.sender, message.incarnation, message.cluster, message.from_leader)
 
     def turn_ended(self, host: Host) -> None:
-        """Follow changes of the configuration and of the commit index after a turn."""
+        """Follow changes to the configuration and the commit index after a batch."""
         node, book = host.node, self._books[host.id]
         known = node.log.configurations
         if self._followed.get(host.id) is not known.newest:
@@ -163,14 +161,14 @@ class Places:
         self.commits += error is None
 
     def _peers(self, host: Host) -> list[Host]:
-        """Return the hosts that a member looks for: those in its configuration, and those that have spoken to it."""
+        """Return a member's peers: the hosts in its configuration, and those that have contacted it."""
         book, members = self._books[host.id], host.node.configuration.members
         return [
             other for other in self._hosts if other is not host and (other.id in members or book.has_heard(other.id))
         ]
 
     def _reachable(self, host: Host) -> list[Host]:
-        """Return the peers that run at one of a member's hints, and are not cut off from it."""
+        """Return the peers that run at an address known to the member, and are not partitioned from it."""
         book, cut = self._books[host.id], self._network.cut
         return [
             other
@@ -191,7 +189,7 @@ class Places:
             self._scheduler.after(GREETING_US, connect)
 
     def _connect(self, host: Host, is_due: bool = False) -> None:
-        """Drop the proofs of broken connections and probe over new ones; over all, if it is due and any is unproven."""
+        """Unverify the addresses of broken connections and probe new ones; if due and any is unverified, probe all."""
         book, before = self._books[host.id], self._links[host.id]
         reachable = self._reachable(host)
         links = self._links[host.id] = {other.id: other.starts for other in reachable}

@@ -1,6 +1,6 @@
-"""Program versions of different feature levels, installed per machine and upgraded one by one (M10).
+"""Releases with different feature levels, installed per host and upgraded one by one (contract M10).
 
-Each new program also has a newer version of the state machine (M15).
+Each new release also has a newer version of the state machine (contract M15).
 """
 
 from __future__ import annotations
@@ -19,22 +19,21 @@ MACHINES = 3
 
 
 class ProgramConfig(Config):
-    """The config of a future program."""
+    """The config of a future release."""
 
     program_level = LATEST
 
 
 class Programs:
-    """The program on each machine.
+    """The release installed on each host.
 
     Args:
         config: the config of every node, except for the supported feature level.
-        levels: the feature level of the first program on each machine, from 1 to `LATEST`. If empty, all machines run
-            the current program.
-        machines: how many versions of the state machine there are. All machines begin with the first.
+        levels: the feature level of each host's initial release, 1 to `LATEST`. If empty, all run the current release.
+        machines: the number of state machine versions. All hosts start with the first.
 
     Attributes:
-        differ: whether machines run different programs.
+        differ: whether hosts run different releases.
     """
 
     def __init__(self, config: Config, levels: Mapping[str, int], machines: int = MACHINES) -> None:
@@ -52,30 +51,29 @@ class Programs:
         self._machines: dict[str, int] = {}
 
     def config(self, id: str) -> Config:
-        """Return the configuration a node on this machine starts with."""
         return self._configs[self._levels[id]] if self.differ else self._config
 
     def machine(self, id: str) -> int:
-        """Return the newest version of the state machine that the program on this machine has."""
+        """Return the newest state machine version in this host's release."""
         return self._machines.get(id, 1)
 
     def older_config(self, level: int) -> Config | None:
-        """Return the config of a program that supports only lower levels than `level`, or None if there is none."""
+        """Return the config of a release that does not support `level`, or None if there is none."""
         return self._configs.get(level - 1)
 
     def upgrade(self, id: str, level: int | None = None) -> None:
-        """Install the next program on a machine, or the first one that supports `level`."""
+        """Install the next release on a host, or the first one that supports `level`."""
         if level in (None, LATEST):
             self.upgrade_machine(id, self._last_machine if level == LATEST else self.machine(id) + 1)
         if self.differ:
             self._levels[id] = min(self._levels[id] + 1, LATEST) if level is None else max(level, self._levels[id])
 
     def upgrade_machine(self, id: str, version: int) -> None:
-        """Install a program that has this version of the state machine."""
+        """Install a release with this version of the state machine."""
         self._machines[id] = min(max(version, self.machine(id)), self._last_machine)
 
     def put_back(self, id: str) -> None:
-        """Install the first program again, because the machine was replaced."""
+        """Reinstall the initial release, because the host was replaced."""
         if self.differ:
             self._levels[id] = self._first[id]
         self._machines.pop(id, None)

@@ -1,4 +1,4 @@
-"""Actors of a simulation that do something again and again, with random pauses."""
+"""The base of simulation actors that act repeatedly, with random pauses."""
 
 from __future__ import annotations
 
@@ -7,17 +7,7 @@ from .scheduler import Scheduler
 
 
 class Repeated:
-    """Calls `_act` repeatedly until it is stopped. A subclass defines `_act`, and starts the loop with `_again`.
-
-    Args:
-        scheduler: virtual time.
-        rng: source of the random decisions.
-        mean_pause_us: typical pause between two calls.
-        least_pause_us: the shortest one.
-
-    Attributes:
-        paused: whether it makes no new requests for a while.
-    """
+    """Calls `_act` until stopped, except while `paused`. A subclass defines `_act`, and starts with `_again`."""
 
     def __init__(self, scheduler: Scheduler, rng: RandomSource, mean_pause_us: int, least_pause_us: int = 0) -> None:
         self.paused = False
@@ -28,7 +18,6 @@ class Repeated:
         self._stopped = False
 
     def stop(self) -> None:
-        """Make no more requests."""
         self._stopped = True
 
     def _again(self) -> None:

@@ -25,13 +25,12 @@ def in_parts(content: bytes) -> StoredContent:
 
 
 class SimRestorer:
-    """Restores the state machine of one node, chunk by chunk; using the machine meanwhile is an error.
+    """Restores one node's state machine, chunk by chunk; using the machine meanwhile is an error.
 
     Args:
-        scheduler: virtual time.
-        lasts_us: returns the duration; 0 restores at once.
+        lasts_us: returns the duration; 0 restores synchronously.
         machine: the innermost machine, which is marked as being restored.
-        tell: puts a message in the node's mailbox.
+        tell: posts to the node's mailbox.
     """
 
     def __init__(

@@ -17,12 +17,9 @@ NOT_ENCODED = "a result that cannot be encoded"
 def differing(
     command: bytes, machines: tuple[object, object], results: tuple[bytes | None, bytes | None]
 ) -> tuple[str, str]:
-    """Return two results of a command as text; of dicts with the same keys and of long bytes only what differs.
+    """Format two machines' results for a command; for long bytes and dicts with equal keys, only the difference.
 
-    Args:
-        command: the command.
-        machines: the machines that have applied it.
-        results: what each has returned, encoded; None if that was not possible.
+    `results` are encoded, or None where encoding failed.
     """
     one, other = [_decoded(machine, command, result) for machine, result in zip(machines, results, strict=True)]
     if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
@@ -36,7 +33,7 @@ def differing(
 
 
 def first_difference(one: bytes, other: bytes) -> int:
-    """Return the first place where two contents differ, or the end of the shorter one."""
+    """Return the first offset at which two byte strings differ, or the length of the shorter one."""
     pairs = enumerate(zip(one, other, strict=False))
     return next((at for at, (mine, theirs) in pairs if mine != theirs), min(len(one), len(other)))
 

@@ -19,13 +19,7 @@ T = TypeVar("T")
 
 
 class RandomSource:
-    """A seeded source of random decisions.
-
-    Args:
-        seed: any integer.
-        decision_log: counts faults and suppresses decisions; None for a new one.
-        name: the name of the stream, part of the keys in the log.
-    """
+    """A seeded source of random decisions. `name` identifies the stream in the keys of the `DecisionLog`."""
 
     def __init__(self, seed: int, decision_log: DecisionLog | None = None, name: str = "") -> None:
         self.decision_log = DecisionLog() if decision_log is None else decision_log
@@ -60,7 +54,6 @@ class RandomSource:
         return low + int(self.unit() * (high - low + 1))
 
     def pick(self, items: Sequence[T]) -> T:
-        """Return a random item."""
         return items[int(self.unit() * len(items))]
 
     def split(self, items: Sequence[T]) -> tuple[list[T], list[T]]:

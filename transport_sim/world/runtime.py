@@ -23,7 +23,6 @@ class SimFuture(Future[Any]):
         self._outcome: tuple[bool, Any] | None = None
 
     def set(self, value: Any = None) -> None:
-        """Set the result."""
         self._outcome = (True, value)
 
     def set_exception(self, exc_info: Any = None) -> None:
@@ -55,24 +54,19 @@ class SimInbox:
             self.wake()
 
     def get(self) -> Any:
-        """Remove and return the oldest message; there must be one."""
         return self.waiting.popleft()
 
     def empty(self) -> bool:
-        """Whether the inbox is empty."""
         return not self.waiting
 
 
 class SimActor(Actor):
-    """An actor that the scheduler runs: one turn handles everything in its inbox.
+    """An actor run by the scheduler, which handles its whole inbox as one batch.
 
     Args:
-        behaviour: the Raft node's behaviour.
-        scheduler: where turns are scheduled.
-        may_wait: returns whether a message can wait for the next turn instead of causing one.
-        turn_delay_us: called for each turn; returns a delay before it, usually 0. Messages that arrive meanwhile are
-            handled in the same turn.
-        ended: called after each turn.
+        may_wait: returns whether a message can wait for the next batch instead of triggering one.
+        turn_delay_us: returns the delay before each batch, usually 0. Messages that arrive meanwhile join the batch.
+        ended: called after each batch.
         failed: called with the exception that stopped the actor.
     """
 
@@ -112,7 +106,7 @@ class SimActor(Actor):
     def _start_actor_loop(self) -> None:
         try:
             self.behaviour.on_start()
-        except Exception as error:  # such as a snapshot that needs a newer program
+        except Exception as error:  # such as a snapshot that needs a newer release
             self._stop_with(error)
             return
         self._ended()
@@ -124,7 +118,6 @@ class SimActor(Actor):
         return waiting[-1] if waiting else None
 
     def on_receive(self, message: Any) -> Any:
-        """Pass the message to the behaviour."""
         return self.behaviour.on_receive(message)
 
     def kill(self) -> None:

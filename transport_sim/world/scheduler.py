@@ -39,12 +39,7 @@ class Scheduler:
     def run_until(self, time_us: int, done: Callable[[], bool] | None = None) -> bool:
         """Run all events up to and including a time, then set the clock to it.
 
-        Args:
-            time_us: the time.
-            done: called after every event; True ends the run.
-
-        Returns:
-            Whether `done` ended the run.
+        `done` is called after every event, and stops the run by returning True. Return whether it did.
         """
         heap = self._heap
         sequels = self._sequels

@@ -22,12 +22,8 @@ class Space:
     """The space of one disk.
 
     Args:
-        tell: puts a message in the node's mailbox.
-        reserve_bytes: space to reserve in advance, in bytes of entries; more than the largest entry.
-
-    Attributes:
-        reserve_bytes: see above.
-        is_full: whether no more space can be reserved.
+        tell: posts to the node's mailbox.
+        reserve_bytes: space to preallocate, in bytes of entries; more than the largest entry.
     """
 
     def __init__(self, tell: Callable[[object], None], reserve_bytes: int) -> None:
@@ -63,13 +59,11 @@ class Space:
         return not self.is_full or self._taken <= self._promised + KEPT_BACK_BYTES
 
     def written(self, write: Write) -> None:
-        """Record a finished write."""
         self._written += sum(entry.size_bytes for entry in write.entries)
         if not self.is_full and 2 * (self._promised - self._written) < self.reserve_bytes:
             self._offer()
 
     def fill(self) -> None:
-        """Fill the disk."""
         if not self.is_full:
             self.is_full = True
             self._offer()

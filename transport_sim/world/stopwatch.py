@@ -1,4 +1,4 @@
-"""Measures how long the parts of a run take on this machine."""
+"""Measures the real time spent in each part of a run."""
 
 from __future__ import annotations
 
@@ -13,12 +13,9 @@ SIMULATOR = "simulator"
 
 
 class Stopwatch:
-    """Adds up the time of calls by part. The time of a part within another one counts for the inner part only.
+    """Sums the duration of calls in `seconds`, by part. Time in a nested part counts only for the inner one.
 
-    It uses the wall clock, which is the fastest to read: on a busy machine the shares are right, but not the seconds.
-
-    Attributes:
-        seconds: seconds by part.
+    It uses the wall clock, which is the cheapest to read: on a busy machine the ratios are right, but not the totals.
     """
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
-"""A simulated disk on which the product's own storage code works, byte by byte.
+"""A simulated disk that runs the real storage code, byte by byte.
 
-The log and the snapshots are files of a `ByteDisk`, written and read by `raft/storage/`. The handling of batches and
-snapshots is that of a data directory, see `actors/storage/batches.py` and `transfers.py`.
+The log and the snapshots are files of a `ByteDisk`, written and read by `raft/storage/`. Batches and snapshots are
+handled as in a data directory, see `actors/storage/batches.py` and `transfers.py`.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ class StoredDisk(ByteDisk):
         self.download = kept
 
     def _create(self) -> None:
-        """Create the directory with the initial state of the model: possibly a snapshot and the entries behind it."""
+        """Create the directory from the model's initial state: possibly a snapshot, and the entries after it."""
         identity = Identity(self._owner, self.incarnation, self.is_witness)
         if self.snapshots:
             snapshot, content = self.snapshots[-1]
@@ -194,7 +194,7 @@ class StoredDisk(ByteDisk):
         done: Callable[[int], object],
         saved: tuple[Snapshot, bytes] | None = None,
     ) -> None:
-        """Execute operations as far as there is space, or ballast; then call `done` with the number executed."""
+        """Like `attempt`, but then replenish the reserve, since a snapshot may use the ballast."""
 
         def over(number: int) -> None:
             done(number)
@@ -212,7 +212,6 @@ class StoredDisk(ByteDisk):
         self._worker.do(Job(operations, lambda: done(len(operations)), saved=saved, give_up=done))
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
-        """Store a chunk of a snapshot."""
         if not chunk.offset or self.opened.received is not None:
             self._receive(chunk)
             if len(self._received) > len(self._contents.get(chunk.fingerprint, b"")):
@@ -237,13 +236,12 @@ class StoredDisk(ByteDisk):
         self._worker.do(Job([], read, reads=True))
 
     def read_snapshot(self, snapshot: Snapshot) -> Iterable[bytes]:
-        """Return the content of a snapshot."""
         file = self.opened.find_snapshot(snapshot)
         assert file is not None, "only a stored snapshot can be read"
         return self.in_parts(b"".join(file.pieces()))
 
     def crash(self, loses_power: bool = True) -> int:
-        """Lose power, or only end the process; return the number of lost writes, as far as known."""
+        """Lose power, or only kill the process; return the number of writes known to be lost."""
         self._space.end()
         waiting = 0
         if self._batches is not None:

@@ -1,6 +1,6 @@
-"""Free space on a simulated disk with the real storage: its reservations, and its reports about them (contract D2).
+"""Free space on a simulated disk with the real storage (contract D2).
 
-`actors/storage/space.py` decides about reservations, as in a data directory.
+`actors/storage/space.py` manages the reservations, as in a data directory.
 """
 
 from __future__ import annotations
@@ -21,13 +21,7 @@ if TYPE_CHECKING:
 
 
 class StoredSpace(Space):
-    """The space of one disk.
-
-    Args:
-        disk: the disk.
-        tell: puts a message in the node's mailbox.
-        alarms: virtual time.
-    """
+    """The space of one disk; `tell` posts to the node's mailbox."""
 
     def __init__(self, disk: StoredDisk, tell: Callable[[object], None], alarms: SimAlarms) -> None:
         super().__init__(tell, 0)
@@ -56,12 +50,11 @@ class StoredSpace(Space):
         self._tell(report)
 
     def keep(self) -> None:
-        """Reserve the space again that was used."""
+        """Replenish the reserved space."""
         if self._reserve is not None:
             self._reserve.keep()
 
     def end(self) -> None:
-        """Stop, because the node stops."""
         if self._reserve is not None:
             self._reserve.close()
             self._reserve = None

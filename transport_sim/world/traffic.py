@@ -52,14 +52,7 @@ class Rule:
 
 
 class Traffic:
-    """The messages of one cluster, subject to rules.
-
-    Args:
-        network: carries the messages that no rule intercepts.
-
-    Attributes:
-        sent: number of messages sent, by name of their type.
-    """
+    """A cluster's messages, subject to rules. `sent` counts them by type name."""
 
     def __init__(self, network: Network) -> None:
         self.sent: Counter[str] = Counter()

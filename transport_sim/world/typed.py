@@ -1,4 +1,4 @@
-"""What the simulator does for a typed machine beyond what it does for any machine."""
+"""The simulator's extra checks for typed machines."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class TypedHooks:
 
     @property
     def failures(self) -> int:
-        """The number of contained exceptions."""
+        """The number of exceptions that the machine caught."""
         return int(self.inner.failures)
 
     def use_level(self, level: int) -> bool:
@@ -44,7 +44,7 @@ class TypedHooks:
         return 0, self._comparable()
 
     def lost_by_restore(self) -> str:
-        """Note a change of the state; now and then restore a copy, and return the first difference, if any."""
+        """Record a state change; occasionally restore a copy, and return the first difference, if any."""
         self._changes += 1
         if self._changes < self._next_restore:
             return ""
