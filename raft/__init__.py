@@ -10,16 +10,16 @@ A cluster replicates one log of commands: every member holds the same commands i
 numbered *terms*. Each term begins with an election and has at most one *leader*, the only member that may append to the
 log (paper section 5).
 
-Two numbers matter. The *term* detects stale members: a node answers a message of a lower term with its own term and
-otherwise ignores it, and adopts a higher term at once. The *commit index* marks the end of the committed entries: they
-are durable on a majority, and every later leader has them in its log.
+Two numbers matter. The *term* detects stale members: a node responds to a message from a lower term with its own term
+and otherwise ignores it, and adopts a higher term at once. The *commit index* marks the end of the committed entries:
+they are durable on a majority, and every later leader has them in its log.
 
     follower ──election timeout──► pre-candidate ──majority would vote for it──► candidate ──majority voted──► leader
         ▲                                │                                           │                            │
         └────────────────────────────────┴───────────────────────────────────────────┴────────────────────────────┘
-          hears this term's leader, sees a higher term, or (as leader) loses its quorum
+          hears from this term's leader, sees a higher term, or (as leader) loses its quorum
 
-*Input*: messages from other members (`step`), the passing of time (`tick`), commands (`propose`), and reports of what
+*Input*: messages from other members (`step`), the passage of time (`tick`), commands (`propose`), and reports of what
 the runtime has done (`persisted`, `applied`). Every call that depends on time takes `now`, in milliseconds of one
 monotonic clock. The node has no clock, socket, disk or thread, and calls nothing outside this package.
 
@@ -28,13 +28,13 @@ time at which `tick` is due.
 
 Disk writes are asynchronous. A leader replicates entries while it still writes them to its own disk (thesis section
 10.2.1), and counts itself towards the quorum only when that write is durable. A reply that makes a promise (a vote, an
-acknowledgement) waits here until the write behind it is durable. Replies that still wait are dropped when the term or
-the role changes.
+acknowledgement) is held until the write it depends on is durable. Held replies are dropped when the term or the role
+changes.
 
-The log itself holds the membership, as configuration entries (`membership.py`), and a member is an id together
-with one disk (`members/identity.py`). A member that starts without a cluster asks the others before it helps to
-bootstrap one, because its disk may have been lost (`members/bootstrap.py`). A member that was removed while it was away
-learns so from the first member that it asks, and falls silent (`members/removal.py`).
+The log itself holds the membership, as configuration entries (`membership.py`), and a member is an id together with one
+disk (`members/identity.py`). A member that starts without a cluster asks the others before it helps to bootstrap one,
+because its disk may have been lost (`members/bootstrap.py`). A member that was removed while it was away learns of it
+from the first member it contacts, and stops campaigning (`members/removal.py`).
 
 Invariants, which the simulator checks after every event:
 
@@ -49,5 +49,5 @@ DISTRIBUTION = "quorate-raft"  # distinguishes this package from others named `r
 
 
 def const(value):
-    """Return the value. MicroPython's compiler puts it in the place of a name that begins with `_`, and drops that."""
+    """Return the value. MicroPython inlines such constants, and allocates no name for one that begins with `_`."""
     return value

@@ -1,4 +1,4 @@
-"""How long a leader waits before it hands over to a member of higher priority."""
+"""Exponential back-off for leadership transfers to a member of higher priority."""
 
 from . import const
 
@@ -6,10 +6,10 @@ MAX_BACK_OFF = const(64)  # election timeouts
 
 
 class BackOff:
-    """The pause before a leader hands over to a member of higher priority (contract E12).
+    """The delay before a leader transfers leadership to a member of higher priority (contract E12).
 
-    Each attempt doubles the pause. The node keeps it across its terms as leader: otherwise a member that takes over and
-    soon fails again would make leadership change for ever.
+    Each attempt doubles the delay. The node keeps it across its terms as leader: otherwise a member that takes over and
+    soon fails again would make leadership change forever.
 
     Attributes:
         due_ms: when the next attempt may begin.
@@ -27,6 +27,6 @@ class BackOff:
         self.due_ms = now + self._pause_ms
 
     def attempted(self, now: int) -> None:
-        """Wait longer after this attempt."""
+        """Double the delay."""
         self._pause_ms = min(2 * self._pause_ms, MAX_BACK_OFF * self._timeout_ms)
         self.due_ms = now + self._pause_ms

@@ -1,7 +1,7 @@
 """The two steps of an election: a pre-vote, then the vote.
 
 A pre-candidate changes nothing, not even its own term. Only when a majority would vote for it does it become a
-candidate and raise the term (thesis section 9.6). So a node that was cut off returns without deposing the leader.
+candidate and raise the term (thesis section 9.6). So a partitioned node rejoins without deposing the leader.
 """
 
 from .messages import PreVoteRequest, VoteRequest
@@ -29,7 +29,7 @@ class PreVote:
         self.granted = {node.id: True}
 
     def ask(self) -> None:
-        """Ask every voter that has not answered."""
+        """Send the request to every voter that has not responded."""
         node = self._node
         request = PreVoteRequest(node.id, node.term + 1, self.campaign, node.log.last_index, node.log.last_term)
         for voter in node.other_voters:
@@ -38,7 +38,6 @@ class PreVote:
 
     @property
     def is_won(self) -> bool:
-        """Whether a quorum has granted it."""
         return tally(self.granted, self._node.configuration.voter_sets) == WON
 
 
@@ -59,15 +58,15 @@ class PreCandidate(Role):
         self._count(now)
 
     def on_vote_granted(self, now: int) -> None:
-        """Follow: another node has reached a real election; let it win."""
+        """Step down: another node has started a real election, so let it win."""
         self.node.become_follower(self.node.term, None, now, "voted for another")
 
     def on_deadline(self, now: int) -> None:
-        """Ask again under a new number: no majority answered in time."""
+        """Start a new round: no majority responded in time."""
         self.node.campaign(now)
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
-        """Count a reply to this pre-vote; adopt the higher term that a refusal may carry (contract E3, E4)."""
+        """Count a reply to this pre-vote; adopt the higher term that a rejection may carry (contract E3, E4)."""
         if message.campaign != self.pre_vote.campaign:
             Role.on_pre_vote_reply(self, message, now)
             return
@@ -93,13 +92,11 @@ GRACE_TIMEOUTS = 12
 class Candidate(Role):
     """A node that requests votes in a new term. It campaigns only once per term, so the term identifies the campaign.
 
-    While nobody has refused, it repeats its requests in the same term: a reply may be lost, or wait for a slow disk,
-    which another term would only give more to write. A voter that grants its vote again also waits longer for the
-    winner.
+    Until a voter rejects it, it resends its requests in the same term: a reply may be lost or held up by a slow disk,
+    and a new term would only give that disk more to write. A voter that grants its vote again also restarts its
+    election timer.
 
     Args:
-        node: the node.
-        now: milliseconds.
         transfer: whether the leader asked it to campaign (contract L3).
     """
 
@@ -109,8 +106,8 @@ class Candidate(Role):
         Role.__init__(self, node)
         self.votes: "dict[str, bool]" = {}
         self.deadline = now + node.config.election_timeout_ms
-        self._timeout_ms = node.eligibility.draw_timeout()  # how long to wait for the other votes after a refusal
-        self._asked_ms: "int | None" = None  # when the first requests left, with this node's own vote durable
+        self._timeout_ms = node.eligibility.draw_timeout()  # how long to wait for the other votes after a rejection
+        self._asked_ms: "int | None" = None  # when the first requests were sent, with this node's own vote durable
         self._is_refused = False
         self._transfer = transfer
         self._incarnations = {node.id: node.identity.incarnation}  # of the voters that voted for this node
@@ -118,7 +115,7 @@ class Candidate(Role):
     def start(self, now: int) -> None:
         """Vote for this node and request votes, once this vote and the advertised log are durable.
 
-        If a request left earlier, a crash could follow, and then a second campaign in the same term with a shorter log
+        If a request were sent earlier, the node could crash and campaign again in the same term, with a shorter log
         than the one that the votes were granted for (contract E1).
         """
         self.node.tracer.campaign_begun(self.node.term, "transfer" if self._transfer else "vote")
@@ -138,7 +135,7 @@ class Candidate(Role):
             self._count(now)
 
     def on_deadline(self, now: int) -> None:
-        """Repeat the requests, or return to pre-votes after a split vote or a long time without a majority."""
+        """Resend the requests, or return to pre-votes after a split vote or a long time without a majority."""
         node = self.node
         timeout_ms = node.config.election_timeout_ms
         if self._asked_ms is None:
@@ -152,7 +149,7 @@ class Candidate(Role):
         self.deadline = min(until, now + timeout_ms // 2)
 
     def _grace_ms(self) -> int:
-        """Return how long to wait for more votes after a refusal: voters may have to write them first."""
+        """Return how long to wait for more votes after a rejection: voters may have to write them first."""
         return self._timeout_ms + 2 * self.node.eligibility.slowest_write_ms
 
     def on_vote_reply(self, message: "VoteReply", now: int) -> None:

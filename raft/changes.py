@@ -13,8 +13,8 @@ VOTER = "voter"
 LEARNER = "learner"
 REMOVED = "removed"
 
-# Characters that terminals and logs obey instead of showing: control characters, line ends, and marks that change the
-# writing direction. MicroPython has no `str.isprintable`.
+# Characters that terminals and logs interpret rather than display: control characters, line breaks and bidirectional
+# marks. MicroPython has no `str.isprintable`.
 _ORDERS = const(((0x00, 0x1F), (0x7F, 0x9F), (0x200E, 0x200F), (0x2028, 0x202E), (0x2066, 0x2069)))
 _NOT_PLAIN = const("contains a control character; use printable characters only")
 
@@ -26,7 +26,8 @@ class Change:
         member: its id.
         part: `VOTER`, `LEARNER` or `REMOVED`.
         address, priority: None to keep them (or "" and 0 for a new member).
-        incarnation: the one incarnation that may speak for it. Required for a new member; 0 keeps that of another.
+        incarnation: the one incarnation allowed to use the id. Required for a new member; 0 leaves an existing member's
+            unchanged.
         witness: whether it stores no payloads (contract M8); None to keep that (or False for a new member).
     """
 
@@ -53,9 +54,9 @@ class Change:
 
 
 def is_plain(text: str) -> bool:
-    """Whether a text is printable, as new ids and addresses must be (contract A4).
+    """Whether a string is printable, as new ids and addresses must be (contract A4).
 
-    Stored ones may not be: earlier programs did not check this.
+    Stored ones may not be: earlier releases did not check this.
     """
     for letter in text:
         for first, last in _ORDERS:
@@ -73,7 +74,7 @@ def changed(configuration: Configuration, changes: "list[Change]") -> Configurat
 
     Raises:
         InvalidChange: a member is named twice, changed in an impossible way, or given the address of another member, or
-            an attribute is out of its bounds.
+            an attribute is out of bounds.
         LastVoter, WitnessMajority: the remaining voters could not keep data safe.
     """
     voters = list(configuration.voters)
@@ -125,7 +126,7 @@ def changed(configuration: Configuration, changes: "list[Change]") -> Configurat
 def _check_addresses(configuration: Configuration, target: Configuration) -> None:
     """Check that each new address is printable and not another member's.
 
-    Addresses that the configuration has already are accepted: earlier programs did not check this.
+    Addresses already in the configuration are accepted: earlier releases did not check this.
     """
     for member in sorted(target.addresses):
         address = target.addresses[member]
@@ -148,7 +149,7 @@ def _check(configuration: Configuration, change: Change) -> None:
     if member not in configuration.members:
         if change.part != REMOVED and not is_plain(member):
             raise errors.InvalidChange(repr(member), f"its id {_NOT_PLAIN}")
-        # Otherwise the first sender would be bound, which could be a late message of the id's previous incarnation.
+        # Otherwise the id would be bound to the first sender, which could be its previous incarnation.
         if change.part != REMOVED and configuration.incarnations and not change.incarnation:
             raise errors.InvalidChange(member, "a new member needs the incarnation of its storage")
         return

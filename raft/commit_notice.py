@@ -1,9 +1,9 @@
-"""Delays the notice of a commit, which followers need in order to apply the entries that they hold.
+"""Delays commit notices, which followers need before they can apply their entries.
 
-The commit index travels free with the next append, whereas a separate notice costs each follower a message and a turn
-per commit. So the leader waits a moment: while entries keep coming they carry the commit index, and when they stop, the
-notice follows soon. A round of heartbeats sends it at once. So a read on a follower, which waits for a round anyway, is
-not delayed further, unless the follower's window is full.
+The commit index is piggybacked on the next append, whereas a separate notice costs each follower a message and a
+wake-up per commit. So the leader waits a moment: while entries keep coming they carry the commit index, and when they
+stop, the notice follows soon. A heartbeat round sends it at once. So a read on a follower, which waits for a round
+anyway, is not delayed further, unless the follower's window is full.
 """
 
 TYPE_CHECKING = False
@@ -14,16 +14,13 @@ if TYPE_CHECKING:
 class CommitNotice:
     """Decides when followers must learn of a commit without new entries (see `Config.commit_delay_ms`).
 
-    Args:
-        node: the leader's node.
-
     Attributes:
-        due_ms: when the notice must be sent at the latest; None if no notice is pending.
+        due_ms: the deadline for sending the notice; None if no notice is pending.
     """
 
     def __init__(self, node: "Node") -> None:
         self._node = node
-        self._is_kept = False  # whether a notice was delayed in this turn
+        self._is_kept = False  # whether a notice was delayed in this batch
         self.due_ms: "int | None" = None
 
     def is_due(self, now: int) -> bool:
@@ -33,7 +30,7 @@ class CommitNotice:
         return not may_wait
 
     def settle(self, now: int) -> None:
-        """End a turn: set the time for the notices that were delayed."""
+        """End a batch: set the deadline for delayed notices."""
         if not self._is_kept:
             self.due_ms = None
         elif self.due_ms is None:

@@ -5,7 +5,7 @@ from .features import BASE_LEVEL, FEATURE_LEVEL
 
 LIMIT = (1 << 30) - 1  # larger integers need heap memory on 32-bit boards
 
-# name, default, smallest, largest
+# name, default, minimum, maximum
 _FIELDS = (
     ("election_timeout_ms", 1000, 10, 3_600_000),
     ("heartbeat_interval_ms", 100, 1, 3_600_000),
@@ -37,53 +37,56 @@ class Config:
     change several settings that bound each other.
 
     Args:
-        election_timeout_ms: E. A follower that hears no leader for a time drawn from [E, 2E) campaigns; a leader that
-            hears no quorum for E steps down; a node that has heard its leader within E refuses votes to others.
-            10 to 3,600,000, default 1000. Should be well above a round trip plus a disk sync (thesis section 3.9).
-        heartbeat_interval_ms: time between a leader's rounds of heartbeats. 1 to a third of the election timeout, so
-            that two lost rounds depose nobody. Default 100.
-        commit_delay_ms: for how long a leader may delay the notice of a commit, so that it travels with the next
-            entries and not by itself. Rounds of heartbeats end the delay. 0 to 1000, 0 for no delay, default 5.
-        max_append_entries: most entries in one append. 1 to 2**20, default 1024.
-        max_append_bytes: most payload bytes in one append; a single larger entry travels alone. Default 256 KiB.
-        window_messages: most unacknowledged appends to one follower (thesis section 10.2.2). 1 to 65,536, default 64.
-        window_bytes: most unacknowledged payload bytes to one follower; one append may exceed it. Default 4 MiB.
+        election_timeout_ms: E. A follower that hears from no leader for a time drawn from [E, 2E) campaigns; a leader
+            that hears from no quorum for E steps down; a node that has heard from its leader within E refuses votes to
+            others. 10 to 3,600,000, default 1000. Should be well above a round trip plus a disk sync (thesis section
+            3.9).
+        heartbeat_interval_ms: time between a leader's heartbeat rounds. 1 to a third of the election timeout, so that
+            two lost rounds depose nobody. Default 100.
+        commit_delay_ms: how long a leader may delay a commit notice, to piggyback it on the next entries. A heartbeat
+            round ends the delay. 0 to 1000, 0 for no delay, default 5.
+        max_append_entries: maximum entries in one append. 1 to 2**20, default 1024.
+        max_append_bytes: maximum payload bytes in one append; a single larger entry is sent alone. Default 256 KiB.
+        window_messages: maximum unacknowledged appends to one follower (thesis section 10.2.2). 1 to 65,536, default
+            64.
+        window_bytes: maximum unacknowledged payload bytes to one follower; one append may exceed it. Default 4 MiB.
         max_entry_bytes: largest command. Default 8 MiB.
-        max_uncommitted_bytes: most bytes in a leader's log that are not committed, or not on its own disk, before it
+        max_uncommitted_bytes: maximum bytes in a leader's log that are not committed, or not on its own disk, before it
             refuses proposals with `Overloaded`. If nothing is pending, one proposal always passes. Default 64 MiB.
-        max_apply_entries: most entries returned for application at once, so that a long backlog does not delay
-            heartbeats. Default 4096; fewer if they are large (`log.APPLY_BYTES`).
-        max_pending_reads: most reads that wait at one node before more are refused with `TooManyReads`; those of one
-            frame of a client count once. Default 4096.
-        lease_promise_ms: for how long a voter that hears its leader promises to elect nobody else, so that the leader
-            can serve reads by a lease (contract L2). At most the election timeout; 0, the default, for no promise. Must
-            be 0 with a clock that does not count suspended time, or may drift by more than `max_clock_drift_ppm`. A
-            restarted member keeps to the value set then, so stop reading by lease before you lower it anywhere.
-        max_clock_drift_ppm: by how much the rate of any member's clock may be wrong, in millionths. Default 10,000.
-        quiescent_timeouts: how many election timeouts an idle, caught-up leader is silent between two rounds of
-            heartbeats (contract L4); followers wait twice as long. 0, the default, for no such pauses.
+        max_apply_entries: maximum entries applied in one batch, so that a long backlog does not delay heartbeats.
+            Default 4096; fewer if they are large (`log.APPLY_BYTES`).
+        max_pending_reads: maximum pending reads at one node before more are refused with `TooManyReads`; reads that
+            arrive in one client frame count as one. Default 4096.
+        lease_promise_ms: how long a voter that hears from its leader promises to elect nobody else, so that the leader
+            can serve lease reads (contract L2). At most the election timeout; 0, the default, for no promise. Must be 0
+            with a clock that does not count suspended time, or may drift by more than `max_clock_drift_ppm`. A
+            restarted member honours only its current value, so stop lease reads before you lower it anywhere.
+        max_clock_drift_ppm: the maximum drift of any member's clock, in parts per million. Default 10,000.
+        quiescent_timeouts: how many election timeouts an idle, caught-up leader is silent between two heartbeat rounds
+            (contract L4); followers wait twice as long. 0, the default, for no such pauses.
         snapshot_entries, snapshot_bytes: take a snapshot once this many entries, or this many bytes of them, were
             applied since the last one. Defaults 10,000 and 64 MiB.
-        snapshot_growth_percent: with a large state a snapshot waits until the log has this part of the last snapshot's
-            size, or 5 times `snapshot_entries` or `snapshot_bytes`. Then it waits for this member's turn, at most until
-            8 times. 0 to 1000, 0 for no such waiting. Default 50, but 0 if you set one of those two.
+        snapshot_growth_percent: with a large state a snapshot is deferred until the log reaches this percentage of the
+            last snapshot's size, or 5 times `snapshot_entries` or `snapshot_bytes`. Then it waits for this member's
+            snapshot slot, up to 8 times those thresholds. 0 to 1000, 0 to never defer. Default 50, but 0 if you set one
+            of those two.
         snapshot_tail_entries: how many entries before the snapshot stay in the log, so that a follower that is slightly
             behind needs no snapshot. Default 1000.
-        snapshot_chunk_bytes: most bytes of a snapshot in one message. Default 256 KiB.
+        snapshot_chunk_bytes: maximum bytes of a snapshot in one message. Default 256 KiB.
         feature_level: the highest feature level that this node supports (contract M10). 1 to `program_level`, the
-            default. While one member has a lower value, the cluster's level does not rise, and all members can return
-            to the older program.
+            default. While one member has a lower value, the cluster's level does not rise, and all members can roll
+            back to the older release.
         may_lose_acknowledged: 1 if a power failure may lose entries that a member has acknowledged, because they are
             synced at intervals; the member then catches up from the real end of its log. 0, the default, if everything
-            is synced before it is acknowledged: a member that loses entries all the same has a disk that lies, and must
-            be replaced (contract D6).
+            is synced before it is acknowledged: a member that loses entries anyway has a faulty disk and must be
+            replaced (contract D6).
 
     Raises:
         InvalidConfig: names the field, the value and the bound.
 
     Attributes:
-        program_level: the highest feature level that the program supports; a subclass with another value stands for
-            another program.
+        program_level: the highest feature level that this release supports; a subclass with another value stands in for
+            another release.
     """
 
     program_level = FEATURE_LEVEL
@@ -152,7 +155,7 @@ class Config:
                 raise InvalidConfig(name, settings[name], f"at most {bound}election_timeout_ms ({timeout_ms})")
 
     def replaced(self, **settings: int) -> "Config":
-        """Return a copy with some settings replaced, for the same program.
+        """Return a copy with some settings replaced, keeping its class.
 
         A new threshold for snapshots sets `snapshot_growth_percent` to 0, unless that is given, too.
 
@@ -167,5 +170,5 @@ class Config:
 
     @property
     def retry_ms(self) -> int:
-        """The least time without a reply after which a leader sends an append again: two heartbeats."""
+        """The minimum time without a reply before a leader resends an append: two heartbeats."""
         return 2 * self.heartbeat_interval_ms

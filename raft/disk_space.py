@@ -1,8 +1,8 @@
-"""Space on this node's disk: the log takes no command unless the disk is certain to have room for it (contract D2).
+"""Disk space accounting: the log accepts a command only if space is reserved for it (contract D2).
 
 The storage reserves space in advance and reports how much it has. Entries count against that as soon as they are in the
-log, long before they are written. Only commands are refused. What keeps the cluster running, a term's no-op and
-configurations, is small, and the storage holds back a reserve for it.
+log, long before they are written. Only commands are refused. No-ops and configuration entries, which keep the cluster
+running, are small, and the storage keeps a reserve for them.
 """
 
 from . import const
@@ -21,9 +21,6 @@ _UNLIMITED = const(1 << 62)
 class DiskSpace:
     """The disk space of one node.
 
-    Args:
-        node: the node.
-
     Attributes:
         limit_bytes: how many bytes of entries the storage can take, counted from the start of the node; None until it
             reports a limit, which unlimited storage never does.
@@ -38,7 +35,7 @@ class DiskSpace:
         self.is_full = False
 
     def note(self, limit_bytes: int, is_full: bool) -> None:
-        """Record a report of the storage. The limit is a promise, so it never falls."""
+        """Record a report from the storage. The limit is a guarantee, so it never decreases."""
         if self.limit_bytes is None or limit_bytes > self.limit_bytes:
             self.limit_bytes = limit_bytes
         if is_full != self.is_full:

@@ -5,7 +5,7 @@ COMMAND = 1  # a command for the state machine
 CONFIGURATION = 2  # a new membership (thesis section 4.1), as encoded by `Configuration.encode`
 KINDS = (NOOP, COMMAND, CONFIGURATION)
 
-OVERHEAD_BYTES = 32  # counted for each entry beside its payload, so that empty commands are bounded too
+OVERHEAD_BYTES = 32  # counted for each entry on top of its payload, so that empty commands are bounded too
 
 
 class Entry:
@@ -18,7 +18,7 @@ class Entry:
         data: the command, opaque to the core; empty for a no-op, and for every command on a witness.
         stamp_ms: the entry's timestamp in log time: milliseconds since the log began, by the clocks of its leaders.
             Never decreases along the log (thesis section 6.3).
-        size_bytes: its size for every limit in bytes.
+        size_bytes: the size that counts towards byte limits.
     """
 
     __slots__ = ("data", "index", "kind", "size_bytes", "stamp_ms", "term")
@@ -34,7 +34,7 @@ class Entry:
 
     def without_payload(self) -> "Entry":
         """Return the entry as a witness stores it (contract M8): without the command."""
-        is_command = self.data and self.kind != CONFIGURATION  # or the mark that a leader has sent in its place
+        is_command = self.data and self.kind != CONFIGURATION  # or the marker that a leader sent instead
         return Entry(self.index, self.term, COMMAND, b"", self.stamp_ms) if is_command else self
 
     def __eq__(self, other: object) -> bool:

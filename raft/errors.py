@@ -21,7 +21,7 @@ class QuorateError(PortableError):
     __module__ = "quorate"
 
     def __init_subclass__(cls, **options) -> None:
-        """Name our own errors in tracebacks as users import them."""
+        """Make tracebacks show our errors under their public import path."""
         super().__init_subclass__(**options)
         package = cls.__module__.split(".")[0]
         if package in ("raft", "actors", "transport_sim", "transport_zmq", "quorate") and cls.__name__[0] != "_":
@@ -29,7 +29,7 @@ class QuorateError(PortableError):
 
     @classmethod
     def received(cls, text: str, attributes: "dict[str, object]") -> "QuorateError":
-        """Return an error that another process has raised, with the text and the attributes that it had there."""
+        """Rebuild an error raised in another process from its message and attributes."""
         error: QuorateError = _as_it_was(cls, (text,))
         for name in attributes:
             setattr(error, name, attributes[name])
@@ -44,11 +44,11 @@ class NoEffect(QuorateError):
 
 
 class UsageError(NoEffect):
-    """The call is wrong, and will fail again until the program or its settings change."""
+    """The call is wrong, and will fail again until the calling code or its settings change."""
 
 
 class InvalidConfig(UsageError):
-    """A setting is out of its bounds.
+    """A setting is out of bounds.
 
     Attributes:
         field: the name of the setting.
@@ -153,7 +153,7 @@ class TransferInProgress(ProposalRefused):
     """The leader is transferring leadership and accepts no proposals (contract L3).
 
     Attributes:
-        target: the member that is to lead next.
+        target: the intended leader.
     """
 
     def __init__(self, target: str) -> None:
@@ -174,10 +174,10 @@ class TransferRefused(NoEffect):
 
 
 class TransferFailed(NoEffect):
-    """A leadership transfer was begun, but the target does not lead.
+    """A leadership transfer was started, but the target did not become leader.
 
     Attributes:
-        target: the member that was to lead.
+        target: the intended leader.
     """
 
     def __init__(self, target: str, reason: str) -> None:
@@ -211,7 +211,7 @@ class ChangeRefused(ProposalRefused):
 
 
 class TermNotCommitted(ChangeRefused):
-    """The leader has committed nothing in its term yet, and must not change the membership before (contract M2)."""
+    """The leader has committed nothing in its term yet, and cannot change the membership until it has (contract M2)."""
 
     def __init__(self, term: int) -> None:
         super().__init__(f"nothing is committed in term {term} yet; try again in a moment")
@@ -249,7 +249,7 @@ class SilentVoters(InvalidChange):
     """
 
     def __init__(self, silent: "list[str]", voters: "tuple[str, ...]") -> None:
-        super(InvalidChange, self).__init__(  # its text is about one member
+        super(InvalidChange, self).__init__(  # its message is about one member
             f"the change would stop the cluster: the voters would be {', '.join(voters)}, and these do not answer or "
             f"cannot store entries: {', '.join(silent)}; repair them, or remove them first",
         )
@@ -289,12 +289,12 @@ class NotCaughtUp(ChangeRefused):
 
 
 class MemberTooOld(ChangeRefused):
-    """A new voter's program does not support the feature level in force (contract M10). It stays a learner.
+    """A new voter's release does not support the feature level in force (contract M10). It stays a learner.
 
     Attributes:
         member: its id.
         level: the level in force.
-        supported: the highest level that its program supports.
+        supported: the highest level that it supports.
     """
 
     def __init__(self, member: str, level: int, supported: int) -> None:
@@ -308,7 +308,7 @@ class MemberTooOld(ChangeRefused):
 
 
 class OutcomeUnknown(QuorateError):
-    """The command entered a log, but it is not known whether it takes effect.
+    """The command entered a log, but may or may not take effect.
 
     A later leader may still commit it.
     """
@@ -352,11 +352,11 @@ class WrongKind(FatalError):
 
 
 class ProgramTooOld(FatalError):
-    """The cluster is at a feature level that this program does not support (contract M10). Nothing of it was stored.
+    """The cluster is at a feature level that this release does not support (contract M10). None of it was stored.
 
     Attributes:
         level: the level of the cluster.
-        supported: the highest level that this program supports, or that its `Config.feature_level` allows.
+        supported: the highest level that this release supports, or that its `Config.feature_level` allows.
     """
 
     def __init__(self, level: int, supported: int) -> None:
@@ -369,11 +369,11 @@ class ProgramTooOld(FatalError):
 
 
 class MachineDiffers(FatalError):
-    """This member's state machine is not the one that the cluster replicates, or not its version (contract M15).
+    """This member's state machine differs from the cluster's in name or version (contract M15).
 
     Attributes:
         name, version: those of the cluster's machine; the name is empty if it has none.
-        own_name, oldest, newest: those of this member's machine, and the versions that it can follow.
+        own_name, oldest, newest: those of this member's machine, and the range of versions it supports.
     """
 
     def __init__(self, name: str, version: int, own_name: str, oldest: int, newest: int) -> None:
@@ -396,7 +396,7 @@ class MachineDiffers(FatalError):
 
 
 class StateDiffers(FatalError):
-    """The state of this member is not the one that a majority has after the same entries (contract M16).
+    """This member's state has diverged from the majority's after the same entries (contract M16).
 
     Attributes:
         index: the entry as of which the states were compared.

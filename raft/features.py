@@ -1,12 +1,12 @@
-"""The feature level: what all members understand while their programs are upgraded one by one (contract M10).
+"""The feature level: what all members understand during a rolling upgrade (contract M10).
 
-A program supports every level up to its own, and each echo tells the leader that level. The level *in force* is part of
-the configuration, so it is in the log and in snapshots, and a truncation restores the previous one. A leader raises it
-once the programs of all members support more. It takes effect when it is committed, and is never lowered: from then on
-the log may hold entries that older programs do not understand.
+A release supports every level up to its own, and each heartbeat response reports that level to the leader. The level
+*in force* is part of the configuration, so it is in the log and in snapshots, and a truncation restores the previous
+one. A leader raises it once all members support a higher one. It takes effect when it is committed, and is never
+lowered: from then on the log may hold entries that older releases do not understand.
 
-A node therefore never holds a log of a level that its program does not support. It refuses to start if it finds such a
-level in its storage, and stops if it receives one, before any of it is on disk.
+A node therefore never holds a log of a level that it does not support. It refuses to start if it finds such a level in
+its storage, and stops if it receives one, before any of it is on disk.
 """
 
 from . import errors
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
     from .node import Node
 
 BASE_LEVEL = 1
-"""The level that every program supports, and that is assumed for a member that reports none."""
+"""The level that every release supports, and that is assumed for a member that reports none."""
 
 FEATURE_LEVEL = 5
-"""The highest level that this program supports. Raise it with the first code that older programs cannot follow."""
+"""The highest level that this release supports. Raise it with the first code that older releases cannot follow."""
 
 HIGHEST_LEVEL = 10_000
 
@@ -33,13 +33,10 @@ def is_level(value: object) -> bool:
 
 
 class Features:
-    """The features that one node may use.
-
-    Args:
-        node: the node.
+    """The feature level of one node.
 
     Raises:
-        ProgramTooOld: the node's storage is of a level that its program does not support.
+        ProgramTooOld: the node's storage is of a level that it does not support.
 
     Attributes:
         level: the level in force, once committed and on this node's own disk; after a restart, that of the newest
@@ -54,7 +51,7 @@ class Features:
         self.level = node.log.configurations.at(self._known_index).feature_level
 
     def check(self, configuration: "Configuration") -> None:
-        """Stop the node if a configuration has a level that its program does not support.
+        """Stop the node if a configuration has a level that it does not support.
 
         Raises:
             ProgramTooOld: the node must be stopped.
@@ -75,11 +72,7 @@ class Features:
 
 
 class Upgrade:
-    """Raises the feature level, on behalf of one leader.
-
-    Args:
-        leader: the leader.
-    """
+    """Raises the feature level, on behalf of one leader."""
 
     def __init__(self, leader: "Leader") -> None:
         self._leader = leader
@@ -106,9 +99,9 @@ class Upgrade:
         return tuple([member for member in node.configuration.members if self._supported_by(member, now) < wanted])
 
     def _supported_by(self, member: str, now: int) -> int:
-        """Return the highest level that a member's program is known to support, 0 if unknown.
+        """Return the highest level that a member is known to support, 0 if unknown.
 
-        A silent member counts as unknown: it may be restarting with another program.
+        A silent member counts as unknown: it may be restarting with another release.
         """
         leader = self._leader
         if member == leader.node.id:

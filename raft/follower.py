@@ -1,8 +1,8 @@
-"""The follower: it stores what its leader sends, and campaigns when it hears no leader (paper section 5.2).
+"""The follower: it stores what its leader sends, and campaigns when the leader goes silent (paper section 5.2).
 
 Only three events restart the election timer (contract E7): a valid append, heartbeat or snapshot chunk from the current
 leader, a granted vote, and the node's own campaign, which ends this role. If refused votes or messages of older terms
-restarted it too, elections could be delayed for ever.
+restarted it too, elections could be delayed forever.
 """
 
 from .candidate import PreVote
@@ -17,13 +17,12 @@ if TYPE_CHECKING:
 
 
 class Follower(Role):
-    """A node that follows.
+    """The follower role.
 
     Args:
-        node: the node.
         leader: the leader of the current term, or None if it is not known yet.
         timer_start_ms: when the election timer was started.
-        timeout_ms: the election timeout, until a leader is heard for the first time.
+        timeout_ms: the election timeout, until a leader is heard from for the first time.
     """
 
     name = "follower"
@@ -32,16 +31,16 @@ class Follower(Role):
         Role.__init__(self, node)
         self.leader = leader
         self.timeout_ms = timeout_ms
-        self.heard_ms: "int | None" = None  # when the leader of this term was last heard
-        self._round = 0  # the newest round of heartbeats received
+        self.heard_ms: "int | None" = None  # when the leader of this term was last heard from
+        self._round = 0  # the newest heartbeat round received
         self._quiet_ms = 0  # how much longer than usual to wait for a quiescent leader
         self._campaigns = False  # whether to campaign at the deadline
-        self.pre_vote: "PreVote | None" = None  # begun when the leader asked this node to take over
+        self.pre_vote: "PreVote | None" = None  # started when the leader asked this node to take over
         self._deadline_ms = 0  # when that pre-vote ends
         self.restart_timer(timer_start_ms)
 
     def hears_leader(self, now: int) -> bool:
-        """Whether the leader was heard within an election timeout; then this node helps nobody to depose it."""
+        """Whether the leader was heard from within an election timeout; if so, this node will not help depose it."""
         grace_ms = self.node.config.election_timeout_ms + self._quiet_ms
         return self.heard_ms is not None and now - self.heard_ms < grace_ms
 
@@ -59,14 +58,14 @@ class Follower(Role):
             self.restart_timer(now)
 
     def wake(self, now: int) -> None:
-        """Return to the usual election timeout, although the leader announced a pause, and wake it (contract L4)."""
+        """Leave quiescence: return to the usual election timeout, and wake the leader (contract L4)."""
         if self._quiet_ms:
             self._quiet_ms = 0
             self.restart_timer(now)
             self.node.reads.wake_leader()
 
     def on_pre_vote_request(self, message: "PreVoteRequest", now: int) -> None:
-        """Answer as any role does. If others miss a quiescent leader, start to wait for it too."""
+        """Respond as any role does, and leave quiescence: another node has lost contact with the leader."""
         Role.on_pre_vote_request(self, message, now)
         self.wake(now)
 
@@ -75,7 +74,7 @@ class Follower(Role):
         self.restart_timer(now)
 
     def on_deadline(self, now: int) -> None:
-        """Begin a pre-vote: no leader was heard for an election timeout."""
+        """Begin a pre-vote: no leader was heard from for an election timeout."""
         if self._campaigns:
             self.node.campaign(now)
         else:
@@ -89,9 +88,9 @@ class Follower(Role):
         """Take over if this log is complete, once a majority has shown that it can be reached (contract L3).
 
         A campaign raises the term and so deposes the leader, even if it cannot succeed. So this node first sends a
-        pre-vote request. Voters refuse it, because they hear the leader, but any reply proves a working link.
+        pre-vote request. Voters refuse it, because they hear from the leader, but any reply proves a working link.
 
-        If the disk is full, decline: until then the leader takes no proposals.
+        If the disk is full, decline explicitly, because the leader refuses proposals while it waits.
         """
         node = self.node
         if self.leader != message.sender:
@@ -134,7 +133,7 @@ class Follower(Role):
             self.node.reads.on_reply(message)
 
     def on_heartbeat(self, message: "Heartbeat", now: int) -> None:
-        """Echo the round at once: once the term is durable, an echo never waits for the disk (contract E11)."""
+        """Respond at once: if the term is durable, a heartbeat response never waits for the disk (contract E11)."""
         is_new = message.round > self._round
         if not self._heard(message.sender, now, 2 * message.pause_ms if is_new else self._quiet_ms):
             return
@@ -201,7 +200,7 @@ class Follower(Role):
             return
         log.confirm(snapshot.index, snapshot.term, message.sender)
         if snapshot.index <= log.commit_index or log.term_at(snapshot.index) == snapshot.term:
-            # The log has everything that the snapshot covers: entries up to the commit index are never taken back, and
+            # The log has everything that the snapshot covers: entries up to the commit index are never truncated, and
             # an entry with the same index and term keeps the log after it (contract N3).
             if log.commit_to(snapshot.index):
                 node.tracer.committed()
@@ -231,19 +230,17 @@ class Follower(Role):
         node.outbox.send_when_durable(leader, AppendAccepted(node.id, node.term, index, self._round))
 
     def _heard(self, leader: str, now: int, quiet_ms: int = 0) -> bool:
-        """Record a sign of life of the leader; return False if this term already has another leader.
+        """Record contact with the leader; return False if this term already has another leader.
 
         Args:
-            leader: the sender.
-            now: milliseconds.
             quiet_ms: how much longer than usual to wait for the next one.
         """
         if self.leader is None:
             self.leader = leader
-            # Drawn anew for each leader: the node with the shortest timeout has campaigned, so the others' are long.
+            # Redrawn for each leader: the node with the shortest timeout campaigned, so the rest are biased long.
             self.timeout_ms = self.node.eligibility.draw_timeout()
             self.node.tracer.role_changed()
-            self.node.outbox.take_back_pre_votes()  # a node that hears a leader helps nobody to depose it
+            self.node.outbox.take_back_pre_votes()  # a node that hears from a leader must not help depose it
         elif self.leader != leader:
             # Election safety (contract S1) rules this out; following the second leader would make it worse.
             self.node.drop("second leader", leader, "claims term", self.node.term, "of leader", self.leader)

@@ -1,7 +1,7 @@
 """The leader: it orders commands, replicates them, and commits what a quorum holds durably (paper section 5.3).
 
-Its handlers send nothing but heartbeats. Appends are built when `Node.ready` asks for output at the end of a turn, so
-everything that arrived meanwhile travels together, one append per follower.
+Its handlers send nothing but heartbeats. Appends are built when `Node.ready` asks for output at the end of a batch, so
+everything that arrived in it is sent together, one append per follower.
 """
 
 from . import const, errors
@@ -37,18 +37,14 @@ _FAR_MS = const(1 << 62)  # later than any time
 
 
 class Leader(Role):
-    """The node that leads the current term.
-
-    Args:
-        node: the node.
-        now: milliseconds.
+    """The leader role.
 
     Attributes:
         progress: a dict from every other member to its `Progress`.
         witness_mode: decides what witnesses are sent.
         reconfiguration: the membership change in progress, if any.
         transfers: transfers of leadership to a successor.
-        round: the number of the last round of heartbeats.
+        round: the number of the last heartbeat round.
         commit_notice: whether followers must still learn of a commit.
         first_index: the index of the first entry of this term.
     """
@@ -72,7 +68,7 @@ class Leader(Role):
         # Log time continues from the last timestamp in the log, by this leader's own clock (contract C1).
         self._stamp_ms = node.log.last_stamp_ms - now  # the log time when that clock was 0
         self.first_index = node.log.last_index + 1
-        self._pause_ms = 0  # until the next round of heartbeats while quiescent, else 0
+        self._pause_ms = 0  # until the next heartbeat round while quiescent, else 0
         self._woke_ms = now  # when it was elected, or last stopped being quiescent
         self._follow_members(now)
 
@@ -82,8 +78,8 @@ class Leader(Role):
         Entries of earlier terms are never committed by counting replicas: Figure 8 of the paper shows how an entry that
         a majority holds can still be overwritten.
 
-        The first leader also binds every member that it has heard, and above all those in `voted`, which elected it.
-        A later leader binds only disks that it hears while it leads, see `Reconfiguration.advance`.
+        The first leader also binds every member that it has heard from, in particular those in `voted`, which elected
+        it. A later leader binds only disks that it hears from while it leads, see `Reconfiguration.advance`.
         """
         node = self.node
         self.append(NOOP, b"", now)
@@ -95,7 +91,7 @@ class Leader(Role):
         self.on_deadline(now)
 
     def left(self) -> None:
-        """Answer a pending membership change, and record how current the state machine is: leadership is lost."""
+        """On losing leadership, fail a pending membership change and record how current the state machine is."""
         self.reconfiguration.abandon()
         self.node.reads.note_current(self, self.node.now)
 
@@ -106,13 +102,13 @@ class Leader(Role):
 
     @property
     def wait(self) -> bool:
-        """Whether reads wait for the echoes of a round of heartbeats."""
+        """Whether reads are waiting for heartbeat responses."""
         return self._read_rounds.wait
 
     # Members
 
     def on_configuration(self, now: int) -> None:
-        """Follow the members of the new configuration, and commit what its quorum holds (contract M7)."""
+        """Track the members of the new configuration, and commit what its quorum holds (contract M7)."""
         self._follow_members(now)
         self.commit()
 
@@ -128,18 +124,17 @@ class Leader(Role):
         self._stuck = [follower for follower in self._stuck if follower in self.progress]
 
     def bind(self, now: int) -> bool:
-        """Bind the ids that were heard to their disks, and give the cluster an id; return whether there were any."""
+        """Bind the ids heard from to their disks, and give the cluster an id; return whether there were any."""
         configuration = self.node.identity.bind(self.node.configuration)
         if configuration is not None:
             self.append(CONFIGURATION, configuration.encode(), now)
         return configuration is not None
 
     def match_of(self, member: str) -> int:
-        """Return up to where a member's durable log is known to match this one."""
         return self.node.log.durable_index if member == self.node.id else self.progress[member].match_index
 
     def hears(self, member: str, now: int) -> bool:
-        """Whether a member has echoed a round of this term that was sent within the last election timeout."""
+        """Whether a member has acknowledged a round of this term that was sent within the last election timeout."""
         if member == self.node.id:
             return True
         progress = self.progress[member]
@@ -147,14 +142,14 @@ class Leader(Role):
 
     def follower_statuses(self) -> "tuple[FollowerStatus, ...]":
         """Return the status of every other member, in order of id."""
-        from .status import FollowerStatus  # late, see `Node.status`
+        from .status import FollowerStatus  # imported lazily, see `Node.status`
 
         return tuple([FollowerStatus(id, self, id in self._stuck) for id in self._followers])
 
     # Time
 
     def hears_leader(self, now: int) -> bool:
-        """Whether a quorum hears this leader, or has had no chance to since a pause; then it refuses pre-votes."""
+        """Whether a quorum is in contact, or has had no chance to be since a pause; if so, pre-votes are refused."""
         return now - max(self.quorum_heard_ms(now), self._woke_ms) < self.grace_ms
 
     @property
@@ -179,7 +174,7 @@ class Leader(Role):
             self.transfers.yield_to_better(now)
 
     def beat(self, now: int) -> None:
-        """Send a round of heartbeats.
+        """Send a heartbeat round.
 
         It does not move the deadline: reads cause extra rounds, and however many there are, the leader must still check
         its quorum and its disk.
@@ -209,7 +204,7 @@ class Leader(Role):
             self.deadline = now + self.node.config.heartbeat_interval_ms
             self.beat(now)
         else:
-            self.deadline = now  # it has stood still for too long, and steps down
+            self.deadline = now  # it was stalled for too long, and steps down
 
     def _next_pause_ms(self, now: int) -> int:
         """Return how long to pause: only once every member has acknowledged everything."""
@@ -230,7 +225,7 @@ class Leader(Role):
         return pause_ms
 
     def quorum_heard_ms(self, now: int) -> int:
-        """Return the latest time for which a quorum has echoed a round of heartbeats sent then or later."""
+        """Return the send time of the latest heartbeat round that a quorum has acknowledged."""
         return self._reached(now, {id: self.progress[id].heard_ms for id in self._followers})
 
     def _reached(self, own: int, others: "dict[str, int]") -> int:
@@ -253,12 +248,12 @@ class Leader(Role):
     # Reads
 
     def on_read_request(self, message: "ReadRequest", now: int) -> None:
-        """Let the next round of heartbeats confirm a follower's reads."""
+        """Let the next heartbeat round confirm a follower's reads."""
         self.wake(now)
         self._read_rounds.request(message)
 
     def _note_echo(self) -> None:
-        """Pass the newest round that a quorum has echoed to the pending reads."""
+        """Pass the newest round that a quorum has acknowledged to the pending reads."""
         if self._read_rounds.wait:
             self._read_rounds.echoed(
                 self._reached(self.round, {id: self.progress[id].echoed_round for id in self._followers})
@@ -267,8 +262,9 @@ class Leader(Role):
     def lease_holds(self, now: int) -> bool:
         """Whether the promises of a quorum rule out another leader (contract L2).
 
-        A voter's promise counts from the time at which the round that it echoed was *sent*, shortened by the possible
-        clock drift. The leader's own vote is safe: it refuses pre-votes and votes for as long as a quorum hears it.
+        A voter's promise counts from the time at which the round that it acknowledged was *sent*, shortened by the
+        possible clock drift. The leader's own vote is safe: it refuses pre-votes and votes for as long as a quorum
+        hears it.
         """
         if not self.node.config.lease_promise_ms or self.transfers.sent_timeout_now or not self.has_committed:
             return False
@@ -296,7 +292,7 @@ class Leader(Role):
             if type(data) is not bytes or len(data) > longest:
                 break
             size = OVERHEAD_BYTES + len(data)
-            # The term's no-op is not a client's: it must not block the one proposal that is always accepted.
+            # The term's no-op does not count: it must not block the one proposal that is always accepted.
             if size > free or (pending + size > config.max_uncommitted_bytes and pending > OVERHEAD_BYTES):
                 break
             pending += size
@@ -309,7 +305,6 @@ class Leader(Role):
         return first, accepted, None if accepted == len(commands) else self._refusal(commands[accepted])
 
     def _refusal(self, data: bytes) -> ProposalRefused:
-        """Return why the next command is refused."""
         node = self.node
         if type(data) is not bytes:
             return errors.InvalidCommand(data)
@@ -390,7 +385,7 @@ class Leader(Role):
         node.snapshots.ask_for_chunk(follower, snapshot, progress.snapshot_offset)
 
     def on_snapshot_gone(self, follower: str, snapshot: "Snapshot") -> None:
-        """Start again with the newest snapshot, unless it is the one that storage has just failed to find."""
+        """Start again with the newest snapshot, unless it is the one that storage just failed to find."""
         newest = self.node.snapshots.newest
         progress = self.progress.get(follower)
         if progress is not None and newest is not None and newest != snapshot and progress.snapshot == snapshot:
@@ -423,7 +418,7 @@ class Leader(Role):
             self.commit()
 
     def on_append_rejected(self, message: "AppendRejected", now: int) -> None:
-        """Back up by a whole term: to this log's last entry whose term is at most the hint's (paper section 5.3)."""
+        """Backtrack by whole terms, to this log's last entry whose term is at most the hint's (paper section 5.3)."""
         next_index = self.node.log.last_at_most(message.hint_index, message.hint_term) + 1
         progress = self.progress[message.sender]
         if message.round <= self.round and progress.disproves(message.prev_index, message.round):
@@ -456,7 +451,7 @@ class Leader(Role):
             progress.missed_commit(message.commit, message.round)
 
     def on_pre_vote_request(self, message: "PreVoteRequest", now: int) -> None:
-        """Refuse, as any role does, and leave quiescence: somebody misses this leader."""
+        """Reject, as any role does, and leave quiescence: a member has lost contact with this leader."""
         self.wake(now)
         Role.on_pre_vote_request(self, message, now)
 
@@ -493,14 +488,12 @@ def lost_acknowledged(leader: "Leader", follower: str, next_index: int, now: int
     If entries are synced at intervals (`Config.may_lose_acknowledged`), a power failure may cause this, and the
     follower catches up from the real end of its log. If entries are synced before they are acknowledged, the disk has
     lied, and may have lost anything else, a vote for example. Then the member's id is bound to an incarnation that
-    nobody has: from that entry on, everybody refuses the member's messages, under any leader, and tells it so (M6). It
-    must be removed, and added again with new storage.
+    nobody has: from that entry on, all members reject its messages, under any leader, and report why (M6). It must be
+    removed, and added again with new storage.
 
     Args:
         leader: the leader to which the follower had acknowledged more.
-        follower: the id of the follower.
         next_index: the first entry that it may lack.
-        now: milliseconds.
     """
     node = leader.node
     progress = leader.progress[follower]

@@ -1,9 +1,9 @@
 """Leadership transfer: on request, to a member of higher priority, or because this leader can no longer serve.
 
 The leader stops accepting proposals, brings the target's log up to date, and sends `TimeoutNow` (thesis section 3.10).
-The target campaigns as soon as it has reached a majority. Its vote requests carry a mark, so that voters grant them
-although they hear a leader or have made a lease promise. If the target has not taken over within an election timeout,
-the leader resumes.
+The target campaigns as soon as it has reached a majority. Its vote requests carry a transfer flag, so that voters grant
+them although they hear from a leader or have made a lease promise. If the target has not taken over within an election
+timeout, the leader resumes.
 """
 
 from .back_off import MAX_BACK_OFF as MAX_BACK_OFF
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 
 class Transfer:
-    """A transfer in progress, on the node that began it, even after that has stopped leading.
+    """A transfer in progress. The node that started it keeps it after stepping down.
 
     Attributes:
         ticket: identifies it in the answer; 0 if the node began it by itself.
         term: the term in which it began.
-        target: the member that is to lead next.
+        target: the intended leader.
         deadline: when it fails, in milliseconds.
     """
 
@@ -56,17 +56,13 @@ class Transfer:
         return True
 
     def _is_declined(self, node: "Node") -> bool:
-        """Whether the target has a full disk but the complete log: then it has been asked to campaign, and declined."""
+        """Whether the target has a full disk but the complete log: if so, it was asked to campaign and declined."""
         progress = None if node.leading is None else node.leading.progress.get(self.target)
         return progress is not None and progress.no_room and progress.match_index == node.log.last_index
 
 
 class Transfers:
     """The transfers of one leader.
-
-    Args:
-        leader: the leader.
-        now: milliseconds.
 
     Attributes:
         sent_timeout_now: whether any member was sent `TimeoutNow`. From then on a delayed one may elect another leader
@@ -75,7 +71,7 @@ class Transfers:
 
     def __init__(self, leader: "Leader", now: int) -> None:
         self._leader = leader
-        self._sent_in_round = 0  # the round of heartbeats in which the target was last sent `TimeoutNow`
+        self._sent_in_round = 0  # the heartbeat round in which the target was last sent `TimeoutNow`
         self._asked: "dict[str, int]" = {}  # transfers of this term, by target; all but a current one have failed
         self.sent_timeout_now = False
         leader.node.back_off.elected(now)
@@ -131,7 +127,7 @@ class Transfers:
         return chosen
 
     def advance(self) -> None:
-        """Send `TimeoutNow` once the target has the whole log; repeat it with each round of heartbeats."""
+        """Send `TimeoutNow` once the target has the whole log; repeat it with each heartbeat round."""
         leader = self._leader
         node = leader.node
         transfer = node.transfer
@@ -154,10 +150,10 @@ class Transfers:
         return target is not None and self._leader.progress[target].match_index > self._leader.node.log.durable_index
 
     def yield_to_better(self, now: int) -> None:
-        """Hand over to a caught-up member of higher priority; wait longer after each attempt (E12).
+        """Transfer leadership to a caught-up member of higher priority, backing off after each attempt (E12).
 
-        A leader with a full disk hands over to any member with space (D2), and after a failure tries the next one
-        without a pause. A member that took longer than an election timeout to store its last entries is passed over,
+        A leader with a full disk transfers leadership to any member with space (D2), and after a failure tries the next
+        one without a pause. A member that took longer than an election timeout to store its last entries is skipped,
         because it would soon be deposed for its disk.
         """
         leader = self._leader
@@ -177,7 +173,7 @@ class Transfers:
             return
         node.back_off.attempted(now)
         if progress.standstill_ms > node.config.election_timeout_ms and not node.disk_space.is_full:
-            leader.append(NOOP, b"", now)  # shows by the next attempt whether its disk is fast again
+            leader.append(NOOP, b"", now)  # lets the next attempt measure whether its disk is fast again
             return
         self.begin(0, target, now)
 

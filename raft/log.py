@@ -29,7 +29,7 @@ class Log:
 
     Args:
         entries: the entries found on disk, consecutive from the one after the base, all durable. The log copies a tuple
-            or a list; any other container it takes over, see `ready.Restored`.
+            or a list; it takes ownership of any other container, see `ready.Restored`.
         base_index: index of the last entry removed by compaction, 0 for none.
         base_term: its term.
         base_stamp_ms: its log time.
@@ -39,7 +39,6 @@ class Log:
         InvalidRestore: the entries have a gap, or their terms decrease.
 
     Attributes:
-        base_index, base_term: as above.
         last_index: index of the last entry; the base's if there is none.
         commit_index: highest index known to be committed; not durable, so it starts at the base after a restart.
         applied_index: highest index applied to the state machine, or included in the snapshot that it is restored from.
@@ -47,11 +46,11 @@ class Log:
         appliable_index: the lower of commit_index and durable_index; the node applies and reports nothing above it
             (contract S7).
         pending_bytes: total size of the entries above `appliable_index`.
-        taken_bytes: total size of all entries that writes have carried, or will, since the start.
+        taken_bytes: total size of all entries written or to be written since startup.
         applied_bytes: total size of the entries returned for application since the last snapshot.
         writes: the numbered writes that carry the log (and term and vote) to disk.
         configurations: the configurations in this log (contract M3).
-        is_held: whether application is suspended, because the state machine is being restored.
+        is_held: whether applying is suspended because the state machine is being restored.
     """
 
     def __init__(
@@ -235,7 +234,7 @@ class Log:
         Terms before the base are not stored, but none of them is later than that of the base.
 
         Raises:
-            CommittedEntryConflict: it does.
+            CommittedEntryConflict: it contradicts a committed entry.
         """
         if index <= self.commit_index:
             own = self.term_at(index) or self.base_term
@@ -316,7 +315,7 @@ class Log:
         self.applied_index = max(self.applied_index, min(index, self._applying_index))
 
     def put_back(self) -> None:
-        """Return again what `take_committed` has returned and the state machine has not applied."""
+        """Requeue the entries that `take_committed` returned but the state machine has not applied."""
         for index in range(self.applied_index + 1, self._applying_index + 1):
             self.applied_bytes -= self.entry(index).size_bytes
         self._applying_index = self.applied_index
@@ -356,7 +355,7 @@ class Log:
             self._base_is_staged = False
 
     def replace_by_snapshot(self, snapshot: "Snapshot") -> None:
-        """Start again after a durable snapshot that covers more than the log had.
+        """Reset the log to a durable snapshot that is ahead of it.
 
         The write that installed the snapshot has removed the stored log too.
         """

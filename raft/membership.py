@@ -25,9 +25,9 @@ class Configuration:
         learners: members that receive the log but do not count. One that is also an outgoing voter becomes a learner
             when the joint configuration is left.
         witnesses: the members that store no payloads and have no state machine (contract M8).
-        addresses: a dict from id to address, a string of up to 255 characters that means nothing to the core.
-        incarnations: a dict from id to the one incarnation that may speak for it, 1 to 2**64 - 1 (contract M6); a
-            member that is missing here is not bound yet, see `has`.
+        addresses: a dict from id to address, a string of up to 255 characters that is opaque to the core.
+        incarnations: a dict from id to the one incarnation allowed to use it, 1 to 2**64 - 1 (contract M6); a member
+            that is missing here is not bound yet, see `has`.
         priorities: a dict from id to priority, 0 (the default) to 1000; leadership moves to members of higher priority
             (contract E12).
         cluster: the id of the cluster, 1 to 2**64 - 1; 0 if it has none yet.
@@ -39,7 +39,7 @@ class Configuration:
 
     Attributes:
         members: all ids, sorted.
-        voter_sets: the sets of voters that must each reach a majority: one, or the two halves of a joint configuration.
+        voter_sets: the sets of voters that must each reach a majority: one, or two in a joint configuration.
     """
 
     __slots__ = (
@@ -122,14 +122,14 @@ class Configuration:
     @classmethod
     def unknown(cls) -> "Configuration":
         """Return the empty configuration of a member that waits to be added to a cluster."""
-        nobody = cls(("nobody",))  # the constructor insists on a voter; nobody else has seen this object yet
+        nobody = cls(("nobody",))  # the constructor requires a voter; the object is not shared yet
         nobody.voters = nobody.members = ()
         nobody.voter_sets = ((),)
         return nobody
 
     @property
     def joint(self) -> bool:
-        """Whether a membership change is in progress, so that both halves must agree."""
+        """Whether a membership change is in progress, so that both voter sets must agree."""
         return bool(self.outgoing)
 
     @property
@@ -138,16 +138,16 @@ class Configuration:
         return bool(self.cluster and self.incarnations)
 
     def has(self, member: str, incarnation: int) -> bool:
-        """Whether this id with this storage is a member: only then do its votes and acknowledgements count (M6).
+        """Whether this id and incarnation are a member: only then do its votes and acknowledgements count (M6).
 
-        Before the bootstrap no disk is known, and any disk counts. From then on an id that is not bound adds to the
-        size of a quorum and never helps to reach one: another log may have bound it to a disk that was lost since.
+        Before bootstrap no incarnation is known, so any counts. Afterwards an unbound id counts towards the quorum size
+        but never towards reaching it: another log may have bound it to a disk that has since been lost.
         """
         bound = self.incarnations.get(member, 0)
         return member in self.members and (bound == incarnation or not (bound or self.is_bootstrapped))
 
     def votes(self, member: str) -> bool:
-        """Whether the member votes in any half."""
+        """Whether the member votes in any voter set."""
         return member in self.voters or member in self.outgoing
 
     def may_lead(self, member: str) -> bool:
@@ -155,11 +155,10 @@ class Configuration:
         return self.votes(member) and member not in self.witnesses
 
     def full_voters(self, half: "tuple[str, ...]") -> "list[str]":
-        """Return the voters of a half that are not witnesses."""
+        """Return the members of a voter set that are not witnesses."""
         return [voter for voter in half if voter not in self.witnesses]
 
     def priority(self, member: str) -> int:
-        """Return the member's priority in elections."""
         priority: int = self.priorities.get(member, 0)
         return priority
 
@@ -204,9 +203,9 @@ class Configuration:
     # Encoding
 
     def encode(self) -> bytes:
-        """Return the configuration as bytes: the cluster id, then five texts for each member, each with its length.
+        """Return the configuration as bytes: the cluster id, then five strings for each member, each with its length.
 
-        The feature level comes first, unless it is the base level. Every program finds it there, whatever format later
+        The feature level comes first, unless it is the base level. Every release finds it there, whatever format later
         levels use for the rest.
         """
         texts = [str(self.cluster)]
@@ -234,11 +233,11 @@ class Configuration:
 
     @classmethod
     def decode(cls, data: bytes) -> "Configuration":
-        """Return the configuration from which `encode` made these bytes.
+        """Decode the output of `encode`.
 
         Raises:
             MalformedConfiguration: the bytes are not an encoded configuration.
-            ProgramTooOld: a program of a later feature level wrote them, in a format unknown here.
+            ProgramTooOld: a newer release wrote them, in an unknown format.
         """
         try:
             configuration = cls._decoded(data)
@@ -246,7 +245,7 @@ class Configuration:
         except InvalidConfig as error:
             problem = str(error)
         except (ValueError, IndexError):
-            # A text of our own, because interpreters word these errors differently.
+            # Our own message, because interpreters word these errors differently.
             problem = "it is truncated, or has a malformed number or string"
         if problem is not None:
             level = _level_in_front(data)
@@ -326,7 +325,7 @@ class Configuration:
 
 
 def united(ids: "tuple[str, ...]", others: "tuple[str, ...]") -> "tuple[str, ...]":
-    """Return the ids of both, sorted and without duplicates."""
+    """Return the sorted union of two tuples of ids."""
     return tuple(sorted(set(ids + others)))
 
 

@@ -5,12 +5,12 @@ names the method of a role that handles the message. `problem()` says what is ma
 message before it changes anything.
 
 - `binds_term` is false for messages that neither raise a term nor are refused for theirs: pre-votes (contract E3), and
-  refusals of a whole member (M6).
-- `from_anyone` is true for requests and refusals, which count towards no quorum. A node takes them from anybody in its
-  cluster, because its configuration may be older than the sender's (thesis section 4.1).
+  rejections of the sender itself (M6).
+- `from_anyone` is true for requests and those rejections, which count towards no quorum. A node accepts them from any
+  node of its cluster, because its configuration may be older than the sender's (thesis section 4.1).
 - `from_leader` is true for the messages with which a leader asserts its term.
 
-A new field comes last. Its default is what a program without it means, so that codecs can read older programs'
+A new field comes last. Its default must match the behaviour of releases without it, so that codecs can read their
 messages.
 
 Besides its fields each message has the sender's `incarnation` and `cluster`, 0 for none. The node sets them when it
@@ -130,7 +130,7 @@ class PreVoteRequest(Message):
 
 
 class PreVoteReply(Message):
-    """Answers a `PreVoteRequest`. A refusal carries the voter's own term, which the receiver adopts if it is higher.
+    """Answers a `PreVoteRequest`. A rejection carries the voter's own term, which the receiver adopts if it is higher.
 
     Attributes:
         campaign: as in the request.
@@ -162,8 +162,8 @@ class VoteRequest(Message):
     Attributes:
         last_index: index of the candidate's last entry.
         last_term: its term.
-        transfer: whether the leader asked for this campaign; then voters grant it although they hear a leader or have
-            made a lease promise (L3).
+        transfer: whether the leader asked for this campaign; then voters grant it although they hear from a leader or
+            have made a lease promise (L3).
     """
 
     __slots__ = FIELDS = ("sender", "term", "last_index", "last_term", "transfer")
@@ -187,8 +187,8 @@ class VoteReply(Message):
 
     Attributes:
         granted: whether the sender's vote of this term is for the candidate.
-        candidate: the incarnation that asked. It is not sent: the transport must deliver the reply to no other, because
-            a replaced disk may still run, and campaign under the same id in the same term.
+        candidate: the incarnation that asked. It is not sent: the transport must deliver the reply only to that
+            incarnation, because a replaced disk may still run, and campaign under the same id in the same term.
     """
 
     __slots__ = FIELDS = ("sender", "term", "granted")
@@ -216,7 +216,7 @@ class HigherTerm(Message):
 
 
 class TimeoutNow(Message):
-    """Asks the receiver to take over at once, because the leader hands over to it (thesis section 3.10).
+    """Asks the target of a leadership transfer to campaign at once (thesis section 3.10).
 
     Attributes:
         last_index: the receiver must have the log up to here, else it ignores the message.
@@ -240,7 +240,7 @@ class WrongIncarnation(Message):
 
     Attributes:
         term: the sender's, at least 1.
-        bound: the incarnation that may speak for that id.
+        bound: the incarnation allowed to use that id.
     """
 
     __slots__ = FIELDS = ("sender", "term", "bound")
@@ -347,7 +347,7 @@ class AppendAccepted(Message):
 
     Attributes:
         match_index: never more than the previous index plus the number of entries of the append that it answers.
-        round: the newest round of heartbeats of this term that the sender has heard since its start, 0 for none.
+        round: the newest heartbeat round of this term that the sender has heard since its start, 0 for none.
     """
 
     __slots__ = FIELDS = ("sender", "term", "match_index", "round")
@@ -370,7 +370,7 @@ class AppendAccepted(Message):
 
 
 class AppendRejected(Message):
-    """Refuses an append, because the sender's log has no entry at `prev_index`, or one of another term.
+    """Rejects an append, because the sender's log has no entry at `prev_index`, or one of another term.
 
     The hint lets the leader skip whole terms (paper, end of section 5.3). It is the sender's last entry up to
     `prev_index` whose term is not above that of the leader's entry there.
@@ -379,7 +379,7 @@ class AppendRejected(Message):
         prev_index: as in the append that it answers.
         hint_index: index of that entry; 0 if there is none.
         hint_term: its term.
-        round: as in `AppendAccepted`; distinguishes a late refusal from proof of a loss (contract D6).
+        round: as in `AppendAccepted`; distinguishes a late rejection from proof that entries were lost (contract D6).
     """
 
     __slots__ = FIELDS = ("sender", "term", "prev_index", "hint_index", "hint_term", "round")
@@ -407,7 +407,7 @@ class AppendRejected(Message):
 
 
 class NoRoom(Message):
-    """Refuses the entries after `prev_index`, although they match the log: the disk has no space (contract D2).
+    """Rejects the entries after `prev_index`, although they match the log: the disk has no space (contract D2).
 
     Attributes:
         prev_index: the last entry that the sender's log has, durable or not.
@@ -471,9 +471,9 @@ class SnapshotChunk(Message):
 class SnapshotReceived(Message):
     """Answers each chunk except the last, which `AppendAccepted` answers once the snapshot is installed.
 
-    While a state machine is being restored, the follower also reports its progress in this message, with each echo and
-    once at the end. Then `offset` is the size of the whole snapshot, where no chunk begins, and `size_bytes` is what
-    the state machine has taken, which is less until the end.
+    While a state machine is being restored, the follower also reports its progress in this message, with each heartbeat
+    response and once at the end. Then `offset` is the size of the whole snapshot, where no chunk begins, and
+    `size_bytes` is what the state machine has consumed, which is less until the end.
 
     Attributes:
         index: of the snapshot.
@@ -503,7 +503,7 @@ def _is_configuration(data: bytes) -> bool:
     except MalformedConfiguration:
         return False
     except errors.ProgramTooOld:
-        return True  # written by a later program: a node that adds it to its log stops
+        return True  # written by a newer release: a node that adds it to its log stops
     return True
 
 
@@ -511,10 +511,10 @@ def _is_configuration(data: bytes) -> bool:
 
 
 class Heartbeat(Message):
-    """Asserts leadership of this term. It commits nothing: the commit index of the log travels only with appends.
+    """Asserts leadership of this term. It commits nothing: only appends advance a follower's commit index.
 
     Attributes:
-        round: the number of this round of heartbeats within the term, from 1.
+        round: the number of this heartbeat round within the term, from 1.
         commit: the index that a state machine must have applied to have every entry that may be committed, from which a
             follower computes its staleness; beyond the leader's log if the leader does not know.
         pause_ms: how long the leader will now be silent unless something happens, 0 for the usual interval (contract
@@ -540,13 +540,14 @@ class Heartbeat(Message):
 
 
 class HeartbeatEcho(Message):
-    """Confirms that the sender has heard this round of its leader.
+    """The response to a heartbeat.
 
     Attributes:
         round: as in the heartbeat.
         commit: the sender's commit index, from which the leader detects a lost commit notice.
-        promise_ms: for how long the sender elects nobody, by its own clock, from when it heard the round (contract L2).
-        feature_level: the highest level that the sender's program supports (contract M10); the base level by default.
+        promise_ms: how long the sender promises to elect nobody, by its own clock, from receipt of the heartbeat
+            (contract L2).
+        feature_level: the highest level that the sender supports (contract M10); the base level by default.
     """
 
     __slots__ = FIELDS = ("sender", "term", "round", "commit", "promise_ms", "feature_level")
@@ -563,7 +564,7 @@ class HeartbeatEcho(Message):
         self.feature_level = feature_level
 
     def supersedes(self, older: Message) -> bool:
-        """Whether this echoes a later round."""
+        """Whether this acknowledges a later round."""
         return not isinstance(older, HeartbeatEcho) or self.round >= older.round
 
     def _body_problem(self) -> "str | None":
@@ -578,7 +579,7 @@ class ReadRequest(Message):
     """Asks the leader for the read index of the sender's waiting reads (thesis section 6.4).
 
     Attributes:
-        nonce: drawn when the sender started.
+        nonce: drawn at random when the sender started.
         number: counts the sender's batches of reads since then.
     """
 
@@ -641,4 +642,4 @@ MESSAGES = (
 )
 
 REFUSALS = (WrongIncarnation, NotMember)
-"""Messages for whichever node has just used an id, not for the member that the id belongs to."""
+"""Messages addressed to whichever node just used an id, rather than to the member that owns the id."""

@@ -44,12 +44,11 @@ class Node:
     Raises:
         InvalidConfig: the id is not a member, or an argument has the wrong type.
         InvalidRestore: the restored state contradicts itself.
-        ProgramTooOld: the restored state needs a feature level that this program does not support (contract M10).
+        ProgramTooOld: the restored state needs a feature level that this release does not support (contract M10).
 
     Attributes:
         term: the current term; 0 before the first election (paper section 5.1).
         vote: the member that this node voted for in this term, or None.
-        log: the log.
         configuration: the configuration in force: the newest in the log, committed or not (contract M3).
         features: the feature level in force (contract M10).
         identity: the incarnation behind this id, and the cluster it belongs to (contract M6, M9).
@@ -60,7 +59,7 @@ class Node:
         reads: reads of this node's clients.
         transfer: the leadership transfer that this node has begun, or None.
         eligibility: decides whether this node may campaign and vote.
-        back_off: the earliest time at which this node, as leader, hands over to a member of higher priority.
+        back_off: the earliest time at which this node, as leader, transfers leadership to a member of higher priority.
         disk_space: how much more the storage can take.
         extensions: by class of message, the optional feature that handles it in place of the role.
         dropped: the number of refused messages by reason.
@@ -109,7 +108,7 @@ class Node:
         if not (restored.is_witness or id in self.configuration.witnesses):
             from . import leader  # noqa: F401  # at once, because a board may lack the memory later
 
-    # Earlier names, for programs that drive a node themselves.
+    # Old names, for applications that drive a node themselves.
     watch = property(lambda self: self.tracer)
     room = property(lambda self: self.disk_space)
     restraint = property(lambda self: self.eligibility)
@@ -117,7 +116,7 @@ class Node:
     # Input
 
     def step(self, message: Message, now: int) -> None:
-        """Handle a message from another member. Malformed messages, and those of strangers, are counted and dropped.
+        """Handle a message from another member. Malformed or foreign messages are counted and dropped.
 
         Raises:
             FatalError: this node's state contradicts its leader's; the node must be stopped.
@@ -137,7 +136,7 @@ class Node:
             self.follow_configuration(now)
 
     def tick(self, now: int) -> None:
-        """Let time pass: if the deadline has come, campaign, send heartbeats or step down."""
+        """Advance time: if the deadline has passed, campaign, send heartbeats or step down."""
         now = self._pass_time(now)
         if self.reads.wait:
             self.reads.give_up(now)
@@ -152,7 +151,6 @@ class Node:
 
         Args:
             data: the command, 0 to `Config.max_entry_bytes` bytes.
-            now: milliseconds.
 
         Returns:
             The index of the new entry. The command has taken effect once the entry with this index and the current
@@ -169,11 +167,10 @@ class Node:
 
         Args:
             commands: in the order in which they are to take effect.
-            now: milliseconds.
 
         Returns:
             The index of the first new entry, how many commands were accepted, and why the next one was refused; None if
-            all were accepted. The commands after that one were not looked at: a smaller one may fit.
+            all were accepted. The commands after that one were not tried: a smaller one may fit.
         """
         try:
             leader = self._as_leader(now)
@@ -185,12 +182,11 @@ class Node:
         """Begin a linearizable read: one that sees every write acknowledged before this call.
 
         Args:
-            now: milliseconds.
             by_lease: rely on the leader's lease if it has one (contract L2); else a quorum must confirm the leader
                 (L1).
 
         Returns:
-            A ticket. `Ready.answers` later says that the state machine may be read now, or brings `ReadFailed`.
+            A ticket. `Ready.answers` later reports that the state machine may be read now, or a `ReadFailed`.
 
         Raises:
             ReadFailed: this node is a witness, which has no state machine, or was removed.
@@ -204,7 +200,7 @@ class Node:
         return ticket
 
     def staleness_ms(self, now: int) -> "int | None":
-        """Return how long ago the state machine was last known to have all committed entries; None if never.
+        """Return the time since the state machine was last known to be up to date; None if it never was.
 
         A stale read may miss what was acknowledged since then. On a follower it may also miss what was acknowledged in
         the election timeout before, and while the last heartbeat was in flight: see contract L5.
@@ -216,10 +212,9 @@ class Node:
 
         Args:
             target: the next leader; None chooses the best successor.
-            now: milliseconds.
 
         Returns:
-            A ticket. `Ready.answers` brings the new leader or `TransferFailed` within about an election timeout.
+            A ticket. `Ready.answers` reports the new leader or `TransferFailed` within about an election timeout.
 
         Raises:
             NotLeader: this node does not lead.
@@ -235,10 +230,9 @@ class Node:
 
         Args:
             changes: one `Change` for each member concerned.
-            now: milliseconds.
 
         Returns:
-            A ticket. `Ready.answers` brings the index of the configuration entry that completes the change, once it is
+            A ticket. `Ready.answers` reports the index of the configuration entry that completes the change, once it is
             committed; `NotCaughtUp`; `InvalidChange` if the new voters have no majority that answers; or
             `OutcomeUnknown` if leadership is lost meanwhile.
 
@@ -346,7 +340,7 @@ class Node:
     # Members
 
     def follow_configuration(self, now: int) -> None:
-        """Take up a configuration that was added to the log, or the previous one after a truncation."""
+        """Switch to a configuration that was appended to the log, or the previous one after a truncation."""
         known = self.log.configurations
         if known.newest is not self.configuration:
             self.configuration = known.newest
@@ -377,9 +371,9 @@ class Node:
         """Adopt a higher term, answer a lower one (paper section 5.1); return whether to handle the message."""
         if message.term < self.term:
             if isinstance(message, (Append, Heartbeat, SnapshotChunk, VoteRequest)):
-                # This also frees a node that returns with a term above everybody's: its answer makes the leader step
-                # down, once, and the next election includes the node again (contract E6). A vote request gets no vote
-                # reply: the candidate may have asked again in this term and received the vote (E2).
+                # This also unblocks a node that rejoins with the highest term: its answer makes the leader step down,
+                # once, and the next election includes the node again (contract E6). A vote request gets no vote reply:
+                # the candidate may have asked again in this term and received the vote (E2).
                 self.outbox.send_in_term(message.sender, HigherTerm(self.id, self.term))
             return False
         reason = self.eligibility.why_ignored(message, now) if isinstance(message, VoteRequest) else None
@@ -406,7 +400,7 @@ class Node:
         """Become a follower in `term`, the current one or a higher one, and return the new role.
 
         A follower that only adopts a term keeps its election timer; stepping down draws a new timeout (contract E7).
-        `reason` tells observers why a node that was not a follower became one in the same term.
+        `reason` explains to observers why a node that was not a follower became one in the same term.
         """
         self.tracer.gave_up("a higher term" if term > self.term else reason)
         if term > self.term:
@@ -449,7 +443,7 @@ class Node:
 
     def become_leader(self, now: int, voted: "dict[str, int]") -> None:
         """Lead the current term (paper section 5.2); `voted` has the voters with their incarnations."""
-        from .leader import Leader  # late, because a witness never needs it
+        from .leader import Leader  # imported lazily, because a witness never needs it
 
         self.tracer.campaign_won(voted)
         role = Leader(self, now)
@@ -458,7 +452,7 @@ class Node:
 
     def _take_role(self, role: Role, leading: "Leader | None" = None) -> None:
         # A node that gives up its campaign withdraws the vote requests that still wait for the disk: the log that they
-        # advertise may be replaced before they leave.
+        # advertise may be replaced before they are sent.
         if type(role) is not type(self.role):
             self.outbox.drop_held()
         self.role.left()
@@ -481,8 +475,8 @@ class Node:
         self.tracer.dropped(reason, detail)
 
     def status(self) -> "Status":
-        """Return a snapshot of the node's state, for people and programs."""
-        from .status import Status  # late, because boards show less
+        """Return a snapshot of the node's state, for monitoring."""
+        from .status import Status  # imported lazily, because boards show less
 
         return Status(self)
 

@@ -1,6 +1,6 @@
 """Outgoing messages: sent at once, or once the write that they depend on is durable.
 
-A vote, an acknowledgement, or any message that states a term must not leave before the disk holds what it says
+A vote, an acknowledgement, or any message that states a term must not be sent before the disk holds what it says
 (contract E1). It waits here for the write that carries it, and is dropped when the term or the role changes.
 """
 
@@ -13,11 +13,7 @@ if TYPE_CHECKING:
 
 
 class Outbox:
-    """The messages of one node that have not been sent yet.
-
-    Args:
-        node: the node.
-    """
+    """The messages of one node that have not been sent yet."""
 
     def __init__(self, node: "Node") -> None:
         self._node = node
@@ -60,29 +56,28 @@ class Outbox:
             self._held[held] = message
 
     def persisted(self, done: int) -> None:
-        """Send the messages that waited for a write up to this number."""
+        """Release the messages held for a write up to this number."""
         for held in sorted(self._held):
             if held[0] > done:
                 break
             self.send(held[1], self._held.pop(held))
 
     def drop_held(self) -> None:
-        """Drop the messages that wait for a write: the node would no longer send them."""
+        """Drop the held messages: they are obsolete."""
         self._held = {}
 
     def take_back_pre_votes(self) -> None:
-        """Drop the replies to pre-vote requests that wait for the disk: the node has changed its mind."""
+        """Drop held pre-vote replies: the node would no longer grant them."""
         for held in sorted(self._held):
             if held[2] == PreVoteReply.handler:
                 del self._held[held]
 
     @property
     def is_empty(self) -> bool:
-        """Whether no message may be sent now."""
         return not self._messages
 
     def take(self) -> "list[tuple[str, Message]]":
-        """Return, once, the messages to send, each with its receiver."""
+        """Drain the messages to send, each with its receiver."""
         messages = self._messages
         self._messages = []
         return messages
@@ -96,7 +91,6 @@ class Outbox:
         self._held = {}
 
     def vote_cast(self) -> None:
-        """Record that the node has cast its vote."""
         self._hard_state_changed = True
 
     @property

@@ -1,9 +1,9 @@
 """The leader's view of one follower: how far its log matches, and what is in flight to it.
 
-The states are those of etcd. *Probe*: the leader sends one append at a time from `next_index`, and backs up by whole
-terms when it is refused, until one succeeds. *Replicate*: it pipelines appends within a window of messages and bytes
-(thesis section 10.2.2); a refusal, or silence, returns it to probing after the match index. *Snapshot*: the follower
-needs entries that the leader has compacted, so the leader sends a snapshot, one chunk at a time, and then replicates.
+The states are those of etcd. *Probe*: the leader sends one append at a time from `next_index`, and backtracks by whole
+terms on rejection, until one succeeds. *Replicate*: it pipelines appends within a window of messages and bytes (thesis
+section 10.2.2); a rejection or a timeout returns it to probing after the match index. *Snapshot*: the follower needs
+entries that the leader has compacted, so the leader sends a snapshot, one chunk at a time, and then replicates.
 
 Only this file assigns the fields of `Progress`.
 """
@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 PROBE = "probe"
 REPLICATE = "replicate"
 SNAPSHOT = "snapshot"
-_SILENT_ECHOES = const(2)  # echoes without a restore report after which the state machine counts as restored
+# heartbeat responses without a restore report after which the state machine counts as restored
+_SILENT_ECHOES = const(2)
 PRESUMED = (0, 1)  # restore progress of a follower that has just received a snapshot and not reported on it yet
 
 
@@ -35,27 +36,28 @@ class Progress:
         state: `PROBE`, `REPLICATE` or `SNAPSHOT`.
         match_index: the follower's durable log is known to match up to here. Only replies to appends raise it (contract
             R2), and only proof that the follower has lost entries lowers it (D6). Always 0 <= match_index < next_index.
-        matched_round: the leader's newest round of heartbeats when match_index last rose.
+        matched_round: the leader's newest heartbeat round when match_index last rose.
         trusted_round: acknowledgements from before the follower heard this round do not count: it may have lost their
             entries since.
         has_lost: whether the follower has lost entries that it had acknowledged to this leader.
         next_index: the next entry to send.
         sent_commit: the commit index last sent.
-        sent_commit_round: the last round of heartbeats when that index was first sent.
-        echoed_round: the newest round of heartbeats that the follower has echoed.
-        feature_level: the highest level that its program supports, from that echo; 0 before the first echo.
+        sent_commit_round: the last heartbeat round when that index was first sent.
+        echoed_round: the newest heartbeat round that the follower has acknowledged.
+        feature_level: the highest level that it supports, from that response; 0 before the first.
         heard_ms: when that round was *sent*; the time of the election at first.
-        promised_until_ms: until when, at least, by the leader's clock, the follower elects nobody else (contract L2).
+        promised_until_ms: a lower bound, by the leader's clock, on when the follower's lease promise expires (contract
+            L2).
         no_room: whether its last reply to an append said that its disk is full (contract D2).
         advanced_ms: when match_index last rose, more of a snapshot had arrived than ever before, or the follower last
             had everything.
-        heard_since_ms: when, by the leader's clock, it was first heard after the last silence.
-        standstill_ms: when it last acknowledged entries: for how long they had been waiting while it was heard.
+        heard_since_ms: when, by the leader's clock, it was first heard from after the last silence.
+        standstill_ms: how long the entries that it last acknowledged had been waiting while it was reachable.
         snapshot: the snapshot being sent, or None.
         snapshot_offset: how many bytes of it have arrived.
-        restoring: (bytes taken, total bytes) of the snapshot from which its state machine is being restored; None if it
-            is not, as far as known.
-        restored_ms: when the state machine had last taken more than ever before.
+        restoring: (bytes consumed, total bytes) of the snapshot from which its state machine is being restored; None if
+            it is not, as far as is known.
+        restored_ms: when the restore last made progress.
     """
 
     __slots__ = (
@@ -111,14 +113,14 @@ class Progress:
         self.snapshot_offset = 0
         self.restoring: "tuple[int, int] | None" = None
         self.restored_ms = now
-        self._max_restored = (0, 0)  # (snapshot index, bytes): the most that the state machine has ever taken
-        self._echoes_since = 0  # echoes since the follower last reported on its state machine
-        self._max_bytes = 0  # the most bytes of the current snapshot that have ever arrived
+        self._max_restored = (0, 0)  # (snapshot index, bytes): the furthest that any restore has got
+        self._echoes_since = 0  # heartbeat responses since the last restore report
+        self._max_bytes = 0  # high-water mark of the current snapshot's received bytes
         self._probe_sent_ms: "int | None" = None  # when the one outstanding probe, or chunk, was last sent
-        self._probe_is_repeat = False  # whether it was sent before, so that its reply shows no latency
-        self._probe_repeats = 0  # repetitions since a latency could last be measured
+        self._probe_is_repeat = False  # whether it was resent, so that its reply cannot measure latency
+        self._probe_repeats = 0  # retransmissions since the last latency sample
         self._latency_ms = 0  # recent reply latency: a slowly decaying maximum
-        self._flights: "list[tuple[int, int, int]]" = []  # unanswered appends: (last index, bytes, sent at)
+        self._flights: "list[tuple[int, int, int]]" = []  # in-flight appends: (last index, bytes, sent at)
         self._flying_bytes = 0
 
     def was_sent_all(self, last_index: int, log: "Log") -> bool:
@@ -128,7 +130,7 @@ class Progress:
         return is_sent and self.sent_commit >= log.commit_index
 
     def may_send(self, config: "Config") -> bool:
-        """Whether an append with entries may be sent now. One larger than the window goes when nothing is in flight."""
+        """Whether an append with entries may be sent now. An oversized one is sent when nothing is in flight."""
         if self.state != REPLICATE:
             return self._probe_sent_ms is None
         return len(self._flights) < config.window_messages and (
@@ -153,7 +155,7 @@ class Progress:
         return self.restoring is not None and self.restoring is not PRESUMED
 
     def accepted(self, match_index: int, now: int, leader_round: int) -> bool:
-        """Record that the log is durable there up to `match_index`; return whether the match index rose."""
+        """Record that the follower's log is durable up to `match_index`; return whether the match index rose."""
         landed = 0
         while landed < len(self._flights) and self._flights[landed][0] <= match_index:
             self._flying_bytes -= self._flights[landed][1]
@@ -174,7 +176,7 @@ class Progress:
         installed = self.snapshot is not None and match_index >= self.snapshot.index
         if probed or installed:
             if self.snapshot is not None and self._max_restored[0] < self.snapshot.index:
-                # Its state machine may need to be restored, and the first report about that is still on its way.
+                # Its state machine may need to be restored, and the first report about that is still in flight.
                 self.restoring = PRESUMED
                 self.restored_ms = now
                 self._echoes_since = 0
@@ -206,21 +208,21 @@ class Progress:
                 self._restore_reported(index, size_bytes, offset, now)
             return
         if size_bytes > self._max_bytes:
-            # Chunks that are resent again and again, because the disk has no space, are not progress.
+            # Chunks that are resent repeatedly because the disk is full are not progress.
             self._max_bytes = size_bytes
             self.advanced_ms = now
         self.snapshot_offset = size_bytes
         self._probe_is_answered(now)
 
     def _restore_reported(self, index: int, taken_bytes: int, size_bytes: int, now: int) -> None:
-        """Record how much of a snapshot the follower's state machine has taken; all of it once it is restored.
+        """Record how much of a snapshot the follower's state machine has consumed; all of it once it is restored.
 
-        A late reply to a chunk may look the same. The next echoes correct that.
+        A late reply to a chunk may look the same. The next heartbeat responses correct that.
         """
         self.restoring = (taken_bytes, size_bytes) if taken_bytes < size_bytes else None
         self._echoes_since = 0
         if (index, taken_bytes) > self._max_restored:
-            # A state machine that starts over again and again, because it crashes halfway, makes no progress.
+            # A restore that keeps crashing halfway and starting over is not progress.
             self._max_restored = (index, taken_bytes)
             self.restored_ms = now
 
@@ -245,11 +247,11 @@ class Progress:
         self._probe_is_repeat = True
 
     def disproves(self, prev_index: int, round: int) -> bool:
-        """Whether refusing the append after `prev_index` proves that the follower has lost what it acknowledged.
+        """Whether rejecting the append after `prev_index` proves that the follower has lost what it acknowledged.
 
-        A leader never makes a follower truncate entries which that follower has acknowledged to it. So a refusal after
-        the acknowledgement is proof, and it came after if the follower had then heard a later round than the newest
-        one at the time of the acknowledgement.
+        A leader never makes a follower truncate entries which that follower has acknowledged to it. So a rejection sent
+        after the acknowledgement is proof. It was sent later if it names a heartbeat round newer than the leader's
+        newest when the acknowledgement arrived.
         """
         return prev_index <= self.match_index and round > self.matched_round
 
@@ -268,15 +270,15 @@ class Progress:
         self.next_index = next_index
 
     def disqualified(self) -> None:
-        """Discard the follower's echoes and promises."""
+        """Discard the follower's heartbeat responses and promises."""
         self.echoed_round = 0
         self.heard_ms = 0
         self.promised_until_ms = 0
 
     def echoed(self, round: int, sent_ms: int, promised_until_ms: int = 0, feature_level: int = BASE_LEVEL) -> bool:
-        """Record the echo of a round of heartbeats; return whether it is the newest so far.
+        """Record a heartbeat response; return whether it is the newest so far.
 
-        An older echo does not count, and neither do its promise (contract L2) and its feature level.
+        An older response does not count, and neither do its promise (contract L2) and its feature level.
         """
         if round <= self.echoed_round:
             return False
@@ -290,7 +292,7 @@ class Progress:
         return True
 
     def returned(self, now: int) -> None:
-        """Record that the follower is heard again after a silence; the silence does not count against its disk."""
+        """Record that the follower is reachable again after a silence; the silence does not count against its disk."""
         self.heard_since_ms = now
 
     def missed_commit(self, commit: int, round: int) -> None:
@@ -302,14 +304,13 @@ class Progress:
         """Resend what has been unanswered for too long: a lost probe or chunk, or an append by probing again.
 
         Args:
-            now: milliseconds.
             least_ms: lower bound of the retry timeout. The timeout is twice the recent latency, because a follower with
                 a slow disk replies late although nothing was lost.
             max_ms: upper bound of the retry timeout.
         """
         grace_ms = max(least_ms, min(2 * self._latency_ms, max_ms))
         if self.state != REPLICATE:
-            # Each repetition doubles the timeout, until a reply shows the latency again.
+            # Each retransmission doubles the timeout, until a reply gives a new latency sample.
             grace_ms = max(least_ms, min(grace_ms << min(self._probe_repeats, 8), max_ms))
             if self._probe_sent_ms is not None and now - self._probe_sent_ms >= grace_ms:
                 self._probe_sent_ms = None
@@ -319,8 +320,8 @@ class Progress:
             self._probe_again()
 
     def _probe_is_answered(self, now: int) -> None:
-        # A reply does not say which of two equal probes it answers. A wrong guess would persist: a slow follower would
-        # look fast and be sent everything twice, or loss would look like latency (Karn's algorithm).
+        # A reply does not say which of two identical probes it answers. A wrong guess would persist: a slow follower
+        # would look fast and be sent everything twice, or loss would look like latency (Karn's algorithm).
         if self._probe_sent_ms is not None and not self._probe_is_repeat:
             self._measure(now - self._probe_sent_ms)
             self._probe_repeats = 0

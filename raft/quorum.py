@@ -1,7 +1,7 @@
 """Majorities and quorums. Pure functions over `voter_sets`, so that a joint configuration is not a special case.
 
 `voter_sets` is a tuple of one or two tuples of voter ids: the current voters and, while the configuration is joint, the
-outgoing voters. A decision needs a majority of *each* half (thesis section 4.3).
+outgoing voters. A decision needs a majority of *each* voter set (thesis section 4.3).
 """
 
 WON = 1
@@ -15,14 +15,13 @@ def majority(size: int) -> int:
 
 
 def reached(values: "dict[str, int]", voter_sets: "tuple[tuple[str, ...], ...]") -> int:
-    """Return the largest value that a majority of each half has reached.
+    """Return the largest value that a majority of each voter set has reached.
 
     For match indexes this is the index that may be committed (paper section 5.3); for times it is the latest moment at
     which a quorum was heard.
 
     Args:
         values: a dict from every voter id to its integer.
-        voter_sets: see the module's docstring.
     """
     lowest = []
     for half in voter_sets:
@@ -37,7 +36,6 @@ def tally(votes: "dict[str, bool]", voter_sets: "tuple[tuple[str, ...], ...]") -
     Args:
         votes: a dict from id to True (granted) or False (refused), without voters that have not answered; ids of
             non-voters do not count.
-        voter_sets: see the module's docstring.
     """
     outcome = WON
     for half in voter_sets:

@@ -1,9 +1,9 @@
 """Linearizable reads without log entries: ReadIndex and leases (thesis section 6.4).
 
-A read is safe at the leader's commit index once the leader has confirmed that it still leads: a quorum has echoed a
-round of heartbeats that was *sent after the read arrived* (ReadIndex). A follower asks its leader for the read index.
-With leases the leader need not confirm each read: every echo carries its voter's promise to elect nobody else for a
-while, so until the promises of a quorum expire there is no other leader (thesis section 6.4.1).
+A read is safe at the leader's commit index once the leader has confirmed that it still leads: a quorum has acknowledged
+a heartbeat round that was *sent after the read arrived* (ReadIndex). A follower asks its leader for the read index.
+With leases the leader need not confirm each read: every heartbeat response carries its voter's promise to elect nobody
+else for a while, so until the promises of a quorum expire there is no other leader (thesis section 6.4.1).
 
 No read is dropped silently. Each is answered with an index, and may be served once that is applied, or with an error.
 """
@@ -46,19 +46,16 @@ class Read:
 class Reads:
     """The pending reads of one node, whatever its role.
 
-    Args:
-        node: the node.
-
     Attributes:
         current_ms: when the state machine was last known to have all committed entries, None for never.
         served: how many reads were served after a quorum confirmed the leader.
-        served_by_lease: how many reads were served by a lease.
+        served_by_lease: how many reads were served under a lease.
     """
 
     def __init__(self, node: "Node") -> None:
         self._node = node
-        self._fresh: "list[Read]" = []  # not sent to anybody yet
-        self._asked: "list[Read]" = []  # the leader was asked, or a quorum
+        self._fresh: "list[Read]" = []  # not yet submitted for confirmation
+        self._asked: "list[Read]" = []  # awaiting confirmation by the leader or a quorum
         self._leased: "list[Read]" = []  # covered by the lease, while it holds
         self._confirmed: "list[Read]" = []  # waiting only for their index to be applied
         # A nonce drawn at each start: a reply to an earlier run must not answer a read of this one.
@@ -69,7 +66,7 @@ class Reads:
         self.current_ms: "int | None" = None
         # The commit index of some moment, until the state machine has applied it.
         self._expected: "tuple[int, int, int] | None" = None  # index, moment in milliseconds, term of the leader
-        self._heard_round = (0, 0, 0)  # the last round of heartbeats received: term, number, time
+        self._heard_round = (0, 0, 0)  # the last heartbeat round received: term, number, time
         self.served = 0
         self.served_by_lease = 0
 
@@ -84,7 +81,7 @@ class Reads:
         """Record how current this leader's state machine is; later, without leadership, it cannot know."""
         log = self._node.log
         if leader.has_committed and log.applied_index >= log.commit_index:
-            # Another leader may have committed more since, but not before a quorum last echoed this one.
+            # Another leader may have committed more since, but not before a quorum last acknowledged this one.
             self._is_current_as_of(leader.quorum_heard_ms(now))
 
     def _is_current_as_of(self, moment_ms: int) -> None:
@@ -148,7 +145,7 @@ class Reads:
         return [read for read in reads if read.deadline > now]
 
     def ask_again(self) -> None:
-        """Ask again, because leadership may have changed before the reads were confirmed."""
+        """Resubmit the reads, because leadership may have changed before the reads were confirmed."""
         for read in self._leased:
             read.index = None
         self._fresh = sorted(self._leased + self._asked + self._fresh, key=lambda read: read.ticket)
@@ -156,17 +153,18 @@ class Reads:
         self._asked = []
 
     def heard_commit(self, message: "Heartbeat", now: int) -> None:
-        """Record the commit index that a new round of heartbeats carries, and the moment that it stands for.
+        """Record the commit index that a new heartbeat round carries, and the moment that it stands for.
 
-        That moment is now, unless the leader announces a pause. Only after the pause will it know whether it led until
-        then (contract L4); what it does know is that all have echoed the previous round, so that round's moment counts.
+        That moment is now, unless the leader announces a pause. It will only know after the pause whether it was still
+        leader (contract L4). It does know that all members acknowledged the previous round, so that round's time is
+        used.
         """
         term, number, moment_ms = self._heard_round
         self._heard_round = (message.term, message.round, now)
         if not message.pause_ms:
             moment_ms = now
         elif (term, number) != (message.term, message.round - 1):
-            return  # this node has restarted since it echoed that round
+            return  # this node has restarted since it acknowledged that round
         if message.commit <= self._node.log.readable_index:
             self._expected = None
             self._is_current_as_of(moment_ms)
@@ -185,7 +183,7 @@ class Reads:
 
     @property
     def are_fresh(self) -> bool:
-        """Whether there are reads that were not sent to anybody yet."""
+        """Whether there are reads that were not yet submitted for confirmation."""
         return bool(self._fresh)
 
     def wake_leader(self) -> None:
@@ -193,7 +191,7 @@ class Reads:
         self._wakes_leader = True
 
     def ask_leader(self, leader: str, now: int) -> None:
-        """Request a read index for all new reads, one batch at a time; repeat a request that seems lost."""
+        """Request a read index for all new reads, one batch at a time; resend a request that seems lost."""
         node = self._node
         if self._asked:
             if now - self._asked_ms < node.config.retry_ms:
@@ -214,7 +212,7 @@ class Reads:
             self.confirm(self._asked, message.index)
 
     def ask_quorum(self) -> "list[Read]":
-        """Return the new reads, to be confirmed by the round of heartbeats that begins now."""
+        """Return the new reads, to be confirmed by the heartbeat round that begins now."""
         fresh = self._fresh
         self._fresh = []
         self._asked += fresh
@@ -267,8 +265,8 @@ def freshness_index(leader: "Leader") -> int:
     """Return the index that a state machine must have applied to be current now.
 
     A leader that has not committed an entry of its term does not know how much its predecessors committed, but all of
-    that precedes its first entry. If no quorum has echoed it lately, a successor may have committed more: then it names
-    its next entry, and if that is ever committed, there was no successor.
+    that precedes its first entry. If no quorum has responded to it recently, a successor may have committed more: then
+    it returns the index of its next entry, and if that is ever committed, there was no successor.
     """
     log = leader.node.log
     now = leader.node.now
@@ -278,7 +276,7 @@ def freshness_index(leader: "Leader") -> int:
 
 
 class Round:
-    """A round of heartbeats that confirms reads.
+    """A heartbeat round that confirms reads.
 
     Attributes:
         number: of the round.
@@ -297,11 +295,7 @@ class Round:
 
 
 class ReadRounds:
-    """The leader's side of ReadIndex: reads that arrive during a round wait and share the next one.
-
-    Args:
-        leader: the leader.
-    """
+    """The leader's side of ReadIndex: reads that arrive during a round wait and share the next one."""
 
     def __init__(self, leader: "Leader") -> None:
         self._leader = leader
@@ -315,7 +309,7 @@ class ReadRounds:
 
     @property
     def wait(self) -> bool:
-        """Whether reads wait for the echoes of a round."""
+        """Whether reads are waiting for heartbeat responses."""
         return bool(self._rounds)
 
     @property
@@ -336,7 +330,7 @@ class ReadRounds:
             self._requests = []
 
     def echoed(self, number: int) -> None:
-        """Answer the reads of every round up to this number, which a quorum has echoed."""
+        """Answer the reads of every round up to this number, which a quorum has acknowledged."""
         node = self._leader.node
         while self._rounds and self._rounds[0].number <= number:
             done = self._rounds.pop(0)

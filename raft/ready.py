@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class Write:
-    """One numbered write to stable storage, durable once all of it is. For what a crash may leave see `ports.py`.
+    """One numbered write, durable once all of it is. `driver/ports.py` says what a crash may leave.
 
     Attributes:
         number: counts up from 1 without gaps; the runtime passes it to `Node.persisted`.
@@ -18,8 +18,8 @@ class Write:
         entries: consecutive entries; if there are any, they replace the stored log from the first of them on.
         base: (index, term) of the entry before the log. Stored entries up to it may be deleted; if storage does not
             hold it with that term, the whole stored log must be deleted before the entries are stored.
-        install: a `Snapshot` whose chunks have all been returned: it becomes the stored snapshot and, with the entries
-            of this write, replaces the whole stored log; or None.
+        install: a `Snapshot` whose chunks have all been handed to storage: it becomes the stored snapshot and, with the
+            entries of this write, replaces the whole stored log; or None.
         cluster: the cluster id to store (contract M9); 0 if it has not changed.
     """
 
@@ -75,8 +75,8 @@ class Ready:
 
     Attributes:
         write: a `Write` to begin, or None. Writes must take effect in the order of their numbers.
-        messages: a list of (receiver id, message) to send. The network may lose, repeat or reorder them. The node keeps
-            back messages that depend on a write until that write is reported as persisted.
+        messages: a list of (receiver id, message) to send. The network may drop, duplicate or reorder them. The node
+            holds back messages that depend on a write until that write is reported as persisted.
         committed: a tuple of entries to apply, in order; then call `Node.applied` with the last index.
         chunks: a list of received `SnapshotChunk` to store, in order. They need not be durable before the write that
             installs their snapshot; after the last one call `Snapshots.checked`.
@@ -84,7 +84,7 @@ class Ready:
         restore: an installed `Snapshot` that must replace the state machine, after `committed` is applied; then call
             `Snapshots.restored`. Or None.
         answers: a list of `Answer`, to be delivered before anything in `committed` is applied.
-        events: a list of events for observers (see `observer.py`), oldest first.
+        events: a list of events for observers (see `events/observer.py`), oldest first.
     """
 
     __slots__ = ("answers", "chunk_requests", "chunks", "committed", "events", "messages", "restore", "write")

@@ -3,10 +3,10 @@
 New voters first catch up as learners, in rounds. A round replicates everything that the log had when it began; once one
 takes less than an election timeout, the next will be short too (section 4.2.1). Then the new configuration enters the
 log, directly or after a joint one, which the leader leaves once it is committed (section 4.3). Every leader leaves a
-joint configuration that it finds in its log, whoever began the change.
+joint configuration that it finds in its log, whoever started the change.
 
-A configuration counts from the moment it is in the log, and only its own majority can take it back. So just before the
-voters change, the leader checks with a fresh round of heartbeats that the new ones have a majority.
+A configuration counts from the moment it is in the log, and only a majority of its own voters can revert it. So just
+before the voters change, the leader checks with a fresh heartbeat round that the new ones have a majority.
 """
 
 from . import const, errors
@@ -56,13 +56,10 @@ class CatchUp:
 class Reconfiguration:
     """The membership change that a leader carries out, if any.
 
-    Args:
-        leader: the leader.
-
     Attributes:
         ticket: identifies the change in the answer; 0 if nobody waits for one.
         upgrade: raises the feature level while no change is in progress.
-        roll_call: the round of heartbeats that the new voters must echo, and by when; None at other times.
+        roll_call: the heartbeat round that the new voters must acknowledge, and the deadline; None at other times.
     """
 
     def __init__(self, leader: "Leader") -> None:
@@ -93,7 +90,7 @@ class Reconfiguration:
             raise ChangeInProgress(known.newest_index)
         if self._target is not None:
             raise ChangeInProgress(0)
-        self._answer()  # the last change may have been committed in this turn
+        self._answer()  # the last change may have been committed in this batch
         configuration = known.newest
         target = changed(configuration, changes)
         if target == configuration:
@@ -118,7 +115,7 @@ class Reconfiguration:
         if strangers:
             self._enter(joined, now)
             if joined.feature_level > BASE_LEVEL:
-                leader.beat(now)  # learn their feature levels first: too old a program stops at its first entries
+                leader.beat(now)  # learn their feature levels first: an outdated member would stop
         self._catching_up = [CatchUp(voter, leader.sendable_to(voter), now) for voter in future]
 
     def advance(self, now: int) -> bool:
@@ -155,7 +152,7 @@ class Reconfiguration:
         return False
 
     def _has_quorum(self, target: "Configuration", now: int) -> bool:
-        """Whether a majority of the new voters, with a full member among them, has echoed a fresh round (M17).
+        """Whether a majority of the new voters, with a full member among them, has acknowledged a fresh round (M17).
 
         If that takes longer than an election timeout, the change fails.
         """
@@ -171,7 +168,8 @@ class Reconfiguration:
         silent = []
         for id in target.voters:
             progress = leader.progress.get(id)  # None for this leader
-            # Echoes do not wait for the disk, and a voter that cannot store the change is of no use either.
+            # Heartbeat responses do not wait for the disk, and a voter that cannot store the change is of no use
+            # either.
             if progress is None:
                 if node.disk_space.is_full or node.eligibility.disk_is_stalled(now):
                     silent.append(id)
@@ -181,7 +179,7 @@ class Reconfiguration:
         has_quorum = is_majority and any(id not in silent for id in target.full_voters(target.voters))
         if now < deadline:
             return has_quorum
-        self.roll_call = None  # this leader may have been paused: then the echoes are old, and it asks again
+        self.roll_call = None  # this leader may have been paused: the responses may be old, so ask again
         if not has_quorum:
             self._fail(errors.SilentVoters(silent, target.voters))
         return False
@@ -215,7 +213,7 @@ class Reconfiguration:
             if progress is None:
                 continue
             level = leader.node.configuration.feature_level
-            # The program may have been replaced recently: only reports since the change began count.
+            # The member may have been upgraded or rolled back: only reports since the change began count.
             told = progress.feature_level if progress.heard_ms >= one.asked_ms else 0
             if 0 < told < level:
                 self._fail(errors.MemberTooOld(one.member, level, told))
@@ -265,5 +263,5 @@ class Reconfiguration:
             self._leader.node.tracer.change_ended(0, error)
 
     def abandon(self) -> None:
-        """Answer that the outcome is unknown: the next leader decides whether the change takes effect."""
+        """Fail the request with `OutcomeUnknown`: the next leader decides whether the change takes effect."""
         self._fail(OutcomeUnknown("leadership was lost during the membership change"))

@@ -34,7 +34,7 @@ class Role:
     """Base of the four roles.
 
     Attributes:
-        name: for people.
+        name: the role's name in status and events.
         leader: id of the leader of the current term, if known.
         deadline: when `on_deadline` is due, in milliseconds; None for never.
     """
@@ -47,14 +47,14 @@ class Role:
         self.deadline: "int | None" = None
 
     def hears_leader(self, now: int) -> bool:
-        """Whether a leader was heard within the last election timeout, so that votes are refused (thesis 4.2.3)."""
+        """Whether a leader was heard from within an election timeout, so that votes are refused (thesis 4.2.3)."""
         return False
 
     def on_deadline(self, now: int) -> None:
-        """Act because the deadline has passed."""
+        """Called when the deadline has passed."""
 
     def on_persisted(self, now: int) -> None:
-        """Act because more writes are durable."""
+        """Called when more writes are durable."""
 
     def replicate(self, now: int) -> None:
         """Send the entries and requests that are due."""
@@ -63,17 +63,17 @@ class Role:
         """Leave quiescence, because there is work (contract L4)."""
 
     def left(self) -> None:
-        """Clean up: another role takes over."""
+        """Called when the node leaves this role."""
 
     def on_configuration(self, now: int) -> None:
-        """Act on a new configuration in force."""
+        """Called when a new configuration takes effect."""
 
     # Voting: any role may be asked.
 
     def on_pre_vote_request(self, message: "PreVoteRequest", now: int) -> None:
         """Answer whether this node would grant its vote, without changing anything (thesis section 9.6).
 
-        A refusal carries this node's term. A candidate with a lower term but a longer log adopts it and can win next
+        A rejection carries this node's term. A candidate with a lower term but a longer log adopts it and can win next
         time (contract E4). While this node writes a vote for another candidate it sends no answer: that election goes
         first.
         """
@@ -102,15 +102,16 @@ class Role:
         granted = node.vote == message.sender or (node.vote is None and self.leader is None and is_up_to_date)
         withheld = node.eligibility.why_no_vote(message, now) if granted and node.vote is None else None
         if withheld is not None:
-            # No answer rather than a refusal: the candidate may ask again when the reason is gone (contract L2, M12).
+            # No response rather than a rejection: the candidate may ask again when the reason is gone (contract L2,
+            # M12).
             node.drop(withheld, message.sender)
             return
         node.tracer.vote_answered(message, granted, now)
         if granted and node.vote is None:
             node.cast_vote(message.sender)
         if granted and not node.outbox.hard_state_is_durable:
-            # This comes first, because a change of role discards the replies that still wait. A repeated request for a
-            # vote that has left may come from a candidate that hears nobody; it must not delay others' campaigns.
+            # This comes first, because a role change discards held replies. A repeated request for a vote that was
+            # already sent may come from a candidate that receives nothing; it must not delay other campaigns.
             self.on_vote_granted(now)
         # The reply waits until the vote and the log that it was judged by are durable (contract E1).
         reply = VoteReply(node.id, node.term, granted)
@@ -123,42 +124,42 @@ class Role:
     # The other messages concern one role each. In any other role they have come too late and are dropped.
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
-        """For a pre-candidate, and for a node that asks whether a cluster exists already (contract M12)."""
+        """Handled by a pre-candidate, and by a node that asks whether a cluster exists already (contract M12)."""
         if self.node.eligibility.bootstrapper is not None:
             self.node.eligibility.bootstrapper.answered(message)
 
     def on_vote_reply(self, message: "VoteReply", now: int) -> None:
-        """For a candidate."""
+        """Handled only by a candidate."""
 
     def on_append_accepted(self, message: "AppendAccepted", now: int) -> None:
-        """For a leader."""
+        """Handled only by a leader."""
 
     def on_append_rejected(self, message: "AppendRejected", now: int) -> None:
-        """For a leader."""
+        """Handled only by a leader."""
 
     def on_no_room(self, message: "NoRoom", now: int) -> None:
-        """For a leader."""
+        """Handled only by a leader."""
 
     def on_heartbeat_echo(self, message: "HeartbeatEcho", now: int) -> None:
-        """For a leader."""
+        """Handled only by a leader."""
 
     def on_read_request(self, message: "ReadRequest", now: int) -> None:
-        """For a leader."""
+        """Handled only by a leader."""
 
     def on_read_reply(self, message: "ReadReply", now: int) -> None:
-        """For a follower."""
+        """Handled only by a follower."""
 
     def on_timeout_now(self, message: "TimeoutNow", now: int) -> None:
-        """For a follower; a candidate is campaigning already."""
+        """Handled only by a follower; a candidate is already campaigning."""
 
     def on_snapshot_received(self, message: "SnapshotReceived", now: int) -> None:
-        """For a leader."""
+        """Handled only by a leader."""
 
     def on_snapshot_gone(self, follower: str, snapshot: "Snapshot") -> None:
-        """For a leader."""
+        """Handled only by a leader."""
 
     def on_restored(self, index: int) -> None:
-        """For a follower, which reports to its leader."""
+        """Handled only by a follower, which reports to its leader."""
 
     def on_higher_term(self, message: "HigherTerm", now: int) -> None:
         """Do nothing: `Node.step` has adopted the higher term."""
@@ -174,7 +175,7 @@ class Role:
         """Stop campaigning and listen: this node was removed (contract M13), perhaps after it lost its disk (M12)."""
         node = self.node
         if message.bound and message.bound == node.identity.incarnation:
-            node.drop("wrong incarnation", message.sender)  # the answer is for another storage that had this id
+            node.drop("wrong incarnation", message.sender)  # meant for another incarnation of this id
         elif node.eligibility.bootstrapper is not None:
             node.tracer.refused(message.sender, message.bound)
             node.eligibility.bootstrapper.refused(message, now)
@@ -184,13 +185,13 @@ class Role:
     # Only the leader of this term sends these: candidates step down.
 
     def on_append(self, message: "Append", now: int) -> None:
-        """Follow the sender, then handle the append as a follower (paper section 5.2)."""
+        """Become the sender's follower, then handle the append (paper section 5.2)."""
         self.node.become_follower(message.term, message.sender, now).on_append(message, now)
 
     def on_heartbeat(self, message: "Heartbeat", now: int) -> None:
-        """Follow the sender, then handle the heartbeat as a follower."""
+        """Become the sender's follower, then handle the heartbeat."""
         self.node.become_follower(message.term, message.sender, now).on_heartbeat(message, now)
 
     def on_snapshot_chunk(self, message: "SnapshotChunk", now: int) -> None:
-        """Follow the sender, then handle the chunk as a follower."""
+        """Become the sender's follower, then handle the chunk."""
         self.node.become_follower(message.term, message.sender, now).on_snapshot_chunk(message, now)

@@ -1,4 +1,4 @@
-"""Descriptions of snapshots, downloads and requested chunks. The core never looks at the content of a snapshot."""
+"""Metadata of snapshots, downloads and chunk requests. The core never looks at the content of a snapshot."""
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -8,7 +8,7 @@ MAX_FINGERPRINT = (1 << 64) - 1
 
 
 class Snapshot:
-    """The description of a snapshot.
+    """Snapshot metadata.
 
     Attributes:
         index: the last entry that it covers, 1 or more.
@@ -86,7 +86,7 @@ class ChunkRequest:
         term: the leader's term; the chunk is valid only in this term.
         snapshot: the snapshot.
         offset: where the chunk begins, in bytes.
-        limit_bytes: the largest size of the chunk.
+        limit_bytes: the maximum size of the chunk.
     """
 
     __slots__ = ("limit_bytes", "offset", "receiver", "snapshot", "term")

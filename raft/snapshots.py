@@ -1,6 +1,6 @@
 """Snapshots and log compaction (paper section 7).
 
-The core handles only descriptions of snapshots; the bytes stay with the storage and the state machine. A leader sends a
+The core handles only snapshot metadata; the bytes stay with the storage and the state machine. A leader sends a
 snapshot to a follower that needs entries which the log no longer has. It sends one chunk at a time, waits for the
 reply, and never delays heartbeats for it. The first chunk is small: the reply says how much the follower has already,
 from another leader or from before a restart, and the transfer continues there.
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 
 
 PATIENCE = 8
-"""While a follower receives a snapshot, the next one may wait until this many times the usual amount is applied."""
+"""While a follower receives a snapshot, the next one may be deferred up to this multiple of its threshold."""
 
 FIRST_CHUNK_BYTES = 1024
-"""The largest size of the first chunk."""
+"""The maximum size of the first chunk."""
 
 
 class Snapshots:
@@ -31,7 +31,6 @@ class Snapshots:
     When that is done, or continues in the background, the log starts again after the snapshot.
 
     Args:
-        node: the node.
         restored: the contents of storage.
 
     Attributes:
@@ -53,7 +52,7 @@ class Snapshots:
         self.chunks: "list[SnapshotChunk]" = []
         self.requests: "list[ChunkRequest]" = []
         self._source: "str | None" = None  # the leader that sent the last chunk of the download
-        self._rests_until_ms = 0  # no download begins before
+        self._rests_until_ms = 0  # no download starts before this time
         self._is_checked = False  # whether the snapshot to install matches its fingerprint
         self._install_write = 0  # the write that installs it: 0 before it is issued, -1 once it is durable
         self._restore: "Snapshot | None" = None  # installed, to be returned for restoring the state machine
@@ -88,7 +87,7 @@ class Snapshots:
         """Whether a follower is making progress with the current snapshot.
 
         The next snapshot would compact the entries after it, and finally replace it: a follower that takes longer than
-        that would start again for ever (contract N6).
+        that would restart its download forever (contract N6).
         """
         node = self._node
         if node.leading is None:
@@ -172,7 +171,7 @@ class Snapshots:
         """Record whether a completely received snapshot matches its fingerprint.
 
         If it does not, or if there was no space for it, the storage has deleted it and it must be sent again. The
-        leader repeats unanswered chunks, and gets an answer only after an election timeout, because the cause may
+        leader resends unacknowledged chunks, and gets an answer only after an election timeout, because the cause may
         persist.
         """
         is_whole = snapshot == self.installing
@@ -210,7 +209,7 @@ class Snapshots:
     def begin_restoring(self, restoring: "Restoring") -> None:
         """Record that the state machine is being restored while the node runs, until `restored` is called.
 
-        An installed snapshot is durable, so the log starts after it at once, and the leader learns so.
+        An installed snapshot is durable, so the log starts after it at once, and the leader is informed.
         """
         self.restoring = restoring
         self._node.log.is_held = True
@@ -221,7 +220,7 @@ class Snapshots:
             self._reset_log(restoring.snapshot)
 
     def report_restoring(self, leader: str, restoring: "Restoring") -> None:
-        """Report to the leader how far the state machine is restored."""
+        """Report restore progress to the leader."""
         self._notify_machine(leader, restoring.snapshot, restoring.taken_bytes, restoring.size_bytes)
 
     def _notify_machine(self, leader: str, snapshot: Snapshot, taken_bytes: int, size_bytes: int) -> None:
@@ -243,7 +242,7 @@ class Snapshots:
             self._notify_machine(node.role.leader, snapshot, restoring.taken_bytes, restoring.taken_bytes)
 
     def _reset_log(self, snapshot: Snapshot) -> None:
-        """Replace the log by the installed snapshot."""
+        """Replace the log with the installed snapshot."""
         self.installing = None
         self._install_write = 0
         self.newest = snapshot
@@ -261,7 +260,7 @@ class Snapshots:
         return bool(self.chunks or self.requests) or self._restore is not None
 
     def take(self) -> "tuple[list[SnapshotChunk], list[ChunkRequest], Snapshot | None]":
-        """Return, once, the chunks to store, the chunks to read and send, and the snapshot to restore from."""
+        """Drain the chunks to store, the chunks to read and send, and the snapshot to restore from."""
         taken = (self.chunks, self.requests, self._restore)
         self.chunks = []
         self.requests = []

@@ -1,4 +1,4 @@
-"""The status of a node at one moment, for people and programs."""
+"""The status of a node at one moment."""
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -10,7 +10,6 @@ class FollowerStatus:
     """A leader's view of another member.
 
     Args:
-        id, stuck: see below.
         leader: the leader; read once, not kept.
 
     Attributes:
@@ -18,15 +17,14 @@ class FollowerStatus:
         state: "probe", "replicate" or "snapshot" (see `progress.py`).
         match_index: up to where its durable log is known to match the leader's.
         stuck: whether it makes no progress although it lacks entries (contract R8).
-        heard: whether it has echoed a recent round of heartbeats: one sent within an election timeout, or within two
+        heard: whether it has acknowledged a recent heartbeat round: one sent within an election timeout, or within two
             pauses of a quiescent leader.
-        silent_ms: how long ago the last round that it has echoed was sent; the time since the election if it has echoed
+        silent_ms: the age of the last heartbeat round that it acknowledged; the time since the election if there is
             none.
         no_room: whether it has refused entries because its disk is full (contract D2).
         has_lost: whether it has lost entries that it had acknowledged in this term (contract D6).
-        feature_level: the highest level that its program supports, as last reported; 0 before its first report in this
-            term.
-        restoring: (bytes taken, total bytes) while its state machine is being restored from a snapshot, else None.
+        feature_level: the highest level that it supports, as last reported; 0 before its first report in this term.
+        restoring: (bytes consumed, total bytes) while its state machine is being restored from a snapshot, else None.
     """
 
     __slots__ = (
@@ -81,7 +79,7 @@ class Status:
         last_index: index of the last entry in the log.
         commit_index: highest index known to be committed *and* on this node's own disk (contract S7).
         applied_index: highest index that the state machine has applied; 0 while it is being restored.
-        restoring: (bytes taken, total bytes) while the state machine is being restored from a snapshot, else None.
+        restoring: (bytes consumed, total bytes) while the state machine is being restored from a snapshot, else None.
         configuration: the `Configuration` in force at the node, committed or not; without members while the node waits
             to be added.
         learner: whether the node is a learner: it receives the log but does not count.
@@ -91,9 +89,9 @@ class Status:
         removed: whether the node has learned that it was removed from the cluster (contract M13).
         disk_full: whether the node's disk is full, so that it accepts no commands (contract D2).
         feature_level: the level in force, as far as the node knows (contract M10).
-        supported_level: the highest level that its program supports, or that its `Config` allows.
-        upgrade_waits_for: the members that keep the level below the one that the leader supports, because their
-            programs support less or they are not heard, sorted; empty unless the node leads.
+        supported_level: the highest level that it supports, or that its `Config` allows.
+        upgrade_waits_for: the members that keep the level below the one that the leader supports, because they support
+            a lower one or are unreachable, sorted; empty unless the node leads.
         transfer: the member that the node is transferring leadership to, or None.
         followers: a tuple of `FollowerStatus`, empty unless the node leads.
     """

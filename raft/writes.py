@@ -10,7 +10,7 @@ class Writes:
     Attributes:
         issued: number of the newest write.
         done: every write up to this number has completed.
-        waiting_since_ms: since when the oldest incomplete write is the one waited for; None if all have completed.
+        waiting_since_ms: when the oldest incomplete write became the oldest; None if all have completed.
         slowest_ms: recent duration of writes: a slowly decaying maximum.
     """
 
@@ -22,7 +22,7 @@ class Writes:
         self.waiting_since_ms: "int | None" = None
         self.slowest_ms = 0
         self._pending: "list[tuple[int, int]]" = []  # (number, first index touched or 0), in order of number
-        self._completed: "set[int]" = set()  # completed after a write that is not
+        self._completed: "set[int]" = set()  # completed out of order
 
     def issue(self, first_index: int, now: int = 0) -> int:
         """Return the number of a new write, which replaces the log from `first_index` on (0: leaves it alone)."""

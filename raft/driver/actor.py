@@ -1,9 +1,9 @@
 """A Raft node as an actor over ports, the same under every runtime.
 
-A runtime passes each message of the mailbox to `on_receive`, and calls `on_drained` when the mailbox is empty. What
-happens in between is one *turn*: the clock is read once, all messages are handled, and then there is at most one write,
-one batch of messages and one run of applications. So draining the mailbox is batching. If the write is durable at once,
-the same turn also does what it has made possible.
+A runtime passes each message of the mailbox to `on_receive`, and calls `on_drained` when the mailbox is empty.
+Everything in between is one *batch*: the clock is read once, all messages are handled, and then there is at most one
+write, one send and one run of applied entries. Draining the mailbox is thus the only batching. If the write is durable
+at once, the same batch also does the work that it unblocks.
 """
 
 from ..entries import COMMAND
@@ -43,7 +43,7 @@ class StorageBroke:
 
 
 class SpaceLeft:
-    """From the storage: how much it can certainly take (contract D2).
+    """From the storage: how much it is guaranteed to accept (contract D2).
 
     Args:
         limit_bytes: the total size of entries (see `Entry.size_bytes`) that it can take, counted from its start.
@@ -89,7 +89,6 @@ class DownloadChecked:
     """From the storage: the download of a leader's snapshot is complete, or has failed.
 
     Args:
-        snapshot: which one.
         fits: whether the content matches the fingerprint in its chunks. If not, or if the disk had no space for a
             chunk, the storage has dropped the download.
     """
@@ -102,7 +101,7 @@ class DownloadChecked:
 
 
 class Tick:
-    """From the timer: the deadline has come."""
+    """From the timer: the deadline has passed."""
 
     __slots__ = ()
 
@@ -116,7 +115,7 @@ class RaftActor:
     The keyword arguments are optional features. A board has none of them; `server.py` builds them all.
 
     Args:
-        node: the node, which nobody else uses.
+        node: the node, owned exclusively by this actor.
         clock, timer, transport, storage, machine, observer: the ports (see `ports.py`). The observer's level is read
             only here.
         restoration: restores the state machine while the node keeps running. Without it, a restore blocks the node.
@@ -124,14 +123,11 @@ class RaftActor:
             as it is due, and one that fails stops the node.
         duties: periodic work on behalf of the state machine; see `LogTimer`.
         failover: shortens the election timeout when the transport reports that the leader's process has exited.
-        is_late: returns whether the turn has lasted so long that the rest of its work should wait for the next one:
-            entries to apply, reads, blocking queries. None if turns are never cut short.
+        is_late: returns whether the batch has lasted so long that the rest of its work should wait for the next one:
+            entries to apply, reads, blocking queries. None if batches are never cut short.
 
     Raises:
         InvalidConfig: the observer's level does not exist.
-
-    Attributes:
-        node, snapshots: see above.
     """
 
     def __init__(
@@ -159,10 +155,10 @@ class RaftActor:
         self._storage = storage
         self._machine = machine
         self._observer = observer
-        self._now: "int | None" = None  # the time of the current turn
+        self._now: "int | None" = None  # the time of the current batch
         self._alarm: "int | None" = None  # the deadline that the timer is set to
         # Proposals without an outcome, in the order of the log: index of the first entry, index after the last one, the
-        # request, and the place of the first entry's command in it.
+        # request, and the position of the first entry's command in it.
         self._proposals: "list[tuple[int, int, Propose | ProposeAll, int]]" = []
         self._proposals_term = 0  # the term in which those entries were proposed
         self._asked = {}  # type: ignore[var-annotated]  # pending replies by ticket, and the query of a read
@@ -229,7 +225,7 @@ class RaftActor:
             self.node.step(message, now)  # type: ignore[arg-type]  # it drops whatever is not a message
 
     def on_drained(self) -> None:
-        """End the turn: let time pass, carry out the node's effects, set the timer."""
+        """End the batch: advance time, carry out the node's effects, set the timer."""
         now = self._now
         if now is None:
             return
@@ -311,7 +307,7 @@ class RaftActor:
             proposal.settle(error, None, place, place + end - first)
 
     def _restore(self, snapshot: Snapshot) -> None:
-        """Restore the state machine from a stored snapshot, in this turn unless a `Restoration` takes over."""
+        """Restore the state machine from a stored snapshot, in this batch unless a `Restoration` takes over."""
         if self._restoration is not None:
             self._restoration.begin(snapshot)
             return
@@ -430,10 +426,10 @@ class RaftActor:
             self.node.log.put_back()
 
     def _settle(self, first: int, answers: "list[object]") -> None:
-        """Pass the state machine's answers to consecutive entries, from `first` on, to those who have proposed them.
+        """Deliver the results of consecutive entries, starting at `first`, to their proposers.
 
-        These entries are the ones proposed here, even if leadership was lost in this turn: an entry that has replaced a
-        proposed one cannot be on this node's disk yet, and the proposers are answered before it is.
+        These entries are the ones proposed here, even if leadership was lost in this batch: an entry that has replaced
+        a proposed one cannot be on this node's disk yet, and the proposers are answered before it is.
         """
         end = first + len(answers)
         proposals = self._proposals
@@ -453,7 +449,7 @@ class RaftActor:
             self._observer.observe(event)
 
     def _set_alarm(self, now: int) -> None:
-        # If the deadline has moved back, the timer stays as it is: the early tick finds nothing due and sets it again.
+        # If the deadline has moved later, the timer is left alone: the early tick finds nothing due and sets it again.
         # That costs one wake-up per timeout, whereas following each move would cost one timer per message.
         queries = self._blocking_queries
         has_work = self.node.has_work or self._reads.ready or (queries is not None and queries.unchecked)

@@ -2,7 +2,7 @@
 
 A state machine with a method `watcher` supports them. There is no polling: each node checks again after it has applied
 entries. A waiting query also ends when the node has lost its leader, because the node would then learn nothing new, and
-the client should ask another one.
+the client should try another node.
 """
 
 from ..errors import ReadFailed, TooManyReads
@@ -35,7 +35,6 @@ class StopWaiting:
     """Cancel a `WaitFor`; it gets no reply unless it has had one already.
 
     Args:
-        wait: which one.
         reply: called once, as reply(None, None).
     """
 
@@ -50,9 +49,8 @@ class BlockingQueries:
     """The blocking queries at one node.
 
     Args:
-        node: the node.
         machine: its state machine, which has `watcher`.
-        is_late: returns whether the rest of a turn's work should wait for the next turn.
+        is_late: returns whether the rest of a batch's work should wait for the next batch.
 
     Attributes:
         unchecked: numbers of the queries to check again, because the state machine has changed.
@@ -93,7 +91,7 @@ class BlockingQueries:
         stop.reply(None, None)
 
     def settle(self, has_changed: bool) -> None:
-        """End a turn: answer the queries that can be answered, as far as the turn has time.
+        """End a batch: answer the queries that can be answered, as far as the batch has time.
 
         Args:
             has_changed: whether the state machine may have changed.

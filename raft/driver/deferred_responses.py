@@ -1,9 +1,9 @@
-"""Echoes that need not wake their leader: it handles them in its next turn, with the next heartbeat at the latest.
+"""Heartbeat responses that need not wake the leader: it handles them in its next batch, by the next heartbeat.
 
-So an idle leader wakes once for each round of heartbeats, and not for each follower, too. A message that is handled
-late is like one that has arrived late, which every promise allows.
+So an idle leader wakes once for each heartbeat round, rather than once per follower as well. Handling a message late is
+equivalent to network delay, which every guarantee tolerates.
 
-Boards do without this module.
+Boards omit this module.
 """
 
 from ..messages import HeartbeatEcho
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def can_defer(node: "Node", message: object) -> bool:
-    """Whether a message only tells a leader that a follower is still there and has everything, and nobody waits."""
+    """Whether a message only confirms that a follower is alive and caught up, and nothing is waiting for it."""
     leader = node.leading
     if type(message) is not HeartbeatEcho or leader is None or leader.wait:
         return False

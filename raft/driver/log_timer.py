@@ -5,8 +5,8 @@ with a method `due` says when something expires; the leader then proposes a comm
 There is no polling, just one more timer while something is due.
 
 A state machine with a method `amendment` can have each new leader replicate a setting that must be the same on all
-members, but that each knows only for itself. There is at most one such command per term, so members that disagree
-cannot make the log grow without end.
+members, but is configured locally. There is at most one such command per term, so members that disagree cannot make the
+log grow without bound.
 
 The timer also runs *duties*: `members/machine_versions.py` and `members/state_comparison.py`.
 """
@@ -36,7 +36,7 @@ class LogTimer:
         self._amended_term = 0  # the term in which no further amendment is needed
         self._content = (0, 0)  # term and feature level for which the machine had no amendment
         self._retry_ms: "int | None" = None  # when to try again after a refusal
-        self._deadline: "int | None" = None  # as of the end of the last turn
+        self._deadline: "int | None" = None  # as of the end of the last batch
         if self._amends:
             machine.follow_levels(self._level_at)
         self._duties = duties
@@ -44,7 +44,7 @@ class LogTimer:
     def settle(self, now: int) -> None:
         """Propose the command that is due, unless it was proposed already."""
         if self._deadline is None or self._deadline > now:
-            return  # most turns end here, so the state machine is asked only once per turn
+            return  # most batches end here, so the state machine is asked only once per batch
         for duty in self._duties:
             duty.settle(now)
         deadline = self._due_ms(now)
@@ -67,7 +67,7 @@ class LogTimer:
     def deadline(self, now: int) -> "int | None":
         """Return when to propose a command, in milliseconds; None if nothing is due or this node does not lead.
 
-        Must be called at the end of each turn.
+        Must be called at the end of each batch.
         """
         deadline = self._due_ms(now)
         for duty in self._duties:
@@ -105,7 +105,7 @@ class LogTimer:
         command: "bytes | None" = self._machine.amendment(level)
         if command is None:
             self._content = (node.term, level)
-            if level == node.config.feature_level:  # the highest that this program supports
+            if level == node.config.feature_level:  # the highest that this release supports
                 self._amended_term = node.term
         return command
 

@@ -1,7 +1,7 @@
 """Reads of the state machine, once the node may serve them.
 
-A turn must be short, since others wait for the same loop. So a turn serves what it has time for, and leaves the rest to
-the next ones. A read that is served later sees no less, because the state machine only advances.
+A batch must be short, because other work shares the event loop. So each batch serves what it has time for, and leaves
+the rest to the next ones. A read that is served later is still linearizable, because the state machine only advances.
 """
 
 from ..errors import ReadFailed
@@ -20,9 +20,7 @@ class MachineReads:
     """Reads a node's state machine.
 
     Args:
-        node: the node.
-        machine: its state machine.
-        is_late: returns whether the rest of a turn's work should wait for the next turn.
+        is_late: returns whether the rest of a batch's work should wait for the next batch.
 
     Attributes:
         ready: reads and backups that may be served, in order.
@@ -35,7 +33,7 @@ class MachineReads:
         self._is_late = is_late
 
     def serve_some(self) -> None:
-        """Serve at least one of the ready reads, and more while the turn has time."""
+        """Serve at least one of the ready reads, and more while the batch has time."""
         ready = self.ready
         served = 0
         while served < len(ready):
@@ -52,7 +50,7 @@ class MachineReads:
         self.ready = ready[served:]
 
     def _serve(self, read: ReadAll) -> None:
-        """Answer at least one of its queries, and more while the turn has time."""
+        """Answer at least one of its queries, and more while the batch has time."""
         if self._node.snapshots.restoring is not None:
             _fail(read, RESTORING)
             return

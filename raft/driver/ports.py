@@ -1,4 +1,4 @@
-"""The ports: what the actor needs from its environment. Each realization implements them once.
+"""The ports: what the actor needs from its environment. Each runtime implements them once.
 
 They are plain classes, because the core imports nothing. An implementation need not inherit from them; it only needs
 the same methods. No method may block, except for a write that takes less time than a later report would. None may call
@@ -7,7 +7,7 @@ back into the actor: whatever happens later arrives as a message in the actor's 
 
 
 class Clock:
-    """The time."""
+    """A monotonic clock."""
 
     def now_ms(self) -> int:
         """Return the milliseconds of a monotonic clock, never a wall clock, that also counts suspended time."""
@@ -15,7 +15,7 @@ class Clock:
 
 
 class Timer:
-    """One timer."""
+    """A single one-shot timer."""
 
     def set(self, deadline_ms: int) -> None:
         """Put a `Tick` into the mailbox once `now_ms()` has reached the deadline; replaces the previous deadline."""
@@ -25,7 +25,7 @@ class Transport:
     """The connection to the other members."""
 
     def send(self, messages) -> None:
-        """Send a list of (receiver id, message). The network may lose, repeat or reorder them."""
+        """Send a list of (receiver id, message). The network may drop, duplicate or reorder them."""
 
 
 class Storage:
@@ -56,11 +56,11 @@ class Storage:
         """Begin to store a `Snapshot`. Its content, an iterable of bytes, no longer changes and may be read slowly.
 
         Put `SnapshotSaved(snapshot)` into the mailbox once it, or a newer one, is durable. `load` then returns it. Keep
-        at least the previous snapshot too: it may be on its way to a follower.
+        at least the previous snapshot too: a follower may still be downloading it.
 
         Reading the content may raise whatever the state machine raises. Then delete what was stored of this snapshot,
-        change nothing else, and put `SnapshotAborted` into the mailbox; or, if the actor has no
-        `SnapshotScheduler`, let the error pass, which stops the node.
+        change nothing else, and put `SnapshotAborted` into the mailbox; or, if the actor has no `SnapshotScheduler`,
+        let the error propagate, which stops the node.
         """
 
     def receive_chunk(self, chunk) -> None:
@@ -92,7 +92,7 @@ class StateMachine:
         """Apply one committed `Entry` of kind COMMAND, and return the result for the proposer.
 
         Must be deterministic: no clock, no randomness, nothing from outside. An exception stops the node, because
-        members that fail halfway could differ; answer bad commands with a result that says so.
+        members that fail halfway could diverge; answer bad commands with a result that says so.
         """
 
     def read(self, query):
@@ -121,11 +121,11 @@ class StateMachine:
         """Receive a function that returns the feature level as of the entry that is being applied, given its index.
 
         The level is the same on every member. Called once, before anything is applied, if the machine has `amendment`:
-        an entry that looks like one below its level may come from a client of an older program.
+        an entry that looks like one below its level may come from a client of an older release.
         """
 
     version = None
-    """Which versions the machine can follow, and which one is in force: a `machines.machine_version.MachineVersion`.
+    """Which versions the machine supports, and which one is in force: a `machines.machine_version.MachineVersion`.
 
     A state machine without this attribute never changes.
     """
@@ -136,7 +136,7 @@ class StateMachine:
     def snapshot(self):
         """Return what `restore` needs to reproduce the current state, as an iterable of bytes.
 
-        It is read piece by piece while more commands are applied, which must not change it. Without this method there
+        It is read incrementally while more commands are applied, which must not change it. Without this method there
         are no snapshots, and the log is never compacted. If it raises, the node tries again later, if it has a
         `SnapshotScheduler`.
         """
@@ -162,16 +162,15 @@ class MachineWrapper:
 
 
 class Restorer:
-    """Lets the node run while its state machine is restored. Without a restorer that is done at once, in its turn."""
+    """Lets the node run while its state machine is restored. Without a restorer the restore blocks the node."""
 
     def restore(self, machine, chunks, size_bytes: "int | None") -> bool:
         """Have `machine.restore(chunks)` called; return True if it is done, which is best for short restores.
 
         Otherwise return False, and put `MachineRestored` into the mailbox when it is done, or has raised. Until then
-        the node does not use the state machine. Whenever that takes the next chunk, the node may have a turn.
+        the node does not use the state machine. The node may run each time the machine takes the next chunk.
 
         Args:
-            machine: the state machine.
             chunks: the content of the snapshot, an iterable of bytes.
             size_bytes: its size; None if unknown.
         """
@@ -183,10 +182,10 @@ class Observer:
     """Receives events.
 
     Attributes:
-        level: the highest level of events to receive (see `observer.py`), or None for no events; read once.
+        level: the highest level of events to receive (see `events/observer.py`), or None for no events; read once.
     """
 
     level: "int | None" = None
 
     def observe(self, event) -> None:
-        """Receive an event (see `observer.py`)."""
+        """Receive an event (see `events/observer.py`)."""

@@ -1,4 +1,4 @@
-"""Requests to a node: messages that put them in the mailbox of its actor."""
+"""Requests to a node, as messages for its actor's mailbox."""
 
 
 class Propose:
@@ -18,7 +18,7 @@ class Propose:
 
     @property
     def commands(self) -> "list[bytes]":
-        """The command, as `ProposeAll` has it."""
+        """The command as a sequence, to match `ProposeAll`."""
         return [self.data]
 
     def settle(self, error, answers, start: int, stop: int) -> None:
@@ -79,8 +79,8 @@ class ReadAll:
         queries: a list of them.
         consistency: `LINEARIZABLE` or `LEASE`, see `Read`.
         reply: called as that of `ProposeAll`, in the order of the queries.
-        encode: makes the reply from each result, in the time that the turn has for reads; None for the result itself.
-            What it raises is the error of that query.
+        encode: converts each result to its reply, within the batch's time budget for reads; None for the result itself.
+            An exception from it becomes the error of that query.
 
     Attributes:
         served: how many of them have an answer.

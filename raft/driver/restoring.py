@@ -1,8 +1,8 @@
 """Restores a state machine from a snapshot while its node keeps running.
 
-Restoring a large snapshot takes long. Meanwhile the node still echoes heartbeats, votes, and stores entries. Only what
-needs the state machine waits: the node applies nothing, serves no reads, takes no snapshots, and does not campaign.
-Each echo reports the progress to the leader.
+Restoring a large snapshot takes long. Meanwhile the node still responds to heartbeats, votes, and stores entries. Only
+what needs the state machine waits: the node applies nothing, serves no reads, takes no snapshots, and does not
+campaign. Each heartbeat response reports the progress to the leader.
 """
 
 TYPE_CHECKING = False
@@ -29,12 +29,10 @@ class Restoring:
     """The progress of restoring a state machine.
 
     Args:
-        snapshot: the snapshot.
         size_bytes: the size of its content; None if unknown.
 
     Attributes:
-        snapshot: see above.
-        taken_bytes: how much of the content the state machine has taken.
+        taken_bytes: how much of the content the state machine has consumed.
     """
 
     __slots__ = ("_size_bytes", "snapshot", "taken_bytes")
@@ -46,24 +44,20 @@ class Restoring:
 
     @property
     def size_bytes(self) -> int:
-        """The size of the content, as far as known; always more than was taken, because restoring is not over."""
+        """The size of the content, if known; always more than was consumed, since the restore is not finished."""
         return max(self._size_bytes, self.taken_bytes + 1)
 
     @property
     def tenths(self) -> int:
-        """How many tenths of the content the state machine has taken."""
+        """How many tenths of the content the state machine has consumed."""
         return 10 * self.taken_bytes // self.size_bytes
 
 
 class Restoration:
-    """Starts and ends the restoring of one state machine.
+    """Manages the restores of one state machine.
 
     Args:
-        node: the node.
-        machine: its state machine.
-        storage: where the snapshots are.
         restorer: see `ports.Restorer`.
-        clock: the time.
         scheduler: learns the size of each restored snapshot and how long it took, to plan the next ones.
 
     Attributes:

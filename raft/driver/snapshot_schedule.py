@@ -1,15 +1,15 @@
 """Snapshots of a state machine that may fail, take long or be large (contract N8 to N10).
 
-If a snapshot fails, the node goes on, and tries again later.
+If a snapshot fails, the node continues and retries later.
 
-Writing a large state again and again would cost more than the commands. So the log first grows to a part of its size.
-Each member then waits for its turn, so that a majority is busy with commands alone.
+Rewriting a large state too often would cost more than the commands do, so the log must first grow to a fraction of the
+state's size. Each member then waits for its own *slot*, so that a majority is always free to serve commands.
 
-While the machine's `snapshot` runs, the node does nothing else. If that takes long, the others miss it: they depose a
-leader, and a leader that misses too many followers at once steps down. So members take long snapshots in turns, by the
-index of the log, which all know. A leader hands over first, and takes its own as a follower.
+The machine's `snapshot` blocks the node. If that takes long, the node looks dead: followers depose a blocked leader,
+and a leader with too many blocked followers steps down. So members stagger long snapshots, in slots derived from the
+log index, which all of them know. A leader transfers leadership first, and takes its snapshot as a follower.
 
-Boards do without this module, because their memory is small: there a snapshot that fails stops the node.
+Boards omit this module, because their memory is small: there a snapshot that fails stops the node.
 """
 
 from ..back_off import BackOff
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from ..leader import Leader
     from ..node import Node
 
-SHORT = 4  # nobody misses a node that stands still for less than this part of an election timeout
-ENOUGH = 5  # times what makes a snapshot due; turns add up to a half, so all come before `PATIENCE`
+SHORT = 4  # a stall shorter than the election timeout divided by this goes unnoticed
+ENOUGH = 5  # times the threshold; slots add up to half, so all come before `PATIENCE`
 
 
 class SnapshotAborted:
@@ -43,15 +43,9 @@ class SnapshotAborted:
 class SnapshotScheduler:
     """Decides when to snapshot a state machine, and retries after a failure.
 
-    Args:
-        node: the node.
-        machine: its state machine.
-        storage: where the snapshots are saved.
-        clock: the time.
-
     Attributes:
         size_bytes: the size of the newest snapshot's content; 0 if unknown.
-        failure: the exception because of which there is no newer snapshot, or None.
+        failure: the exception that made the last attempt fail, or None.
         handlers: the actor's messages that this object handles, by class.
     """
 
@@ -64,13 +58,13 @@ class SnapshotScheduler:
         self._storage = storage
         self._clock = clock
         self._is_busy = False  # whether the storage is saving a snapshot
-        self._covered_bytes = 0  # the size of the entries that this one is to replace
+        self._covered_bytes = 0  # the size of the entries that this snapshot will replace
         self._content_bytes = 0  # how much of the content the storage has read
-        self._looks_at = 0  # the entry at which it looks again whether to wait
+        self._looks_at = 0  # the index at which to check again whether to wait
         self._retries = BackOff(node.config.election_timeout_ms)
         self._expected_ms = 0  # how long the first snapshot will take
         self._lasted_ms = 0  # how long the last ones took
-        self._has_handed_over = False  # whether it has tried to, for the snapshot that is due
+        self._has_handed_over = False  # whether a leadership transfer was tried for the due snapshot
         self._goal = (0, 0)  # the entry that the next snapshot must cover, and when that was asked for
         self._led_ms = -node.config.election_timeout_ms  # when the node last led while a snapshot was due
 
@@ -78,7 +72,7 @@ class SnapshotScheduler:
         """Begin to save a snapshot, because one is due, unless it should wait."""
         if self._is_busy or now < self._retries.due_ms:
             return
-        if self._should_wait(now) if self.is_long else self._is_early():  # each has turns of its own
+        if self._should_wait(now) if self.is_long else self._is_early():  # each has its own slots
             return
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes
@@ -117,7 +111,7 @@ class SnapshotScheduler:
         self._failed(message.error, now)
 
     def _failed(self, error: Exception, now: int) -> None:
-        """Try again after a pause, which doubles with each failure."""
+        """Retry with exponential back-off."""
         node = self._node
         self.failure = error
         node.log.applied_bytes += self._covered_bytes
@@ -127,7 +121,7 @@ class SnapshotScheduler:
     # Large snapshots
 
     def _is_early(self) -> bool:
-        """Whether the log is still small beside the state, or it is another member's turn."""
+        """Whether the log is still small relative to the state, or it is another member's slot."""
         node = self._node
         index = node.log.applied_index
         covered = self._covered
@@ -138,11 +132,11 @@ class SnapshotScheduler:
         if index >= self._looks_at:
             if self._may_begin(index - covered):
                 return False
-            self._looks_at = index + (index - covered) // 64 + 1  # most turns of the node end here
+            self._looks_at = index + (index - covered) // 64 + 1  # most batches return here
         return True
 
     def _may_begin(self, entries: int) -> bool:
-        """Whether the log has grown enough, and it is this member's turn.
+        """Whether the log has grown enough, and it is this member's slot.
 
         Args:
             entries: what the next snapshot adds to the last one.
@@ -155,7 +149,7 @@ class SnapshotScheduler:
         members = node.configuration.members
         if node.id not in members:
             return True
-        turn = 1  # entries; all turns together are a quarter to a half of those that the snapshot is for
+        turn = 1  # entries; all slots together span a quarter to a half of the snapshot's new entries
         while 4 * len(members) * turn <= entries:
             turn *= 2
         return members[log.applied_index // turn % len(members)] == node.id
@@ -167,7 +161,7 @@ class SnapshotScheduler:
         return 0 if newest is None else newest.index
 
     def _has_grown(self, times: int) -> bool:
-        """Whether the log has grown to so many times what makes a snapshot due."""
+        """Whether the log has grown to this multiple of the snapshot threshold."""
         node = self._node
         config = node.config
         return (
@@ -183,11 +177,11 @@ class SnapshotScheduler:
 
     @property
     def is_long(self) -> bool:
-        """Whether the others would miss the node during a snapshot, as far as is known."""
+        """Whether a snapshot is expected to block the node long enough for others to notice."""
         return SHORT * max(self._lasted_ms, self._expected_ms) >= self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:
-        """Whether it is another member's turn, or this one should hand over first."""
+        """Whether it is another member's slot, or this one should transfer leadership first."""
         node = self._node
         configuration = node.configuration
         members = [voter for voter in configuration.voters if configuration.may_lead(voter)]
@@ -214,16 +208,16 @@ class SnapshotScheduler:
         return True
 
     def _has_turn(self, members: "list[str]", waited_ms: int) -> bool:
-        """Whether it is this member's turn, not too late in it, and the first snapshot in it.
+        """Whether it is this member's slot, not too late in it, and the first snapshot in it.
 
-        All turns together are a little shorter than what the log may grow by. A log that has grown further awaits none.
+        All slots together span a little less than the log may grow by. A log that has grown further does not wait.
         """
         node = self._node
         config = node.config
         index = node.log.applied_index
         covered = self._covered
         if covered < node.snapshots.goal:
-            # All need one at this entry, and perhaps no more entries come: one after the other.
+            # All members need a snapshot at this index, and no more entries may come, so stagger them by time.
             return waited_ms >= 2 * members.index(node.id) * max(self._lasted_ms, self._expected_ms)
         if self._has_grown(PATIENCE):
             return True
@@ -233,7 +227,7 @@ class SnapshotScheduler:
         return is_own and 2 * (index % entries) < entries and (not covered or covered // entries < turn)
 
     def _can_be_spared(self, leading: "Leader", now: int) -> bool:
-        """Whether the others that this leader hears are a quorum without it."""
+        """Whether the members that this leader can reach form a quorum without it."""
         heard = {}
         for half in self._node.configuration.voter_sets:
             for voter in half:

@@ -1,4 +1,4 @@
-"""What a node has instead of a `Tracer` while nobody observes it, so that a board need not load the events."""
+"""Stands in for a `Tracer` while a node has no observer, so that a board need not load the events."""
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -7,10 +7,10 @@ if TYPE_CHECKING:
 
 
 class NullTracer:
-    """Ignores all events, until somebody listens.
+    """Ignores all events, until `listen` is called.
 
     Args:
-        node: the node, which receives a `Tracer` then.
+        node: the node, whose tracer `listen` replaces.
 
     Attributes:
         level, traces, events: as in `Tracer`.

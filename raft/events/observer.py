@@ -1,4 +1,4 @@
-"""Events: what a node reports to its observer. They are values, returned with `Ready`; the core calls nobody.
+"""Events: what a node reports to its observer. They are values, returned with `Ready`; the core makes no callbacks.
 
 The observer chooses a level: `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE`, each of which includes those before it, or None
 for no events. Events above that level are never created; see `tracer.py`. This file has all events, by level.
@@ -46,7 +46,7 @@ class Event:
 
 
 class RoleChanged(Event):
-    """The node has another role or term, or has learned who leads.
+    """The node's role or term has changed, or it has learned who the leader is.
 
     Attributes:
         term: its current term.
@@ -76,11 +76,11 @@ class ConfigurationChanged(Event):
 class Refused(Event):
     """Another member reports that this node's id is bound to another incarnation (contract M6).
 
-    The node's storage was created anew, or is a copy. It must join under a new id, or be removed and added again.
+    The node's storage was recreated, or is a copy. It must join under a new id, or be removed and added again.
 
     Attributes:
         by: the member that reports it.
-        bound: the incarnation that may speak for the id; 0 if no member has the id and the node's storage is empty.
+        bound: the incarnation allowed to use the id; 0 if no member has the id and the node's storage is empty.
     """
 
     __slots__ = FIELDS = ("node", "by", "bound")
@@ -92,7 +92,7 @@ class Refused(Event):
 
 
 class RefusalEnded(Event):
-    """The last refusal was withdrawn, and the node takes part in founding the cluster (contract M12)."""
+    """The last refusal was withdrawn, and the node takes part in bootstrapping the cluster (contract M12)."""
 
     __slots__ = FIELDS = ("node",)
 
@@ -153,7 +153,7 @@ class StorageFault(Event):
 
 
 class SnapshotFailed(Event):
-    """The state machine has raised instead of giving its snapshot. The log grows until a later attempt succeeds.
+    """The state machine raised an exception while taking a snapshot. The log grows until a later attempt succeeds.
 
     Attributes:
         reason: the exception.
@@ -212,7 +212,7 @@ class CampaignLost(Event):
 
     Attributes:
         term: the term that it wanted to lead.
-        reason: a short fixed text.
+        reason: a short fixed string.
     """
 
     __slots__ = FIELDS = ("node", "term", "reason")
@@ -226,7 +226,7 @@ class LeadershipLost(Event):
 
     Attributes:
         term: the term that it led.
-        reason: a short fixed text.
+        reason: a short fixed string.
     """
 
     __slots__ = FIELDS = ("node", "term", "reason")
@@ -240,7 +240,7 @@ class TransferBegun(Event):
 
     Attributes:
         term: the term that it leads.
-        target: the member that is to lead next.
+        target: the intended leader.
     """
 
     __slots__ = FIELDS = ("node", "term", "target")
@@ -254,7 +254,7 @@ class TransferEnded(Event):
 
     Attributes:
         node: id of the node that began it.
-        target: the member that was to lead.
+        target: the intended leader.
         leader: the current leader, as far as the node knows.
         succeeded: whether the target leads a later term.
     """
@@ -343,7 +343,7 @@ class RestoreProgress(Event):
 
     Attributes:
         index: the last entry that the snapshot covers.
-        taken_bytes: how much of the snapshot the state machine has taken.
+        taken_bytes: how much of the snapshot the state machine has consumed.
         size_bytes: the size of the snapshot.
     """
 
@@ -413,7 +413,7 @@ class MessageDropped(Event):
     """The node refused a message before it changed anything.
 
     Attributes:
-        reason: a short fixed text, also the key of the counter in `Node.dropped`.
+        reason: a short fixed string, also the key of the counter in `Node.dropped`.
         detail: what exactly was wrong.
     """
 
@@ -431,7 +431,7 @@ class VoteAnswered(Event):
         term: the term that it wants to lead.
         is_pre_vote: whether it was a pre-vote request.
         granted: the answer.
-        reason: why it was refused, a short fixed text; empty if it was granted.
+        reason: why it was refused, a short fixed string; empty if it was granted.
     """
 
     __slots__ = FIELDS = ("node", "candidate", "term", "is_pre_vote", "granted", "reason")
@@ -543,7 +543,7 @@ class MessageReceived(Event):
 
 
 class MessageSent(Event):
-    """A message may leave: everything that it states is durable.
+    """A message is ready to send: everything that it states is durable.
 
     Attributes:
         receiver: id of the receiver.

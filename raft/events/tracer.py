@@ -1,8 +1,8 @@
 """Creates events, if anybody observes the node: one method per event, and one short call wherever something happens.
 
-The caller passes only what it has at hand. Everything else is looked up here, after the check of the level, so that an
-event that nobody wants costs one call and one comparison. Messages are too frequent even for that: code that handles
-them checks `traces` first.
+The caller passes only what it has at hand. Everything else is looked up here, after the level check, so that an
+unwanted event costs one call and one comparison. Messages are too frequent even for that: code that handles them checks
+`traces` first.
 """
 
 from ..errors import InvalidConfig
@@ -66,9 +66,6 @@ if TYPE_CHECKING:
 class Tracer:
     """The events of one node.
 
-    Args:
-        node: the node.
-
     Attributes:
         level: events up to this level are created; `NOTHING` at first.
         traces: whether there are events for messages.
@@ -94,7 +91,7 @@ class Tracer:
         self.traces = self.level >= TRACE
 
     def take(self) -> "list[Event]":
-        """Return, once, the events created so far."""
+        """Drain the events created so far."""
         events = self.events
         self.events = []
         return events
@@ -102,13 +99,11 @@ class Tracer:
     # Essential
 
     def role_changed(self) -> None:
-        """Report a new role, term or leader."""
         if self.level >= ESSENTIAL:
             node = self._node
             self.events.append(RoleChanged(node.id, node.term, node.role.name, node.role.leader))
 
     def configuration_changed(self, index: int, configuration: "Configuration") -> None:
-        """Report the configuration in force."""
         self._refused_for = -1
         if self.level >= ESSENTIAL:
             self.events.append(ConfigurationChanged(self._node.id, index, configuration))
@@ -120,50 +115,41 @@ class Tracer:
             self.events.append(Refused(self._node.id, by, bound))
 
     def refusal_ended(self) -> None:
-        """Report that nobody refuses this node any longer."""
         self._refused_for = -1
         if self.level >= ESSENTIAL:
             self.events.append(RefusalEnded(self._node.id))
 
     def removed(self, by: str) -> None:
-        """Report that this node was removed."""
         if self.level >= ESSENTIAL:
             self.events.append(Removed(self._node.id, by))
 
     def follower_health(self, follower: str, stuck: bool) -> None:
-        """Report that a follower is stuck, or has recovered."""
         if self.level >= ESSENTIAL:
             self.events.append(FollowerHealth(self._node.id, follower, stuck))
 
     def space_changed(self, full: bool) -> None:
-        """Report that the disk is full, or has space again."""
         if self.level >= ESSENTIAL:
             self.events.append(SpaceChanged(self._node.id, full))
 
     def acknowledged_lost(self, follower: str, acknowledged: int, kept: int, replace: bool) -> None:
-        """Report that a follower has lost acknowledged entries."""
         if self.level >= ESSENTIAL:
             self.events.append(AcknowledgedLost(self._node.id, follower, acknowledged, kept, replace))
 
     def storage_failed(self, reason: str) -> None:
-        """Report that the node stops because its storage has failed."""
         if self.level >= ESSENTIAL:
             self.events.append(StorageFault(self._node.id, reason))
 
     def snapshot_failed(self, reason: str, retry_ms: int) -> None:
-        """Report that the state machine has given no snapshot."""
         if self.level >= ESSENTIAL:
             self.events.append(SnapshotFailed(self._node.id, reason, retry_ms))
 
     # Info: elections
 
     def campaign_begun(self, term: int, kind: str) -> None:
-        """Report that the node starts a campaign."""
         if self.level >= INFO:
             self.events.append(CampaignBegun(self._node.id, term, kind))
 
     def campaign_won(self, voted: "dict[str, int]") -> None:
-        """Report that the node is elected, and by whom."""
         if self.level >= INFO:
             self.events.append(CampaignWon(self._node.id, self._node.term, tuple(sorted(voted))))
 
@@ -181,63 +167,51 @@ class Tracer:
     # Info: transfers, snapshots, members, upgrades
 
     def transfer_begun(self, target: str) -> None:
-        """Report that the leader begins to hand over."""
         if self.level >= INFO:
             self.events.append(TransferBegun(self._node.id, self._node.term, target))
 
     def transfer_ended(self, transfer: "Transfer", succeeded: bool) -> None:
-        """Report the result of a transfer."""
         if self.level >= INFO:
             self.events.append(TransferEnded(self._node.id, transfer.target, self._node.role.leader, succeeded))
 
     def snapshot_taken(self, snapshot: "Snapshot") -> None:
-        """Report that a snapshot of this node's state machine is durable."""
         if self.level >= INFO:
             self.events.append(SnapshotTaken(self._node.id, snapshot.index, snapshot.term))
 
     def snapshot_offered(self, follower: str, snapshot: "Snapshot") -> None:
-        """Report that the leader begins to send a snapshot."""
         if self.level >= INFO:
             self.events.append(SnapshotOffered(self._node.id, follower, snapshot.index))
 
     def download_begun(self, leader: str, download: "Download") -> None:
-        """Report that the node begins to receive a snapshot, and how much of it is there already."""
         if self.level >= INFO:
             self.events.append(DownloadBegun(self._node.id, leader, download.snapshot.index, download.size_bytes))
 
     def download_refused(self, snapshot: "Snapshot") -> None:
-        """Report that a received snapshot was discarded."""
         if self.level >= INFO:
             self.events.append(DownloadRefused(self._node.id, snapshot.index))
 
     def snapshot_installed(self, snapshot: "Snapshot") -> None:
-        """Report that a leader's snapshot has replaced the log."""
         if self.level >= INFO:
             self.events.append(SnapshotInstalled(self._node.id, snapshot.index, snapshot.term))
 
     def restore_progress(self, restoring: "Restoring", size_bytes: int) -> None:
-        """Report how much of a snapshot the state machine has taken."""
         if self.level >= INFO:
             index = restoring.snapshot.index
             self.events.append(RestoreProgress(self._node.id, index, restoring.taken_bytes, size_bytes))
 
     def change_begun(self, target: "Configuration") -> None:
-        """Report that a membership change begins."""
         if self.level >= INFO:
             self.events.append(ChangeBegun(self._node.id, target))
 
     def caught_up(self, member: str, match_index: int) -> None:
-        """Report that a new voter has caught up."""
         if self.level >= INFO:
             self.events.append(CaughtUp(self._node.id, member, match_index))
 
     def change_ended(self, index: int, error: "Exception | None") -> None:
-        """Report that a membership change has succeeded or failed."""
         if self.level >= INFO:
             self.events.append(ChangeEnded(self._node.id, index, "" if error is None else str(error)))
 
     def feature_level_raised(self, level: int) -> None:
-        """Report a higher feature level in force."""
         if self.level >= INFO:
             self.events.append(FeatureLevelRaised(self._node.id, level))
 
@@ -258,7 +232,7 @@ class Tracer:
             self.events.append(answered)
 
     def _refusal(self, is_pre_vote: bool, term: int, now: int) -> str:
-        """Return the first reason that applies; the last one remains if no other does."""
+        """Return the first reason that applies; the last one is the fallback."""
         node = self._node
         if is_pre_vote and term <= node.term:
             return "the term is not higher"
@@ -273,7 +247,6 @@ class Tracer:
         return "its log is behind"
 
     def committed(self) -> None:
-        """Report the commit index."""
         if self.level >= DEBUG:
             self.events.append(Committed(self._node.id, self._node.log.commit_index))
 
@@ -283,23 +256,19 @@ class Tracer:
             self.events.append(Applied(self._node.id, self._node.log.applied_index + 1, index))
 
     def read_served(self, ticket: int, index: int, by_lease: bool) -> None:
-        """Report that a read may be served."""
         if self.level >= DEBUG:
             self.events.append(ReadServed(self._node.id, ticket, index, by_lease))
 
     def write_begun(self, write: "Write") -> None:
-        """Report that a write begins."""
         if self.level >= DEBUG:
             ballot = write.term is not None
             self.events.append(WriteBegun(self._node.id, write.number, len(write.entries), ballot))
 
     def write_completed(self, done: int) -> None:
-        """Report that all writes up to a number are durable."""
         if self.level >= DEBUG:
             self.events.append(WriteCompleted(self._node.id, done))
 
     def truncated(self, first: int, leader: str) -> None:
-        """Report that the end of the log is removed."""
         if self.level >= DEBUG:
             self.events.append(Truncated(self._node.id, first, leader))
 

@@ -1,4 +1,4 @@
-"""What the `snapshot` of a user's state machine has returned, as chunks for the storage."""
+"""Converts the result of a state machine's `snapshot` to chunks for the storage."""
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -10,7 +10,7 @@ KINDS = (bytes, bytearray, memoryview)
 def chunks_of(content: "bytes | Iterable[bytes]") -> "Iterator[bytes]":
     """Return the chunks; bytes are one chunk.
 
-    The first one is read at once: a generator function begins only then, and later the state may be another.
+    The first one is read at once: a generator only starts running then, and the state may have changed later.
 
     Raises:
         TypeError: the content is not an iterable of bytes; also raised while the chunks are read.

@@ -29,4 +29,4 @@ class OutOfBounds(_Refused):
 
 
 class UnsupportedResult(_Usage):
-    """The result cannot be encoded. The text names types only, so that it is the same on every member."""
+    """The result cannot be encoded. The message names types only, so that it is the same on every member."""

@@ -3,9 +3,9 @@
 A get can be sent as a query, which needs no log entry, or applied as a command like the others. Other queries ask for a
 range of keys, or wait for changes.
 
-The store counts revisions from the first command on that needs them: a transaction, or a command about leases. Before
-that its state and its snapshots are the same as in the first programs. So members that restored a snapshot of such a
-program agree with members that have applied every command themselves.
+The store starts counting revisions at the first command that needs them: a transaction or a lease command. Before that
+its state and its snapshots are the same as in the earliest releases. So members that restored a snapshot from such a
+release agree with members that have applied every command themselves.
 """
 
 from . import kv_history, kv_leases, kv_ranges, kv_snapshot, kv_transactions, result_codec
@@ -53,9 +53,10 @@ class Result:
     """The result of a command or a query.
 
     Attributes:
-        outcome: `DONE`; `CONFLICT`: a cas found another value than expected, and changed nothing; `INVALID`: the bytes
-            were not a command, and changed nothing; `NO_LEASE`: the lease does not exist, or has ended; `CROWDED`:
-            there are too many leases, and nothing was changed; `COMPACTED`: the requested changes are no longer kept.
+        outcome: `DONE`; `CONFLICT`: a cas found an unexpected value, and changed nothing; `INVALID`: the bytes were not
+            a command, and changed nothing; `NO_LEASE`: the lease does not exist, or has expired or been revoked;
+            `CROWDED`: there are too many leases, and nothing was changed; `COMPACTED`: the requested changes are no
+            longer kept.
         value: for a get or a delete the value found, for a failed cas the current value; None if the key is absent. For
             other commands and queries see `KeyValue.apply` and `read`; always something that `result_codec` can encode.
         problem: what was wrong with an invalid command, else None.
@@ -91,7 +92,7 @@ class KeyValue:
     """A store of values by key, both bytes. `kv_commands` and the modules beside it encode its commands.
 
     Attributes:
-        revision: `FIRST_REVISION` plus the number of changes since the store began to count; 0 before.
+        revision: `FIRST_REVISION` plus the number of changes since the store started counting revisions; 0 until then.
     """
 
     name = "KeyValue"
@@ -103,7 +104,8 @@ class KeyValue:
 
     def __init__(self) -> None:
         self.revision = 0
-        # Behind each value is the revision of its last change, see `kv_view`: a second table would take more memory.
+        # Each value is suffixed with the revision of its last change, see `kv_view`: a second table would take more
+        # memory.
         self._values: dict[bytes, bytes] = {}
         self._order = Order(self._values)
         self._leases = Leases()
@@ -124,7 +126,8 @@ class KeyValue:
         put = put_in(command)
         if put is not None:
             key, value = put
-            # Before the store counts there is neither history nor lease, so an existing key needs nothing else.
+            # Until the store counts revisions there is neither history nor lease, so an existing key needs nothing
+            # else.
             if self.revision or self._views or key not in self._values:
                 self._put(key, value)
             else:
@@ -148,7 +151,7 @@ class KeyValue:
         return Result(DONE, held)
 
     def pass_time(self, now_ms: int) -> None:
-        """End the leases that have expired at this log time, and delete their keys."""
+        """Remove the leases that have expired at this log time, and delete their keys."""
         self._now_ms = now_ms
         if self._leases.by_id:
             for key in self._leases.expire(now_ms):
@@ -257,7 +260,7 @@ class KeyValue:
             self._leases.detach(key)
 
     def _keep(self, key: bytes) -> None:
-        """Keep what is about to change for the snapshots that are being read."""
+        """Copy on write: save a key's old state for the snapshots that are being read."""
         for view in self._views:
             view.keep(key)
 
@@ -309,8 +312,8 @@ class KeyValue:
 
         It returns None while there is nothing to report. The value of its result is the revision from which to ask
         next, and a list with the revision, the key and the value of each change, None for a deletion. The list is empty
-        if so many other changes have happened that the client should move on, lest its revision be compacted. If the
-        requested changes are no longer kept, the result is `COMPACTED` with the first revision that is.
+        if so many other changes have happened that the client should advance its revision before that is compacted. If
+        the requested changes are no longer kept, the result is `COMPACTED` with the first revision that is.
         """
         try:
             if not query or query[0] != CHANGES:
@@ -355,7 +358,7 @@ class KeyValue:
         return code if result.problem is None else code + b"\x01" + result.problem.encode()
 
     def decode_result(self, data: bytes) -> Result:
-        """Return the result from which `encode_result` made these bytes."""
+        """Decode the output of `encode_result`."""
         if data == _ENCODED_DONE:
             return _DONE
         outcome = _OUTCOMES[data[0]]
@@ -368,7 +371,7 @@ class KeyValue:
     def snapshot(self) -> "Iterable[bytes]":
         """Return the current contents as an iterable of bytes, which later commands do not change.
 
-        Until the store counts revisions, the format is that of the first programs.
+        Until the store counts revisions, the format is that of the earliest releases.
         """
         view = View(self._order, self._values, self._views)
         if not self.revision:
@@ -378,7 +381,7 @@ class KeyValue:
         return kv_snapshot.encode(leases.last, leases.items(), history.first, history.items(), count, items)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
-        """Replace the contents by those of a snapshot, however its bytes are divided into chunks.
+        """Replace the contents with those of a snapshot, for any chunk boundaries.
 
         Raises:
             MalformedCommand: the bytes are not a snapshot; the contents are unchanged.
@@ -387,7 +390,7 @@ class KeyValue:
         leases, history = Leases(), History(FIRST_REVISION + 1)
         values: dict[bytes, bytes] = {}
         order = Order(values)
-        # The work is done while chunks are taken, with little at the end: the caller may run others in between.
+        # The work is done while chunks are taken, with little at the end: the caller may do other work between chunks.
         if begin == kv_snapshot.MARK[:2]:
             leases, history, runs = kv_snapshot.decode_runs(chunks)
             for keys, held in runs:
@@ -404,7 +407,7 @@ class KeyValue:
         self._order = order
         self._leases = leases
         self._history = history
-        self._views = []  # those of before have the former contents, which no longer change
+        self._views = []  # existing views keep the old contents, which no longer change
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids, see `protocols.NumberingMachine`; all changes so far count as compacted.
@@ -426,7 +429,6 @@ class Watcher:
     """Reports the changes since its last call.
 
     Args:
-        store: the store.
         key: the key, or the prefix of keys, to watch.
         is_prefix: whether it is a prefix.
         revision: the first revision of interest.

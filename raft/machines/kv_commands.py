@@ -24,15 +24,15 @@ REVOKE = 8
 RANGE = 9  # see `kv_ranges`
 CHANGES = 10  # see `kv_history`
 
-MAX_KEY_BYTES = 1024  # keys stay in memory and appear in every listing; longer data belongs into values
+MAX_KEY_BYTES = 1024  # keys stay in memory and appear in every listing; longer data belongs in values
 MAX_VALUE_BYTES = 1024 * 1024  # so that one command never delays replication for long
 
 _SHORTEST_PUT = 8  # bytes: with a key of one byte and an empty value
-PIECE_BYTES = 16 * 1024  # of contents: short values are combined into pieces of this size
+PIECE_BYTES = 16 * 1024  # short values are combined into pieces of this size
 
 
 class MalformedCommand(ValueError):
-    """The bytes are not a command, or not contents; the text says where they go wrong."""
+    """The bytes are not a command, or not contents; the message gives the cause."""
 
 
 class Command:
@@ -64,7 +64,7 @@ def put(key: bytes, value: bytes) -> bytes:
         value: 0 to `MAX_VALUE_BYTES` bytes.
 
     Raises:
-        OutOfBounds: an argument has another type or size; the same for all encoders here.
+        OutOfBounds: an argument has the wrong type or size; the same for all encoders here.
     """
     if type(key) is bytes and type(value) is bytes and 1 <= len(key) <= MAX_KEY_BYTES and len(value) <= MAX_VALUE_BYTES:
         return b"".join((b"\x01", len(key).to_bytes(2, "big"), key, len(value).to_bytes(4, "big"), value))
@@ -157,7 +157,7 @@ def encode_pairs(pairs: "Iterable[tuple[bytes, bytes]]") -> "Iterator[bytes]":
 
 
 def decode_pairs(chunks: "Iterable[bytes]") -> "Iterator[tuple[bytes, bytes]]":
-    """Yield the keys and values in encoded contents, however they are divided into chunks.
+    """Yield the keys and values in encoded contents, for any chunk boundaries.
 
     Raises:
         MalformedCommand: they end within a pair, or a length is out of bounds.
@@ -169,20 +169,20 @@ def decode_pairs(chunks: "Iterable[bytes]") -> "Iterator[tuple[bytes, bytes]]":
 def decode_runs(
     chunks: "Iterable[bytes]", own_bytes: int, more_bytes: int
 ) -> "Iterator[tuple[list[bytes], list[bytes], list[bytes]]]":
-    """Yield the same in runs: the keys, the values, and what follows each value. A chunk completes one run at most.
+    """Like `decode_pairs`, but yield runs of keys, values and suffixes, at most one run per chunk.
 
     Args:
         chunks: the encoded contents.
-        own_bytes: how many bytes behind each value are returned with it.
+        own_bytes: how many bytes after each value are returned with it.
         more_bytes: how many follow them.
 
     Raises:
-        MalformedCommand: as above.
+        MalformedCommand: as for `decode_pairs`.
     """
     number = int.from_bytes
     pieces: list[bytes] = []  # the beginning of a pair
     size = 0
-    needed = 0  # the least size of a whole pair, as far as is known
+    needed = 0  # the minimum size of a whole pair, as far as is known
     for chunk in chunks:
         pieces.append(chunk)
         size += len(chunk)
@@ -194,7 +194,7 @@ def decode_runs(
         more: list[bytes] = []
         at = 0
         while True:
-            # This loop may run a million times. A pair that is cut off seems to end after the data.
+            # This loop may run a million times. A truncated pair appears to end beyond the data.
             key_at = at + 2
             key_end = key_at + number(data[at:key_at], "big")
             value_at = key_end + 4
@@ -261,7 +261,6 @@ def _take(
     """Return the length-prefixed bytes at a position, and the position after them.
 
     Args:
-        data: anything.
         at: the position of the length.
         width: the size of the length, in bytes.
         field: its name in errors.

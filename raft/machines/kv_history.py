@@ -1,4 +1,4 @@
-"""The latest changes of the store, so that a watch can continue where it was, on any member.
+"""The latest changes of the store, so that a watch can resume where it left off, on any member.
 
 The history is part of the snapshots, and has the same bounds on every member. A query for changes is the byte
 `CHANGES`, a key, a byte that is 1 if the key is a prefix and else 0, and the first revision of interest, in 8 bytes.
@@ -16,14 +16,14 @@ if TYPE_CHECKING:
 
 MAX_CHANGES = 8192
 MAX_BYTES = 4 * 1024 * 1024
-# What remains when the bounds are exceeded, so that changes are rarely removed.
+# The size that the history is trimmed to when it exceeds its bounds, so that trimming is rare.
 _LEFT_CHANGES = MAX_CHANGES * 15 // 16
 _LEFT_BYTES = MAX_BYTES * 15 // 16
-OVERHEAD_BYTES = 64  # counted for each change beside its key and value, so that empty ones are bounded too
-MAX_REPORTED = 1024  # the most changes in one answer
-MAX_REPORTED_BYTES = 1024 * 1024  # an answer ends with the change that brings it to this size
+OVERHEAD_BYTES = 64  # counted for each change on top of its key and value, so that empty ones are bounded too
+MAX_REPORTED = 1024  # changes per response
+MAX_REPORTED_BYTES = 1024 * 1024  # a response ends with the change that brings it to this size
 
-FIRST_REVISION = 1  # of a store that begins to count, and of everything that it has then
+FIRST_REVISION = 1  # of a store that starts counting revisions, and of all its existing keys
 
 
 def changes(key: bytes, is_prefix: bool, revision: int) -> bytes:
@@ -35,7 +35,7 @@ def changes(key: bytes, is_prefix: bool, revision: int) -> bytes:
         revision: the first revision of interest, 1 or more.
 
     Raises:
-        OutOfBounds: an argument has another type or size.
+        OutOfBounds: an argument has the wrong type or size.
     """
     shortest = 0 if is_prefix else 1
     return bytes([CHANGES]) + key_field(key, shortest) + bytes([is_prefix]) + number_field("revision", revision)
@@ -73,7 +73,6 @@ class History:
 
     @property
     def next(self) -> int:
-        """The revision of the next change."""
         return self.first + len(self._kept)
 
     def add(self, key: bytes, value: "bytes | None") -> None:
@@ -100,7 +99,7 @@ class History:
     def told(
         self, revision: int, is_meant: "Callable[[bytes], bool]"
     ) -> "tuple[int, list[tuple[int, bytes, bytes | None]]]":
-        """Return the changes from a revision on that fit into one answer, and the revision from which to continue.
+        """Return the changes from a revision on that fit into one response, and the revision from which to continue.
 
         Args:
             revision: `first` or later.

@@ -1,7 +1,7 @@
-"""Leases: a lease ends after its time to live unless it is kept alive, and the keys attached to it are deleted then.
+"""Leases: a lease expires after its TTL unless it is kept alive, and its keys are then deleted.
 
-Time is log time (see `raft.entries.Entry`), so a lease ends at the same entry on every member. Log time runs no faster
-than the clocks that made it: a lease lasts at least its time to live, counted from the request.
+Time is log time (see `raft.entries.Entry`), so a lease expires at the same entry on every member. Log time runs no
+faster than the clocks that made it: a lease lasts at least its time to live, counted from the request.
 
 A command is one byte and a number of 8 bytes: the time to live in milliseconds for `GRANT`, the lease for `KEEP_ALIVE`
 and `REVOKE`.
@@ -12,10 +12,10 @@ import heapq
 from .kv_commands import GRANT, KEEP_ALIVE, REVOKE, MalformedCommand, OutOfBounds, check_end, take_number
 from .kv_transactions import number_field, take_revision
 
-MIN_TTL_MS = 100  # a shorter lease would need a round trip of keep-alive all the time
+MIN_TTL_MS = 100  # a shorter lease would need constant keep-alives
 MAX_TTL_MS = 365 * 24 * 3_600_000
 MAX_LEASES = 100_000
-_SPARE = 64  # stale entries of the heap before it is rebuilt
+_SPARE = 64  # stale heap entries allowed before a rebuild
 
 
 def grant(ttl_ms: int) -> bytes:
@@ -25,7 +25,7 @@ def grant(ttl_ms: int) -> bytes:
         ttl_ms: its time to live without a keep-alive, in milliseconds of log time, `MIN_TTL_MS` to `MAX_TTL_MS`.
 
     Raises:
-        OutOfBounds: it is something else.
+        OutOfBounds: the TTL is not an integer in that range.
     """
     if type(ttl_ms) is not int or not MIN_TTL_MS <= ttl_ms <= MAX_TTL_MS:
         raise OutOfBounds("ttl", f"{ttl_ms!r} ms", f"{MIN_TTL_MS} to {MAX_TTL_MS} ms")
@@ -38,7 +38,7 @@ def keep_alive(lease: int) -> bytes:
 
 
 def revoke(lease: int) -> bytes:
-    """Encode a command that ends a lease now."""
+    """Encode a command that revokes a lease."""
     return bytes([REVOKE]) + number_field("lease", lease)
 
 
@@ -63,7 +63,7 @@ class Lease:
 
     Attributes:
         ttl_ms: its time to live.
-        until_ms: the log time after which it ends.
+        until_ms: the log time after which it expires.
         keys: the keys attached to it.
     """
 
@@ -88,7 +88,7 @@ class Leases:
         self.of: dict[bytes, int] = {}
         self.last = 0
         self.by_id: dict[int, Lease] = {}
-        # A heap of (end of the lease, its id). The end may be outdated, and the lease gone.
+        # A heap of (expiry, lease id). The expiry may be outdated, and the lease gone.
         self._by_end: list[tuple[int, int]] = []
 
     def __len__(self) -> int:
@@ -132,7 +132,7 @@ class Leases:
             self.by_id[id].keys.discard(key)
 
     def end(self, id: int) -> "list[bytes] | None":
-        """End a lease; return the keys that were attached to it, sorted, or None if the lease does not exist."""
+        """Remove a lease; return the keys that were attached to it, sorted, or None if the lease does not exist."""
         lease = self.by_id.pop(id, None)
         if lease is None:
             return None
@@ -156,7 +156,7 @@ class Leases:
         return None
 
     def expire(self, now_ms: int) -> "list[bytes]":
-        """End all leases that have expired at this log time; return their keys, those of the earliest first."""
+        """Remove all leases that have expired at this log time; return their keys, those of the earliest first."""
         gone: list[bytes] = []
         while True:
             due_ms = self.due_ms
@@ -165,5 +165,5 @@ class Leases:
             gone.extend(self.end(heapq.heappop(self._by_end)[1]) or ())
 
     def items(self) -> "list[tuple[int, int, int]]":
-        """Return the id, the time to live and the end of every lease, sorted by id."""
+        """Return the id, the time to live and the expiry of every lease, sorted by id."""
         return [(id, lease.ttl_ms, lease.until_ms) for id, lease in sorted(self.by_id.items())]

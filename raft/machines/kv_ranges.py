@@ -12,12 +12,12 @@ if TYPE_CHECKING:
     from typing import Any
 
 MAX_LIMIT = 1000
-MAX_ANSWER_BYTES = 1024 * 1024  # an answer ends with the item that brings it to this size
-_BLOCK = 512  # keys; an insertion moves at most about so many
-_RUN = 4096  # keys; sorting so many takes a millisecond or two
+MAX_ANSWER_BYTES = 1024 * 1024  # a response ends with the item that brings it to this size
+_BLOCK = 512  # keys; an insertion moves at most about this many
+_RUN = 4096  # keys; sorting this many takes a millisecond or two
 _STRIDE = 197  # coprime to the size of a block
-_STEPS = 16  # how many parts of the keys a range query puts in order while there are many changes
-_DEAD = 32  # one more part is put in order for so many keys that are removed, or that a query passes over
+_STEPS = 16  # merge steps per range query while many changes are pending
+_DEAD = 32  # one extra merge step per this many keys removed, or skipped by a query
 _SHARE = 32  # if more than one key in 32 has changed, all are sorted again, which is quick for a mostly sorted list
 
 
@@ -27,10 +27,10 @@ def between(start: bytes, end: "bytes | None", limit: int) -> bytes:
     Args:
         start: the first key, 0 to 1024 bytes.
         end: the first key after the range; None for no end.
-        limit: the most keys to return, 1 to `MAX_LIMIT`.
+        limit: the maximum number of keys, 1 to `MAX_LIMIT`.
 
     Raises:
-        OutOfBounds: an argument is something else.
+        OutOfBounds: an argument has the wrong type or size.
     """
     if type(limit) is not int or not 1 <= limit <= MAX_LIMIT:
         raise OutOfBounds("limit", repr(limit), f"an integer from 1 to {MAX_LIMIT}")
@@ -71,7 +71,7 @@ class Order:
 
     Sorted lazily: a range query first applies what was added and removed since the last one. The keys are in blocks, so
     that the cost of this does not depend on their number. If there are many changes, each query applies some of them,
-    and finds the others where they are. Removals apply some, too, so that removed keys never pile up.
+    and looks the rest up in the pending runs. Removals apply some, too, so that removed keys never pile up.
 
     Args:
         values: the values of the store by key.
@@ -81,11 +81,11 @@ class Order:
         self._values = values
         self._blocks: list[list[bytes]] = []  # none of them empty
         self._runs: list[list[bytes]] = []  # each a sorted list of keys that were added or removed
-        self._changed: dict[bytes, None] = dict.fromkeys(values)  # the last ones
+        self._changed: dict[bytes, None] = dict.fromkeys(values)  # the most recent changes
         self._settled = 0  # counts how often the blocks have changed
         self._settling: Iterator[list[bytes]] | None = None  # applies many changes, step by step
-        self._readers = 0  # who read the blocks, so that these must be replaced instead of changed
-        self._dead = 0  # removed keys, and those that queries have passed over, for which no step was taken yet
+        self._readers = 0  # active readers; while there are any, blocks are copied on write
+        self._dead = 0  # keys removed, or skipped by queries, not yet paid for by a merge step
 
     def __getstate__(self) -> "dict[str, Any]":
         return dict(self.__dict__, _settling=None, _readers=0)  # generators cannot be copied
@@ -146,7 +146,7 @@ class Order:
     def read(self, existing: "Callable[[list[bytes]], list[bytes]]") -> "Iterator[list[bytes]]":
         """Yield all keys as of now, sorted, in lists that never change, while the store changes.
 
-        Each step is short; one over removed keys yields none. What it puts in order need not be put in order again.
+        Each step is short; a step over removed keys yields nothing. The sorting that it does is kept for later queries.
 
         Args:
             existing: returns those of some sorted keys that the store had at the beginning.
@@ -181,7 +181,7 @@ class Order:
             self._changed = {}
 
     def _settle_some(self, steps: int) -> None:
-        """Apply some of many changes: so many parts of the keys, and those that removed keys have paid for."""
+        """Merge some pending changes: `steps` steps, plus those owed for removed keys."""
         steps += self._dead // _DEAD
         self._dead = 0
         if self._settling is None:
@@ -259,7 +259,7 @@ def _merged(
 ) -> "Iterator[tuple[list[bytes], bool]]":
     """Yield the keys of all these sorted lists from `start` on, in short sorted lists.
 
-    Also tell whether a list is one of the blocks, or a part of one: then all its keys are in the store.
+    Also yield whether a list is one of the blocks, or a part of one: then all its keys are in the store.
     """
     ends = [block[0] for block in blocks[1:]]
     for each in range(len(runs)):

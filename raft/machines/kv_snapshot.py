@@ -3,7 +3,7 @@
 It begins with two zero bytes, which contents without revisions never do (see `kv_commands.encode_pairs`), and the
 format version, 1. Then follow:
 
-- the id of the newest lease, the number of leases, and for each its id, its time to live and its end;
+- the id of the newest lease, the number of leases, and for each its id, its time to live and its expiry;
 - the revision of the first change in the history, the number of changes, and for each its key and a byte, 0 for a
   deletion or 1 followed by the value;
 - the number of keys, and for each the key, the value, the revision of its last change and its lease.
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     # A key, its value, the revision of its last change, and its lease or 0.
     Item = tuple[bytes, bytes, int, int]
-    # Keys, and their values with the revisions behind them.
+    # Keys, and their values suffixed with their revisions.
     Run = tuple[list[bytes], list[bytes]]
 
 MARK = b"\x00\x00\x01"
@@ -40,7 +40,7 @@ def encode(
     count: int,
     items: "Iterable[Item]",
 ) -> "Iterator[bytes]":
-    """Encode contents piece by piece; `count` is the number of items."""
+    """Encode contents incrementally; `count` is the number of items."""
     yield MARK + _numbers(last_lease, len(leases))
     for id, ttl_ms, until_ms in leases:
         yield _numbers(id, ttl_ms, until_ms)
@@ -63,7 +63,7 @@ def encode(
 
 
 def decode(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Item]]":
-    """Return the contents that the bytes encode, however they are divided; the leases have all their keys at the end.
+    """Decode contents, for any chunk boundaries; leases are complete only after the last item.
 
     Raises:
         MalformedCommand: the bytes are not such contents; may also be raised while the items are read.
@@ -73,7 +73,7 @@ def decode(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Item]]
 
 
 def decode_runs(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Run]]":
-    """Return the same with the items in runs: their keys, and their values with the revisions behind them."""
+    """Like `decode`, with the items in runs: their keys, and their values suffixed with their revisions."""
     reader = Reader(chunks)
     try:
         leases, history = _decode_head(reader)

@@ -37,7 +37,7 @@ REVISION = 4  # the last change of the key has this revision; 0 for an absent ke
 
 MAX_PARTS = 128  # conditions, and operations in each list: one entry must not delay the members for long
 MAX_TRANSACTION_BYTES = 2 * 1024 * 1024  # one value of the largest size and much more, well below the limit of an entry
-MAX_ANSWER_BYTES = 2 * 1024 * 1024  # the most that its gets may return, because the reply is kept for retries
+MAX_ANSWER_BYTES = 2 * 1024 * 1024  # limit on what its gets return, because the reply is kept for retries
 MAX_NUMBER = (1 << 63) - 1  # the largest revision and lease
 
 
@@ -50,7 +50,7 @@ def encode(conditions: "list[Condition]", then: "list[Operation]", otherwise: "l
         otherwise: the operations if one does not.
 
     Raises:
-        OutOfBounds: a list is too long, a field is out of its bounds, or the transaction has more than
+        OutOfBounds: a list is too long, a field is out of bounds, or the transaction has more than
             `MAX_TRANSACTION_BYTES`.
     """
     parts = [bytes([TRANSACTION]), _count("conditions", conditions)]

@@ -1,7 +1,7 @@
-"""The contents of a store as of one moment, read piece by piece while the store changes.
+"""A point-in-time view of a store, read incrementally while the store changes.
 
-Nothing is copied to begin with. The store keeps here what it is about to change, unless that was read already. So a
-snapshot of a million keys delays no command, and needs little memory.
+The view is copy-on-write: the store saves here what it is about to change, unless that was already read. So a snapshot
+of a million keys delays no command, and needs little memory.
 """
 
 from .kv_history import FIRST_REVISION
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 
 
 UNCOUNTED = bytes(8)
-"""Behind a value that was stored before the store began to count revisions."""
+"""The suffix of a value that was stored before the store started counting revisions."""
 
 
 def revision_in(held: bytes) -> int:
-    """Return the revision behind a value, in a store that counts."""
+    """Return a value's revision suffix, in a store that counts revisions."""
     return int.from_bytes(held[-8:], "big") or FIRST_REVISION
 
 
@@ -33,8 +33,8 @@ class View:
 
     Args:
         order: the sorted keys of the store.
-        values: its table; each value has the revision of its last change behind it, in 8 bytes.
-        views: the list in which the store finds this view, until its contents are read or nobody wants them any more.
+        values: its table; each value is suffixed with the revision of its last change, in 8 bytes.
+        views: the store's list of open views, which holds this one until it is fully read or dropped.
     """
 
     def __init__(self, order: "Order", values: "dict[bytes, bytes]", views: "list[View]") -> None:
@@ -45,7 +45,7 @@ class View:
         self._last_read = b""
 
     def keep(self, key: bytes) -> None:
-        """Keep what the store has of a key, because that is about to change."""
+        """Save a key's current state, which is about to change."""
         if key > self._last_read and key not in self._kept:
             self._kept[key] = self._values.get(key)
 
@@ -55,14 +55,14 @@ class View:
         return ((key, held[:-8]) for block in self._begin() for key, held in block)
 
     def items(self, leases: "dict[bytes, int]") -> "Iterator[Item]":
-        """Return all keys with everything about them, sorted; `leases` has the leases of those that have one."""
+        """Return all keys with their values, revisions and leases, sorted; `leases` maps keys to their leases."""
         return (
             (key, held[:-8], revision_in(held), leases.get(key, 0)) for block in self._begin() for key, held in block
         )
 
     def _begin(self) -> "Iterator[Block]":
         blocks = self._blocks()
-        next(blocks)  # only a generator that has begun does its last step when it is dropped
+        next(blocks)  # only a started generator runs its cleanup when it is dropped
         return blocks
 
     def _blocks(self) -> "Iterator[Block]":

@@ -1,13 +1,13 @@
 """Which version of the state machine is in force: the same on every member, at every entry (contract M15).
 
-A user's machine changes over time, and its members are upgraded one by one. Two programs that apply the same command in
-different ways would part silently. So a machine with a method `use_version` has versions: `version` is the newest that
-it can follow, `oldest` the oldest. The log says which one is in force (`session_commands.MACHINE`); the leader raises
-it once all members can follow (see `raft.members.machine_versions`). A machine that cannot follow stops, and says why.
+A user's machine changes over time, and its members are upgraded one by one. Replicas that apply the same command
+differently would diverge silently. So a machine with a method `use_version` has versions: `version` is the newest that
+it supports, `oldest` the oldest. The log says which one is in force (`session_commands.MACHINE`); the leader raises it
+once all members support it (see `raft.members.machine_versions`). A member that does not support it stops with an
+error.
 
-The first command of a new cluster brings the newest version of its first leader in force, whatever the feature level:
-programs below that of versions ignore it, and have no machine that could change. Data that names no version is of
-version 1.
+The first command of a new cluster puts its first leader's newest version in force, whatever the feature level: releases
+that predate versioning ignore it, and have no machine that could change. Data that names no version is version 1.
 """
 
 from raft import errors
@@ -28,13 +28,10 @@ _BEGIN = b"\xff\xff\xff\xff\xff\xff\xff\x04"
 class MachineVersion:
     """The name and versions of one member's state machine, and the version in force.
 
-    Args:
-        machine: the user's state machine.
-
     Attributes:
         name: the name of the machine, empty if it has none. Members with different names do not belong together.
-        oldest, newest: the versions that it can follow.
-        in_force: the version that it follows.
+        oldest, newest: the versions that it supports.
+        in_force: the active version.
         is_agreed: whether the log has named one since all members support that.
         is_bootstrapped: whether the first command of the cluster has named one.
         raised_index: the entry that brought the version in force, or a later one that was skipped; 0 for none. Members
@@ -60,7 +57,7 @@ class MachineVersion:
         return set_machine(_encode(version, self.in_force, self.name))
 
     def begin(self, data: bytes) -> bool:
-        """Follow the version that the first command of a new cluster names; later ones like it change nothing.
+        """Adopt the version that the first command of a new cluster names; later ones like it change nothing.
 
         Returns:
             Whether it took effect.
@@ -79,14 +76,14 @@ class MachineVersion:
         return True
 
     def agree(self, index: int, data: bytes) -> bool:
-        """Follow the version in an entry of the log. One that would go back, or to another machine, changes nothing.
+        """Adopt the version in an entry of the log. One that would go back, or to another machine, changes nothing.
 
         Returns:
             Whether it took effect.
 
         Raises:
             ValueError: the payload is malformed; the same on every member.
-            MachineDiffers: this member cannot follow, or followed another version before; it must stop.
+            MachineDiffers: this member does not support it, or has used another version; it must stop.
         """
         version, before, name = _decode(data)
         if self.is_agreed and (version <= self.in_force or name != self._agreed_name != ""):
@@ -102,10 +99,10 @@ class MachineVersion:
         return True
 
     def _check(self, name: str, version: int) -> None:
-        """Stop the member if its machine cannot follow.
+        """Stop the member if its machine does not support this name and version.
 
-        A machine without a name may stand for any other of version 1, because programs did so before names existed. One
-        with a name continues one without as a later version.
+        An unnamed machine matches any other of version 1, as it did before names existed. A named machine may succeed
+        an unnamed one as a later version.
         """
         if not self.name:
             fits = version == 1
@@ -124,12 +121,12 @@ class MachineVersion:
         return [_BEGIN + len(data).to_bytes(8, "big") + data]
 
     def restore(self, reader: "Reader") -> None:
-        """Take over the version of a snapshot. `tell` must follow when the machine has restored the rest.
+        """Adopt the version of a snapshot. `tell` must follow when the machine has restored the rest.
 
         Raises:
-            MalformedSnapshot: it ends too early.
+            MalformedSnapshot: it is truncated.
             ValueError: it is malformed.
-            MachineDiffers: this member cannot follow.
+            MachineDiffers: this member does not support the version.
         """
         if reader.starts_with(_BEGIN):
             reader.take(len(_BEGIN))
@@ -149,7 +146,7 @@ class MachineVersion:
             self.in_force = 1
 
     def tell(self) -> None:
-        """Tell the machine which version is in force; must follow `begin`, `agree` and the machine's `restore`."""
+        """Pass the version in force to the machine; must follow `begin`, `agree` and the machine's `restore`."""
         if self._use is not None:
             self._use(self.in_force)
 

@@ -21,10 +21,11 @@ class StateMachine(Protocol):
       bytes, and tuples, lists and dicts of these.
     - `read(query)`, see `ReadableMachine`. Without it the state can only be read by commands.
     - `watcher(query)`, see `WatchableMachine`. Without it clients cannot wait for changes.
-    - `pass_time(now_ms)` and `due_ms()`, both or neither, see `TimedMachine`. Without them the machine knows no time.
+    - `pass_time(now_ms)` and `due_ms()`, both or neither, see `TimedMachine`. Without them the machine has no notion of
+      time.
     - `command_name(command)`, a short name for each kind of command, without its arguments, for logs and metrics.
     - `describe(command)` returns a command with its arguments as text, for the simulator's traces and failures only.
-    - `use_version(version)`, see `VersionedMachine`. Without it the machine must never change what it does.
+    - `use_version(version)`, see `VersionedMachine`. Without it the machine must never change its behaviour.
     - `skip_numbers(count, floor)`, see `NumberingMachine`. Without it a restored cluster may issue a number twice.
     """
 
@@ -48,13 +49,13 @@ class SnapshotMachine(StateMachine, Protocol):
     def snapshot(self) -> bytes | Iterable[bytes]:
         """Return what `restore` needs to reproduce the current state, as bytes or an iterable of bytes.
 
-        It may be read piece by piece while more commands are applied, which must not change it: copy first what a
+        It may be read incrementally while more commands are applied, which must not change it: copy first what a
         generator will yield. If this raises, or reading it, the node logs why and tries again later; until that
         succeeds its log grows.
         """
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Replace the state by the one for which `snapshot`, perhaps on another member, returned these bytes.
+        """Replace the state with the output of `snapshot`, which may come from another member.
 
         The chunks may be divided differently. An exception stops the node.
         """
@@ -78,11 +79,11 @@ class EncodingMachine(StateMachine, Protocol):
         """Return a result of `apply` as bytes; called on every member, right after `apply`.
 
         Must be as deterministic as `apply`. Raise `result_codec.UnsupportedResult` if the result cannot be encoded; the
-        proposer learns so. Any other exception stops the node.
+        proposer is informed. Any other exception stops the node.
         """
 
     def decode_result(self, data: bytes) -> Any:
-        """Return the result from which `encode_result`, perhaps on another member, made these bytes.
+        """Decode the output of `encode_result`, which may come from another member.
 
         Called for the proposer, never by the node.
         """
@@ -105,17 +106,17 @@ class TimedMachine(StateMachine, Protocol):
     """A state machine in which something expires, by log time.
 
     Log time is the time that the leaders' clocks have counted since the cluster began. It is the same on every member,
-    because it is in the log. It runs no faster than those clocks, and stands still while there is no leader.
+    because it is in the log. It runs no faster than those clocks, and pauses while there is no leader.
     """
 
     def pass_time(self, now_ms: int) -> None:
-        """Let time pass before the next command is applied. As deterministic as `apply`; time never goes back."""
+        """Advance time before the next command. Must be deterministic, like `apply`; time never decreases."""
 
     def due_ms(self) -> int | None:
         """Return the log time at which `pass_time` would change something, or None if none is known.
 
         The leader then advances log time even without commands. The call of `pass_time` at that time must have an
-        effect, so that this method returns another time afterwards.
+        effect, so that this method returns a different time afterwards.
         """
 
 
@@ -124,11 +125,11 @@ class VersionedMachine(StateMachine, Protocol):
 
     Attributes:
         name: the same for all versions; members with another name do not belong to the cluster.
-        version: the newest version that this class can follow, from 1 on. Raise it with each change of what a command,
-            or the passing of time, does to the state or the result.
-        oldest: the oldest version that it can follow, usually 1. `docs/upgrade-machine.md` says when to raise it.
-        comparable: whether equal states have equal snapshots, byte for byte; then members compare their states now and
-            then. Optional.
+        version: the newest version that this class supports, starting at 1. Raise it with each change of what a
+            command, or the passage of time, does to the state or the result.
+        oldest: the oldest version that it supports, usually 1. `docs/upgrade-machine.md` says when to raise it.
+        comparable: whether equal states have equal snapshots, byte for byte; then members compare their states
+            periodically. Optional.
     """
 
     name: str
@@ -162,10 +163,10 @@ class Hooks(Protocol):
 
     @property
     def failures(self) -> int:
-        """The number of commands and alarms whose exception the machine has contained."""
+        """The number of commands and alarms that raised an exception which the machine caught."""
 
     def use_level(self, level: int) -> bool:
-        """Follow the feature level of the next entry; return whether an existing state has changed its encoding."""
+        """Adopt the feature level of the next entry; return whether an existing state has changed its encoding."""
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return a checksum of the names of the fields, and the state in a form that is equal on equal replicas."""

@@ -7,7 +7,7 @@ their encoded keys, so that equal results have equal bytes on every member.
 A value is one byte for its type, followed by its contents. Lengths and counts have 4 bytes, big-endian; an int is its
 hexadecimal digits, a float its 8 bytes of IEEE 754.
 
-The texts of `UnsupportedResult` are replicated, as replies, and must never change.
+The messages of `UnsupportedResult` are replicated, as replies, and must never change.
 """
 
 import struct
@@ -30,7 +30,7 @@ _TOO_EARLY = "it ends too early"
 
 
 class MalformedResult(ValueError):
-    """The bytes are not an encoded result; the text says where they go wrong."""
+    """The bytes are not an encoded result; the message gives the cause."""
 
 
 def encode(result: "Any") -> bytes:
@@ -84,7 +84,6 @@ def decode(data: bytes, budget: "Budget | None" = None) -> "Any":
     """Return the result that the bytes encode.
 
     Args:
-        data: anything.
         budget: how much may be decoded if the data comes from an untrusted source; None for no limit.
 
     Raises:

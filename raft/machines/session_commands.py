@@ -4,16 +4,16 @@
 - `REGISTER`: nothing follows. Opens a session; its id is the index of this entry.
 - `STAMP`: nothing follows, and nothing is done; the leader proposes it to advance log time.
 - `LIMITS`: the session limits from here on, as encoded by `SessionLimits.encode`; proposed by the leader.
-- `CLOSE`: the session id, 8 bytes, big-endian. Ends the session at once; does nothing if it is unknown.
+- `CLOSE`: the session id, 8 bytes, big-endian. Closes the session at once; does nothing if it is unknown.
 - `OPEN`: an id, 8 bytes, big-endian. Opens a session under it. The proposer must choose an unguessable number of at
-  least `FIRST_CHOSEN`, because anybody who knows the id of a session can use it up.
+  least `FIRST_CHOSEN`, because anybody who knows the id of a session can consume its sequence numbers.
 - `MACHINE`: the version of the state machine from here on, see `machine_version.py`; proposed by the leader.
 - `COMPARE`: nothing follows. Each member computes a digest of its state, see `state_digest.py`; changes nothing.
 - `EXPECT`: the index of a `COMPARE`, and the digest that a majority has there, 8 bytes each; changes nothing.
 - `SESSION`: the session, the sequence number of the command in it, and the lowest sequence number whose reply the
   client still waits for, 8 bytes each, big-endian; the rest is a command for the state machine, applied once.
 
-Programs of feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
+Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
 The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`.
 
 Sessions and sequences are numbers from 1 to `MAX_NUMBER`, and the lowest sequence must not exceed the command's own.
@@ -44,7 +44,7 @@ HEADER_BYTES = 25  # what a session adds to the length of the state machine's co
 
 
 class MalformedCommand(ValueError):
-    """The bytes are not a command; the text says where they go wrong."""
+    """The bytes are not a command; the message gives the cause."""
 
 
 class Command:
@@ -83,7 +83,7 @@ def open_as(session: int) -> bytes:
     """Encode a command that opens a session under this id.
 
     Raises:
-        ValueError: the id is out of its bounds.
+        ValueError: the id is out of bounds.
     """
     _check(session, 1, 1, ValueError, FIRST_CHOSEN)
     return struct.pack(">BQ", OPEN, session)
@@ -110,15 +110,15 @@ def compare() -> bytes:
 
 
 def expect_state(index: int, digest: int) -> bytes:
-    """Encode a command that stops the members whose state at an entry has another digest."""
+    """Encode a command that stops the members whose state at an entry has a different digest."""
     return struct.pack(">BQQ", EXPECT, index, digest)
 
 
 def close(session: int) -> bytes:
-    """Encode a command that ends a session.
+    """Encode a command that closes a session.
 
     Raises:
-        ValueError: the id is out of its bounds.
+        ValueError: the id is out of bounds.
     """
     _check(session, 1, 1, ValueError)
     return struct.pack(">BQ", CLOSE, session)
@@ -134,7 +134,7 @@ def in_session(session: int, sequence: int, lowest: int, payload: bytes) -> byte
         payload: the command for the state machine.
 
     Raises:
-        ValueError: a number is out of its bounds.
+        ValueError: a number is out of bounds.
     """
     if not (1 <= session <= MAX_NUMBER and 1 <= lowest <= sequence <= MAX_NUMBER):
         _check(session, sequence, lowest, ValueError)

@@ -3,15 +3,15 @@
 The table is part of the replicated state: only log entries change it, in the same way on every member. Time is log time
 (see `raft.entries.Entry`), so a session expires at the same entry on every member (thesis section 6.3).
 
-The clients that use the most space lose it first. If all sessions are taken, a new one replaces the one that was idle
+The clients that use the most space lose it first. If the table is full, a new one replaces the one that was idle
 longest. If the kept replies take too much space, those of sessions with more than their share are dropped, idle longest
 first. The table still remembers that those commands were applied, so they are not applied again.
 
 These rules hold from the entry that brings the limits (`session_commands.LIMITS`). Before it, the limits are those that
-every member was started with, and everything beyond them is refused: programs of feature level 1 know no other rule,
+every member was started with, and everything beyond them is refused: releases at feature level 1 know no other rule,
 and apply the same entries.
 
-The texts in replies, such as `NOT_KEPT`, are replicated and must never change.
+The messages in replies, such as `NOT_KEPT`, are replicated and must never change.
 """
 
 import heapq
@@ -37,7 +37,7 @@ FULL = "full"
 CROWDED = "crowded"
 INVALID = "invalid"
 
-REPLY_OVERHEAD_BYTES = 64  # counted for each kept reply beside its contents, so that empty ones are bounded too
+REPLY_OVERHEAD_BYTES = 64  # counted for each kept reply on top of its contents, so that empty ones are bounded too
 NOT_KEPT = "the replies kept for clients took too much room, and this session had more than its share"
 
 NARROWED = "an earlier command of the session has no answer yet, and its window is full"
@@ -47,7 +47,7 @@ _MAX_SESSION_BYTES = 1 << 32
 _WITH_LIMITS = b"\xff\xff\xff\xff\xff\xff\xff\x02"
 """The beginning of a snapshot with limits; others begin with the number of sessions, which is never so high."""
 
-# name, default, smallest, largest
+# name, default, minimum, maximum
 _FIELDS = (
     ("timeout_ms", 3_600_000, 1, LIMIT),
     ("sessions", 10_000, 1, 1 << 20),
@@ -68,15 +68,15 @@ class SessionLimits:
 
     Args:
         timeout_ms: how long after its last command a session expires, in log time. Default one hour.
-        sessions: the most sessions at a time. Default 10,000.
-        window: how far a sequence may be above the lowest unanswered one, and so the most replies kept for a session.
-            Default 1024.
+        sessions: the maximum number of sessions. Default 10,000.
+        window: how far a sequence may be above the lowest unanswered one, and so the maximum number of replies kept for
+            a session. Default 1024.
         session_reply_bytes: once the kept replies of a session take this much, only the command that its client has
             waited for longest is applied. Default 4 MiB.
-        reply_bytes: how much the kept replies of all sessions may take; beyond that, replies are dropped of sessions
-            that have more than half of an equal share. Default 64 MiB.
-        idle_ms: how long a session must have been idle, in log time, before a new one may replace it when all are
-            taken; if none has been, no new session is opened. Default one minute.
+        reply_bytes: how much the kept replies of all sessions may take; beyond that, replies are dropped from sessions
+            that use more than half of an equal share. Default 64 MiB.
+        idle_ms: how long a session must have been idle, in log time, before a new one may replace it when the table is
+            full; if none has been, no new session is opened. Default one minute.
 
     Raises:
         InvalidConfig: names the field, the value and the bound.
@@ -201,7 +201,7 @@ class SessionTable:
         self._sessions: dict[int, Session] = {}
         self._reply_bytes = 0
         # A heap of (time of use, session id), one for each. The time may be outdated; then the session is put back when
-        # its turn comes. Closed sessions stay until then, or until there are many.
+        # it reaches the top. Closed sessions stay until then, or until there are many.
         self._by_use: list[tuple[int, int]] = []
 
     def __len__(self) -> int:
@@ -230,7 +230,7 @@ class SessionTable:
         self._note_due()
 
     def register(self, id: int, now_ms: int) -> Reply:
-        """Open a session under an unused id, if there is space for it or can be made."""
+        """Open a session under an unused id, if there is capacity or an idle session can be evicted."""
         limits = self._limits
         if id in self._sessions:
             return Reply(CROWDED, limits.sessions)  # a retry gets another id
@@ -252,7 +252,6 @@ class SessionTable:
         """Return a session and record its use, or return None if it is unknown.
 
         Args:
-            id: the session.
             lowest: the lowest sequence that its client waits for; earlier replies are dropped.
             now_ms: log time.
         """
@@ -274,11 +273,11 @@ class SessionTable:
         if session.dropped and session.has_dropped(sequence):
             return Reply(UNSUPPORTED, NOT_KEPT)
         if sequence >= session.lowest + self._limits.window:
-            # Released clients know no smaller window than the initial one, and wait when told that it is full.
+            # Released clients assume at least the initial window, and wait on a reply that it is full.
             return Reply(FULL, NARROWED) if self.is_agreed else Reply(AHEAD)
         if self._reply_bytes >= self._limits.reply_bytes and not self.is_agreed:
             return Reply(FULL, self._limits.reply_bytes)
-        # The lowest one passes: no other reply can be dropped before the client has received this one.
+        # The lowest sequence is always admitted: no other reply can be dropped before the client has received this one.
         if session.reply_bytes >= self._limits.session_reply_bytes and sequence > session.lowest:
             return Reply(FULL, self._limits.session_reply_bytes)
         return None
@@ -301,7 +300,7 @@ class SessionTable:
         return _encode(sessions, self._limits if self.is_agreed else None)
 
     def restore(self, read: "Reader") -> None:
-        """Replace the sessions, and the limits, by those of a snapshot.
+        """Replace the sessions, and the limits, with those of a snapshot.
 
         Raises:
             MalformedSnapshot: the bytes are not encoded sessions; the sessions are unchanged.
@@ -315,7 +314,7 @@ class SessionTable:
             except ValueError as error:
                 raise MalformedSnapshot(str(error)) from None
             count = read.take(8)
-        reply = Reply(APPLIED, b"")  # the last one: most are alike, and kept once
+        reply = Reply(APPLIED, b"")  # the last one: most are identical, and share one object
         for _ in range(int.from_bytes(count, "big")):
             size_bytes = int.from_bytes(read.take(8), "big")
             if size_bytes > _MAX_SESSION_BYTES:
@@ -369,8 +368,8 @@ class SessionTable:
     def _free_space(self) -> None:
         """Drop replies until a quarter of their space is free.
 
-        Sessions with more than half of an equal share together always have enough to free that much. The quarter makes
-        this rare.
+        Sessions with more than half of an equal share together always have enough to free that much. Freeing a quarter
+        at a time makes this rare.
         """
         limit_bytes = self._limits.reply_bytes
         if self._reply_bytes <= limit_bytes:

@@ -1,8 +1,8 @@
 """Exactly-once semantics for any state machine: a wrapper that applies each command of a session only once.
 
 A client that received no reply sends the command again, with the same session and sequence number. If it was applied
-before, under any leader, the wrapper returns the reply of that time, and the state machine does not see the command
-again (thesis section 6.3). The decision rests on replicated state, so it is the same on every member.
+before, under any leader, the wrapper returns the original reply, and the state machine does not see the command again
+(thesis section 6.3). The decision rests on replicated state, so it is the same on every member.
 """
 
 from raft.features import BASE_LEVEL, FEATURE_LEVEL
@@ -46,17 +46,16 @@ if TYPE_CHECKING:
 class SessionMachine:
     """Applies entries of the log to a user's state machine. Implements the machine port of the core.
 
-    It has no `snapshot`, so the core keeps the whole log. It has `read` and `watcher` if the machine has: queries go
+    It has no `snapshot`, so the core keeps the whole log. It has `read` and `watcher` if the machine does: queries go
     straight to the machine, because they change nothing and need no session. A machine with `pass_time` receives the
     log time before each entry.
 
     The result of a command in a session is kept as bytes, encoded by the machine's own `encode_result(result)` if it
     has one, else by `result_codec.encode`. If it cannot be encoded, the reply is `UNSUPPORTED`, for the first request
-    as for retries, on every member; the command has been applied all the same.
+    as for retries, on every member; the command has been applied regardless.
 
     Args:
-        machine: the user's state machine.
-        limits: the session limits until the log brings others; the same on every member, for ever.
+        limits: the session limits until the log brings others; the same on every member, forever.
         wanted: the limits that this member puts in force when it leads, once all members support that; None for
             `limits`.
 
@@ -148,7 +147,7 @@ class SessionMachine:
 
     @property
     def failures(self) -> int:
-        """The number of commands and alarms whose exception the machine has contained."""
+        """The number of commands and alarms that raised an exception which the machine caught."""
         return 0 if self._hooks is None else self._hooks.failures
 
     def _follow_level(self, index: int) -> None:
@@ -159,7 +158,7 @@ class SessionMachine:
                 self.state.wants_snapshot = True
 
     def _skip(self, entry: "Entry") -> Reply:
-        """Pass over a command, and end its session: a retry of it may follow in the log."""
+        """Skip a command, and close its session: a retry of it may follow in the log."""
         numbers = numbers_in(entry.data)
         if numbers is not None:
             self._table.close(numbers[0])
@@ -236,7 +235,7 @@ class SessionMachine:
 
 
 class SnapshotSessionMachine(SessionMachine):
-    """The same for a state machine with snapshots: a snapshot has the sessions and the machine's state."""
+    """A `SessionMachine` with snapshots: a snapshot has the sessions and the machine's state."""
 
     def __init__(
         self, machine: "SnapshotMachine", limits: SessionLimits, wanted: "SessionLimits | None" = None
@@ -258,7 +257,7 @@ class SnapshotSessionMachine(SessionMachine):
 
         Raises:
             MalformedSnapshot: they do not begin with sessions. Also raises whatever the user's machine raises.
-            MachineDiffers: they are from a version that the machine cannot follow.
+            MachineDiffers: they are from a version that the machine does not support.
         """
         reader = Reader(chunks)
         self.version.restore(reader)

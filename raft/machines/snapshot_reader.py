@@ -1,4 +1,4 @@
-"""Reads a snapshot that arrives in chunks, however it is divided."""
+"""Reads a snapshot as a byte stream, whatever its chunk boundaries."""
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -6,26 +6,22 @@ if TYPE_CHECKING:
 
 
 class MalformedSnapshot(ValueError):
-    """The bytes are not a valid snapshot; the text says where they go wrong."""
+    """The bytes are not a valid snapshot; the message gives the cause."""
 
 
 class Reader:
-    """Reads bytes that arrive in chunks.
-
-    Args:
-        chunks: the bytes, however they are divided.
-    """
+    """Reads bytes that arrive in chunks."""
 
     def __init__(self, chunks: "Iterable[bytes]") -> None:
         self._chunks = iter(chunks)
         self._ahead = b""
-        self._at = 0  # the first byte that was not taken yet
+        self._at = 0  # the first byte not yet consumed
 
     def take(self, count: int) -> bytes:
         """Return the next `count` bytes.
 
         Raises:
-            MalformedSnapshot: there are not so many.
+            MalformedSnapshot: fewer are left.
         """
         start = self._at
         end = start + count
@@ -36,7 +32,7 @@ class Reader:
         return self._ahead[start:end]
 
     def starts_with(self, prefix: bytes) -> bool:
-        """Whether the bytes that follow begin with a prefix, which is not taken.
+        """Whether the bytes that follow begin with a prefix, without consuming it.
 
         Raises:
             MalformedSnapshot: there are fewer bytes than the prefix has.
@@ -59,7 +55,7 @@ class Reader:
         self._at = 0
 
     def rest(self) -> "Iterator[bytes]":
-        """Yield all bytes that were not taken."""
+        """Yield all bytes not yet consumed."""
         if self._at < len(self._ahead):
             yield self._ahead[self._at :]
         yield from self._chunks

@@ -1,9 +1,9 @@
-"""The digest of one member's state as of one entry, which members compare now and then (contract M16).
+"""The digest of one member's state as of one entry, which members compare periodically (contract M16).
 
 Only machines with `comparable = True` take part: equal states have equal snapshots there, byte for byte. The state is
-read piece by piece between other work, as for a snapshot. Entries after the one compared do not change it.
+read incrementally between other work, as for a snapshot. Entries after the one compared do not change it.
 
-Nothing of this is stored. A member that was stopped for its state applies the same entries again when it starts, and
+None of this is stored. A member that stopped because it diverged applies the same entries again when it starts, and
 stops again.
 """
 
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 EVERY_ENTRIES = 100_000
 EVERY_MS = 60_000
-EVERY_BYTES = 1 << 23  # of the state; each further part of this size makes comparisons rarer
-PIECE_BYTES = 1 << 15  # read in each turn of the node, which is little beside its other work
+EVERY_BYTES = 1 << 23  # each additional this many bytes of state make comparisons rarer
+PIECE_BYTES = 1 << 15  # read per batch; small relative to the node's other work
 
 # A digest is the size of the state and its CRC-32. With this bit, 15 bits of the layout replace the top of the size.
 _HAS_LAYOUT = 1 << 63
@@ -39,7 +39,7 @@ class StateDigest:
         every_ms: the same in milliseconds, while there are writes; 0 to compare by `every_entries` alone.
         is_cheap: returns whether a snapshot is quick to take: members would take a long one all at the same time.
         is_outdated: returns whether the comparison at an entry, with its log time, is too old to be worth the work.
-        failures: returns how many exceptions the machine has contained.
+        failures: returns how many exceptions the machine has caught.
         suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
         wants_snapshot: whether the entries applied so far should not be replayed by the next start.
         diverged: the members whose digest differs, as far as this member has seen while it led.
@@ -96,14 +96,13 @@ class StateDigest:
         return compare()
 
     def outcome(self, index: int, value: int) -> bytes:
-        """Return the command that stops the members whose digest at an entry is another one."""
+        """Return the command that stops the members whose digest at an entry differs."""
         return expect_state(index, value)
 
     def begin(self, index: int, comparable: "Callable[[], tuple[int, Iterable[bytes]]] | None" = None) -> None:
         """Begin to compute the digest of the state as of this entry, which was just applied.
 
         Args:
-            index: the entry.
             comparable: returns the layout and the content to use instead of a snapshot, see `Hooks.comparable`.
         """
         self.index = index
@@ -115,14 +114,14 @@ class StateDigest:
             try:
                 self._layout, content = (None, self._snapshot()) if comparable is None else comparable()
                 self._chunks = iter(content)
-            except Exception:  # a machine that gives no snapshot is reported when one is to be stored
+            except Exception:  # a failing `snapshot` is reported when a real snapshot is due
                 self._chunks = None
 
     def advance(self) -> bool:
         """Read another piece of the state; return whether that was the last one.
 
         Raises:
-            StateDiffers: a majority has another state; this member must stop.
+            StateDiffers: this member has diverged from the majority; this member must stop.
         """
         chunks, self._chunks = self._chunks, None
         assert chunks is not None
@@ -143,10 +142,10 @@ class StateDigest:
         return True
 
     def expect(self, index: int, value: int) -> None:
-        """Take note of the digest that a majority has.
+        """Record the majority's digest.
 
         Raises:
-            StateDiffers: this member has another one; it must stop.
+            StateDiffers: this member's digest differs; it must stop.
         """
         if index == self.index:
             self._expected = value

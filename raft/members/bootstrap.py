@@ -1,9 +1,10 @@
-"""Founding a cluster: the first members make sure that none exists yet (contract M12).
+"""Bootstrapping a cluster: the initial members make sure that none exists yet (contract M12).
 
-A member that has lost its disk starts with the same command as on its first day, and knows as little. Two such members
-of three are a majority, and would found an empty cluster beside the third member, which has all the data. So a member
-that knows of no cluster asks the others before it votes or campaigns. It sends a `PreVoteRequest`, which changes
-nothing. A member of a cluster that has bound this id to another incarnation, or does not know the id, refuses.
+A member that has lost its disk starts with the same command as on its first start, and with as little state. Two such
+members of three are a majority, and would bootstrap an empty cluster alongside the third member, which has all the
+data. So a member that knows of no cluster asks the others before it votes or campaigns. It sends a `PreVoteRequest`,
+which changes nothing. A member of a cluster that has bound this id to another incarnation, or does not know the id,
+refuses.
 
 On a real first start everybody answers within a round trip, long before anybody campaigns.
 """
@@ -20,10 +21,9 @@ _ASKING_TIMEOUTS = const(3)  # election timeouts to wait for members that do not
 
 
 class Bootstrapper:
-    """The founding procedure of a member that knows of no cluster. It ends when the log names the cluster.
+    """The bootstrap procedure of a member that knows of no cluster. It ends when the log names the cluster.
 
     Args:
-        node: the node.
         now: milliseconds, when the node started.
 
     Attributes:
@@ -44,7 +44,7 @@ class Bootstrapper:
     def of(node: "Node", now: int) -> "Bootstrapper | None":
         """Return the procedure for a node that starts; None if it knows a cluster, or waits to be added to one.
 
-        Without incarnations a member cannot be distinguished from its predecessor, so None there too.
+        Without incarnations a member cannot be distinguished from its predecessor, so that also gives None.
         """
         configuration = node.configuration
         knows_cluster = node.identity.cluster or configuration.cluster
@@ -87,7 +87,7 @@ class Bootstrapper:
             self._settle()
 
     def refused(self, message: "Message", now: int) -> None:
-        """Record that a member belongs to a cluster in which this node is somebody else.
+        """Record that a member belongs to a cluster that does not know this incarnation.
 
         That counts even if the member knows of no commit: this node's lost disk may have been the only one that did.
         """

@@ -1,7 +1,7 @@
 """Whether a node may campaign, and whether it may vote for others.
 
-- With leases, every voter that hears its leader promises to elect nobody for a while, and does not campaign itself in
-  that time (contract L2).
+- With leases, every voter that hears from its leader promises to elect nobody for a while, and does not campaign itself
+  in that time (contract L2).
 - A node with a stalled disk must not lead (D4), nor one whose state machine is still being restored.
 - A node without a cluster may have lost its disk, and the cluster's data with it (M12).
 - Only a full voter may lead, and a member is an id together with its storage (M6).
@@ -16,21 +16,20 @@ if TYPE_CHECKING:
     from ..node import Node
 
 _MAY_HAVE_LOST: str = const("the own disk may have been lost")
-_SLOWEST_DISK = const(5)  # election timeouts; of a slower write only so much is taken into account
+_SLOWEST_DISK = const(5)  # election timeouts; slower writes are capped at this
 
 
 class Eligibility:
     """The eligibility of one node.
 
     Args:
-        node: the node.
         now: milliseconds, when the node started.
         has_past: whether an earlier run may have made a lease promise. Promises are not stored, so after a restart the
             node grants nothing until any earlier promise has expired (contract E10).
 
     Attributes:
         promised_until_ms: until when this node elects nobody and does not campaign, except in a leadership transfer.
-        bootstrapper: the founding procedure while the node knows of no cluster (contract M12), else None.
+        bootstrapper: the bootstrap procedure while the node knows of no cluster (contract M12), else None.
     """
 
     def __init__(self, node: "Node", now: int, has_past: bool) -> None:
@@ -46,7 +45,7 @@ class Eligibility:
             self.bootstrapper = None
 
     def tick(self, now: int) -> None:
-        """Let time pass."""
+        """Advance time."""
         if self.bootstrapper is not None:
             self.bootstrapper.tick(now)
 
@@ -61,9 +60,10 @@ class Eligibility:
         return self.bootstrapper is not None and not self.bootstrapper.is_free
 
     def abstains(self, request: "PreVoteRequest | VoteRequest") -> bool:
-        """Whether this node's disk may be new, and a vote could elect a candidate that cannot tell (M12).
+        """Whether this node's disk may be new, and a vote could elect a candidate that cannot detect it (M12).
 
-        A candidate that names no cluster may count any disk. A node that waits to be added never helps such a one.
+        A candidate that names no cluster may count any disk. A node that waits to be added never votes for such a
+        candidate.
         """
         node = self._node
         is_joining = bool(node.identity.incarnation) and not node.configuration.members
@@ -86,13 +86,13 @@ class Eligibility:
 
     @property
     def slowest_write_ms(self) -> int:
-        """How long recent writes took at most, up to a limit."""
+        """The recent maximum write latency, capped."""
         node = self._node
         return min(node.log.writes.slowest_ms, _SLOWEST_DISK * node.config.election_timeout_ms)
 
     @property
     def may_campaign(self) -> bool:
-        """Whether this id with this storage is a full voter in a configuration that may still be in force.
+        """Whether this id and incarnation are a full voter in a configuration that may still be in force.
 
         A member whose removal is in its log, but not committed, may be the only one with a complete log: it still
         campaigns, without counting its own vote (thesis section 4.2.2). A restart forgets the commit index, so that
@@ -108,7 +108,7 @@ class Eligibility:
         for configuration in reversed(node.log.configurations.since(node.log.commit_index)):
             if node.id in configuration.members:
                 if configuration.incarnations.get(node.id, 0) != identity.incarnation:
-                    break  # the id has gone to another disk since, so this one's removal is committed
+                    break  # the id has since been bound to another disk, so this one's removal is committed
                 if configuration.may_lead(node.id):
                     return True
         return False
@@ -118,7 +118,7 @@ class Eligibility:
         node = self._node
         if self.abstains(request):
             return _MAY_HAVE_LOST
-        # A removed member may obey a late `TimeoutNow`; its transfer mark does not count (contract E6, L3).
+        # A removed member may obey a late `TimeoutNow`; its transfer flag does not count (contract E6, L3).
         configuration = node.configuration
         is_voter = request.sender in configuration.voters and configuration.has(request.sender, request.incarnation)
         if request.transfer and is_voter:
@@ -150,7 +150,7 @@ class Eligibility:
         if now < self.promised_until_ms or now < self._rival_until_ms:
             return self.slot_after(now)
         if self.may_have_lost_disk:
-            # Random, so that members that wait for the same silent one do not all campaign at once.
+            # Random, so that members that wait for the same unresponsive member do not all campaign at once.
             return now + 1 + node.prng.below(node.config.election_timeout_ms)
         if self.disk_is_stalled(now) or node.snapshots.restoring is not None:
             return now + node.config.election_timeout_ms

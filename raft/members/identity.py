@@ -1,9 +1,9 @@
 """Incarnations and cluster ids: an id may return with another disk behind it, and a cluster with other members.
 
 Each storage draws a random *incarnation* when it is created, and a member is the pair of an id and an incarnation. A
-node that returns under its old id with an empty disk has forgotten its votes and its entries, so it is somebody else
-(contract M6). A cluster draws its id when its first leader binds the members, and a new one when it is recovered after
-losing its quorum; from then on members of the old cluster are refused (M9).
+node that returns under its old id with an empty disk has forgotten its votes and its entries, so it is a different
+member (contract M6). A cluster draws its id when its first leader binds the members, and a new one when it is recovered
+after losing its quorum; from then on members of the old cluster are refused (M9).
 
 One rule decides which messages a node handles (`Identity.knows`, and docs/adr/0060 for why it is safe):
 
@@ -27,13 +27,11 @@ class Identity:
     """The identity of one node, and its check on the identity of others.
 
     Args:
-        node: the node.
         incarnation: that of its storage, 0 for none.
         is_witness: whether its storage was created for a witness; None if unknown.
         cluster: the cluster id in its storage, 0 for none.
 
     Attributes:
-        incarnation, is_witness: as above.
         unbound: the incarnation that was last heard under each id that is not bound yet; a leader binds them.
         cluster: the cluster id once it is committed, 0 before: an uncommitted one may be truncated, and two leaders may
             have drawn different ones. It is stored, because a restarted node does not know what was committed, and it
@@ -56,14 +54,14 @@ class Identity:
         """Stop the node if a witness has the storage of a full member, or the other way round (M8).
 
         A witness's storage has no payloads: as a full member it would lead with empty commands. A configuration in the
-        log may also be about an earlier incarnation of this id, whose storage was another one.
+        log may also be about an earlier incarnation of this id, which had different storage.
 
         Raises:
             WrongKind: the node must be stopped.
         """
         node = self._node
         bound = node.configuration.incarnations.get(node.id, 0)
-        is_first = not node.log.configurations.newest_index  # binds nobody, and was given to this very node
+        is_first = not node.log.configurations.newest_index  # binds nobody, and was given to this node itself
         if bound != self.incarnation and not is_first:
             return
         is_witness = node.id in node.configuration.witnesses
@@ -103,13 +101,12 @@ class Identity:
         return self.cluster
 
     def sign(self, message: "Message") -> None:
-        """Add this node's incarnation and cluster id to a message."""
         if self.incarnation:
             message.incarnation = self.incarnation
             message.cluster = self.cluster
 
     def knows(self, message: "Message") -> bool:
-        """Whether to handle a message; if not, count it, and tell a sender that has no future here."""
+        """Whether to handle a message; if not, count it, and notify a sender that will never be accepted."""
         node = self._node
         configuration = node.configuration
         sender = message.sender
@@ -137,7 +134,7 @@ class Identity:
         return False
 
     def bind(self, configuration: "Configuration") -> "Configuration | None":
-        """Return the configuration with every id bound that was heard, and a cluster id; None if that binds nobody."""
+        """Return the configuration with a cluster id and all ids heard from bound; None if that binds nobody."""
         heard, self.unbound = self.unbound, {}
         bound = dict(configuration.incarnations)
         for member in sorted(heard):

@@ -1,9 +1,9 @@
-"""What a follower does when its leader's process has ended: it waits no election timeout (contract E13).
+"""Fast failover: a follower does not wait a full election timeout once its leader's process has exited (contract E13).
 
-When a process ends, its host refuses connections, which the transport sees long before a timeout is over. That is a
-hint, no proof. So heartbeats that still come count more, the pre-vote goes first, and promises to the leader are kept.
+When a process exits, its host refuses connections, which the transport sees long before any timeout. That is a hint,
+not proof. So heartbeats that still arrive override it, the pre-vote still runs, and lease promises are kept.
 
-Boards do without this module: their datagrams are refused by nobody.
+Boards omit this module: UDP has no connections to refuse.
 """
 
 from ..follower import Follower
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class MemberDown:
-    """From the transport: the process of a member seems to have ended."""
+    """From the transport: the process of a member seems to have exited."""
 
     __slots__ = ("member",)
 
@@ -25,9 +25,6 @@ class MemberDown:
 class FastFailover:
     """Shortens the wait for the next leader, at one node.
 
-    Args:
-        node: the node.
-
     Attributes:
         handlers: the actor's messages that this object handles, by class.
     """
@@ -35,7 +32,7 @@ class FastFailover:
     def __init__(self, node: "Node") -> None:
         self.handlers = {MemberDown: self.on_member_down}
         self._node = node
-        self._set_back_ms: "int | None" = None  # what `heard_ms` of the role was set to last
+        self._set_back_ms: "int | None" = None  # the value last assigned to the role's `heard_ms`
 
     def on_member_down(self, message: MemberDown, now: int) -> None:
         """Treat the leader as down after two missed heartbeats instead of an election timeout.
@@ -49,7 +46,7 @@ class FastFailover:
             or role.heard_ms in (None, self._set_back_ms)
         ):
             return
-        role.wake(now)  # a quiescent leader is asked for a sign of life
+        role.wake(now)  # prompt a quiescent leader to send a heartbeat
         interval_ms = node.config.heartbeat_interval_ms
         if node.eligibility.may_campaign and role.deadline is not None:
             silent_ms = max(now, role.heard_ms + 2 * interval_ms)

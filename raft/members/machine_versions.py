@@ -1,7 +1,7 @@
-"""How a leader finds out which version of the state machine all members can follow (contract M15).
+"""How a leader finds out which version of the state machine all members support (contract M15).
 
-Members tell the leader when it asks, and it asks only while a later version could come into force. It then proposes the
-command that does so. What a member said counts for one question: it may run another program a moment later.
+The leader polls the members, but only while a later version could come into force. It then proposes the command that
+does so. A response is valid for one poll only: the member may run another release a moment later.
 """
 
 from .. import errors
@@ -17,16 +17,16 @@ MACHINE_LEVEL = 4  # the feature level from which the log names the version of t
 
 MAX_VERSION = (1 << 32) - 1
 MAX_NAME_LENGTH = 255
-MAX_PAUSE = 8  # election timeouts between two questions, at most
+MAX_PAUSE = 8  # election timeouts between two polls, at most
 
 
 class MachineNote(Message):
-    """Tells which versions of its state machine the sender can follow.
+    """Reports which versions of its state machine the sender supports.
 
     Attributes:
         name: the machine's name as UTF-8, empty if it has none.
         oldest, newest: the versions.
-        asks: whether the receiver shall answer.
+        asks: whether the receiver should respond.
     """
 
     __slots__ = FIELDS = ("sender", "term", "name", "oldest", "newest", "asks")
@@ -52,7 +52,6 @@ class MachineVersions:
     """Raises the version of the state machine while the node leads, and answers while it follows.
 
     Args:
-        node: the node.
         version: that of its state machine (see `ports.StateMachine`).
     """
 
@@ -61,18 +60,18 @@ class MachineVersions:
         self._node = node
         self._version = version
         self._name: bytes = version.name.encode()
-        self._notes: "dict[str, MachineNote]" = {}  # what members have answered to the last question
+        self._notes: "dict[str, MachineNote]" = {}  # responses to the last poll
         self._term = 0  # the term in which this node asked
         self._ask_ms = 0  # when to ask next
         self._pause_ms = 0
-        self._bootstrap_term = 0  # the term in which this node last looked whether it begins a new cluster
+        self._bootstrap_term = 0  # the term in which this node last checked whether it starts a new cluster
         self._bootstraps = False
         self._compacted = 0  # the log has no entry before this one that an earlier version applied
 
     def _leave_old_versions(self) -> None:
         """Keep no entry from before the last raise: take a snapshot, then remove them (see ADR 0051).
 
-        A later program need not know the versions that were in force before.
+        A later release need not support the versions that were in force before.
         """
         snapshots = self._node.snapshots
         raised_index = self._version.raised_index
@@ -133,7 +132,7 @@ class MachineVersions:
         return self._bootstraps
 
     def on_machine_note(self, note: MachineNote, now: int) -> None:
-        """Answer a leader's question, or take a member's answer."""
+        """Respond to a leader's poll, or record a member's response."""
         node = self._node
         if note.asks:
             node.outbox.send_in_term(note.sender, self._note(False))
@@ -156,7 +155,7 @@ class MachineVersions:
         ]
 
     def _decide(self, now: int) -> None:
-        """Propose the highest version that all members can follow, if it is not in force.
+        """Propose the highest version that all members support, if it is not in force.
 
         The first time, a majority decides which machine the cluster replicates. Members with another one stop then.
 
@@ -172,7 +171,7 @@ class MachineVersions:
                 return
         elif len(alike) < len(others):
             return
-        highest = version.in_force  # for a silent member may know no later one
+        highest = version.in_force  # a silent member may support no later one
         if len(notes) == len(others):
             highest = max([highest, min([version.newest] + [note.newest for note in alike])])
         if version.is_agreed and highest <= version.in_force:
@@ -184,7 +183,7 @@ class MachineVersions:
         try:
             self._node.propose(self._version.command(version), now)
         except ProposalRefused:
-            pass  # the next question comes soon
+            pass  # the next poll comes soon
 
     def _stop_if_outnumbered(self, notes: "list[MachineNote]", members: int) -> None:
         for note in notes:

@@ -33,16 +33,16 @@ def found_new_cluster_and_lose_what_others_held(
     log, as a record of the recovery. When the node starts again it elects itself, and others can be added.
 
     Args:
-        survivor: id of the member; best the one with the longest log of the highest term.
+        survivor: id of the member; ideally the one with the longest log of the highest term.
         configuration: as for `Node`.
         restored: the contents of its storage.
         cluster: the id of the new cluster, 1 to 2**64 - 1, drawn at random.
-        supported_level: the highest feature level that the survivor's program supports.
+        supported_level: the highest feature level that the survivor supports.
 
     Raises:
-        InvalidConfig: the survivor is not a full member, or the cluster id is out of its bounds or the old one.
+        InvalidConfig: the survivor is not a full member, or the cluster id is out of bounds or the old one.
         InvalidRestore: the contents of storage contradict each other.
-        ProgramTooOld: the storage is of a feature level that the survivor's program does not support.
+        ProgramTooOld: the storage is of a feature level that the survivor does not support.
     """
     log = Log.restored(restored, configuration)
     old = log.configurations.newest
@@ -51,7 +51,7 @@ def found_new_cluster_and_lose_what_others_held(
     if survivor not in old.members or survivor in old.witnesses:
         raise InvalidConfig("survivor", survivor, "a member that is not a witness")
     _check_cluster(cluster, old)
-    # A storage restored from a copy has another incarnation than the old configuration binds (contract M6).
+    # A storage restored from a copy has a different incarnation from the one in the old configuration (contract M6).
     bound = dict(old.incarnations)
     if restored.incarnation:
         bound[survivor] = restored.incarnation
@@ -71,19 +71,19 @@ def found_new_cluster_with_a_backup(
 ) -> Snapshot:
     """Return the snapshot with which every member of a new cluster begins; its content is that of the backup.
 
-    The new cluster has the backup's feature level, because older programs may not understand the content.
+    The new cluster has the backup's feature level, because older releases may not understand the content.
 
     Args:
         backup: the description of the backup.
         incarnations: a dict from the id of each member to its storage's incarnation; all members are voters.
         addresses: as for `Configuration`.
         cluster: the id of the new cluster, 1 to 2**64 - 1, drawn at random.
-        supported_level: the highest feature level that the program of the new members supports.
+        supported_level: the highest feature level that the new members support.
         skipped: how many indexes and terms to skip.
 
     Raises:
-        InvalidConfig: there are no members, or the cluster id is out of its bounds or the old one.
-        ProgramTooOld: the backup is of a feature level that their program does not support.
+        InvalidConfig: there are no members, or the cluster id is out of bounds or the old one.
+        ProgramTooOld: the backup is of a feature level that the new members do not support.
     """
     old = backup.configuration
     _check_cluster(cluster, old)

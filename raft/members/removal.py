@@ -1,7 +1,7 @@
 """How a removed member learns of its removal (contract M13).
 
-A leader sends nothing to non-members, so a member that was down or cut off when it was removed never receives the entry
-that removed it. It would campaign for ever, and wake a quiescent cluster each time. So any member answers it with
+A leader sends nothing to non-members, so a member that was down or partitioned when it was removed never receives the
+entry that removed it. It would campaign forever, and wake a quiescent cluster each time. So any member answers it with
 `NotMember`: "as of this committed entry you are not a member".
 
 The removed member believes that only if the entry is of its own cluster and not older than the newest configuration in
@@ -25,15 +25,12 @@ NOT_MEMBER_LEVEL = 2
 """The feature level from which members understand `NotMember`."""
 
 GRACE_TIMEOUTS = 5  # election timeouts without a leader after which a non-voter asks
-_MAX_ASKING_TIMEOUTS = const(100)  # upper bound of the growing time between questions
+_MAX_ASKING_TIMEOUTS = const(100)  # upper bound of the back-off between requests
 _PAST_TERM = const(1)
 
 
 class Removal:
-    """Tells removed members of their removal, and learns of this node's own.
-
-    Args:
-        node: the node.
+    """Notifies removed members of their removal, and learns of this node's own.
 
     Attributes:
         was_notified: whether another member ever answered that this node is not a member.
@@ -87,7 +84,7 @@ class Removal:
         """Ask all other members, and return how long to wait before asking again.
 
         Args:
-            alone_ms: how long there has been no leader.
+            alone_ms: the time without a leader.
         """
         node = self._node
         request = PreVoteRequest(node.id, _PAST_TERM, 0, node.log.last_index, node.log.last_term)

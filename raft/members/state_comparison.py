@@ -1,8 +1,8 @@
-"""How members compare their states now and then (contract M16).
+"""How members compare their states periodically (contract M16).
 
-A state machine that is not deterministic parts the members in silence, and so does a fault of memory. So the leader
-sometimes has all of them compute a digest of their state as of the same entry. They report it to the leader. If some
-differ from what a majority has, the leader puts that digest into the log, and those that have another one stop.
+A nondeterministic state machine or a memory fault makes replicas diverge silently. So the leader periodically has all
+of them compute a digest of their state as of the same entry. They report it to the leader. If some differ from the
+majority's, the leader appends the majority's digest to the log, and the members that differ stop.
 
 From `PROMPT_LEVEL` on they also compare on a timer while there are writes, and soon after anything that is likely to
 expose a difference: a start, a restore, a failed command. The last also calls for a snapshot, because the next start
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
     from ..node import Node
 
 PROMPT_LEVEL = 5
-REQUEST = 0  # in the place of a digest: the sender asks for a comparison
+REQUEST = 0  # instead of a digest: the sender asks for a comparison
 PROMPT_PER_PERIOD = 12  # how many comparisons, and how many snapshots, may be asked for in one period of the timer
 LONG_SNAPSHOT_FACTOR = 60  # how many times rarer such snapshots are if they stall the node
 
 
 class DigestReport(Message):
-    """Tells the leader the digest of the sender's state.
+    """Reports the digest of the sender's state to the leader.
 
     Attributes:
         index: the entry as of which it was computed.
@@ -51,7 +51,6 @@ class StateComparison:
     """Computes this member's digest, and compares those of all while it leads.
 
     Args:
-        node: the node.
         state: the digest of its state machine (see `ports.StateMachine`).
     """
 
@@ -62,12 +61,12 @@ class StateComparison:
         self._asked_index = 0  # the last entry when this leader last proposed a comparison or its outcome
         self._reports: "dict[str, int]" = {}
         self._reported_index = 0  # the entry that the reports are about
-        self._outcome: "bytes | None" = None  # a command that the log has no room for yet
+        self._outcome: "bytes | None" = None  # a command that the log could not accept yet
         self._retry_ms = 0
         self._decided_index = 0  # the last comparison whose outcome this leader has proposed
         self._is_requested = False  # whether a follower waits for a comparison
         self._written_ms: "int | None" = None  # when this leader first saw a write since the last comparison
-        self._prompt_ms = 0  # no comparison is asked for before
+        self._prompt_ms = 0  # no comparison is requested before this time
         self._snapshot_ms = 0  # the same for snapshots
         self._failures = 0
         state.is_outdated = self._is_outdated
@@ -162,7 +161,7 @@ class StateComparison:
             node.outbox.send_in_term(node.role.leader, DigestReport(node.id, node.term, index, digest))
 
     def on_digest_report(self, report: DigestReport, now: int) -> None:
-        """Take the digest of another member, or its request."""
+        """Record the digest of another member, or its request."""
         if self._node.leading is None:
             return
         if report.digest == REQUEST:
@@ -189,7 +188,7 @@ class StateComparison:
         if has_majority:
             differing = [one for one in reported if state.differs(self._reports[one], usual)]
             unresolved = [one for one in state.diverged if one not in reported]
-        else:  # nobody knows who is right, so nobody is cleared
+        else:  # it is unknown which is right, so nobody is cleared
             differing = [one for one in reported if any(state.differs(self._reports[one], each) for each in told)]
             unresolved = state.diverged
         state.diverged = tuple([one for one in full if one in differing or one in unresolved])
@@ -198,7 +197,7 @@ class StateComparison:
             self._decide(state.outcome(index, usual), now)
 
     def _decide(self, outcome: bytes, now: int) -> None:
-        """Propose what a majority has, and again if the log has no room, as long as this node leads."""
+        """Propose the majority's digest; retry while the log refuses it and this node leads."""
         node = self._node
         self._outcome = None
         if node.leading is not None and not self._propose(outcome, now):

@@ -9,7 +9,7 @@ included, and is needed to commit.
 Safety never depends on the mode: like any voter, a witness is counted for what it holds.
 
 A message names only the id of its receiver, and that id may have a disk of the other kind by the time it arrives. A
-full member that stored entries without their commands would diverge. So what is meant for a witness is marked.
+full member that stored entries without their commands would diverge. So data meant for a witness carries a marker.
 """
 
 from .. import const
@@ -23,16 +23,16 @@ if TYPE_CHECKING:
     from ..snapshot import Snapshot
 
 
-_STUCK_TIMEOUTS = const(3)  # election timeouts after which a full voter that is heard, but stores nothing, is stuck
+_STUCK_TIMEOUTS = const(3)  # election timeouts after which a full voter that is reachable, but stores nothing, is stuck
 
-# The marks are well-formed content, so that witnesses of earlier releases simply store them.
+# The markers are well-formed content, so that witnesses of earlier releases simply store them.
 _COMMAND_MARK = const(b"w")  # as the payload of a no-op, which otherwise has none
 _SNAPSHOT_MARK = const(b"quorate witness")
 _SNAPSHOT_MARK_FINGERPRINT = const(0xF34AD705C)
 
 
 def marked_entries(entries: "tuple[Entry, ...]") -> "tuple[Entry, ...]":
-    """Return entries as a leader sends them to a witness: with a mark in place of each command."""
+    """Return entries as a leader sends them to a witness: with a marker in place of each command."""
     return tuple(
         [
             Entry(entry.index, entry.term, NOOP, _COMMAND_MARK, entry.stamp_ms) if entry.kind == COMMAND else entry
@@ -42,7 +42,7 @@ def marked_entries(entries: "tuple[Entry, ...]") -> "tuple[Entry, ...]":
 
 
 def marked_chunk(leader: str, term: int, snapshot: "Snapshot") -> SnapshotChunk:
-    """Return a snapshot as a leader sends it to a witness: its position and configuration, and a mark as content."""
+    """Return a snapshot as a leader sends it to a witness: its position and configuration, and a marker as content."""
     return SnapshotChunk(leader, term, snapshot, _SNAPSHOT_MARK_FINGERPRINT, 0, _SNAPSHOT_MARK, True)
 
 
@@ -78,9 +78,6 @@ class WitnessMachine:
 class WitnessMode:
     """The witness mode of one leader.
 
-    Args:
-        leader: the leader.
-
     Attributes:
         degraded: whether a witness holds, or was sent, entries that the full voters have not committed by themselves.
     """
@@ -93,7 +90,7 @@ class WitnessMode:
         self.degraded = False
 
     def update(self, now: int) -> None:
-        """Choose the mode by which full voters store what they are sent, and how far they are."""
+        """Choose the mode, based on which full voters are storing entries and how far behind they are."""
         configuration = self._leader.node.configuration
         if not configuration.witnesses:
             self._sends_all = self.degraded = False
@@ -106,7 +103,7 @@ class WitnessMode:
         self.degraded = self._sends_all or self._sent_index > held
 
     def beat(self) -> None:
-        """Record the commit index once per round of heartbeats."""
+        """Record the commit index once per heartbeat round."""
         self._close_index = self._leader.node.log.commit_index
 
     def limit(self) -> int:
@@ -116,7 +113,7 @@ class WitnessMode:
         if not self._sends_all:
             return min(leader.node.log.commit_index, self._held_by_full_voters())
         # An entry that is on no full voter's disk may be lost with the leader. A witness that had it would then be
-        # ahead of every member that can be elected, for ever.
+        # ahead of every member that can be elected, forever.
         return max([leader.match_of(member) for member in configuration.members if configuration.may_lead(member)])
 
     def sent(self, last_index: int) -> None:
@@ -124,7 +121,7 @@ class WitnessMode:
         self._sent_index = max(self._sent_index, last_index)
 
     def _full_voters_suffice(self, now: int) -> bool:
-        """Whether in each half the full voters that store entries form a majority without witnesses."""
+        """Whether in each voter set the full voters that store entries form a majority without witnesses."""
         leader = self._leader
         configuration = leader.node.configuration
         for half in configuration.voter_sets:
@@ -134,9 +131,9 @@ class WitnessMode:
         return True
 
     def _works(self, voter: str, now: int) -> bool:
-        """Whether a full voter is heard and stores entries: its disk may be full, or hang.
+        """Whether a full voter is reachable and stores entries: its disk may be full, or hang.
 
-        One that has not echoed since the election counts as not heard, because it may never echo.
+        One that has not responded since the election counts as unreachable, because it may never respond.
         """
         leader = self._leader
         if voter == leader.node.id:
@@ -145,7 +142,7 @@ class WitnessMode:
         return leader.hears(voter, now) and not leader.progress[voter].is_stuck(now, grace_ms)
 
     def _held_by_full_voters(self) -> int:
-        """Return the highest index that a majority of each half holds without counting witnesses."""
+        """Return the highest index that a majority of each voter set holds without counting witnesses."""
         leader = self._leader
         configuration = leader.node.configuration
         lowest = leader.node.log.last_index

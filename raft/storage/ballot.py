@@ -1,14 +1,14 @@
 """The hard state: the current term, the vote in it, and the cluster id, in two copies.
 
-Each copy has its own sector. A new ballot is written to the first copy and synced, then to the second and synced. So a
-crash tears at most one copy; the other has this ballot, or the previous one, which was still in force because nobody
-has been told of the new one. If one copy rots, it is detected and repaired from the other. If both are damaged, the
-node's promises are unknown, and it must not start (contract D1). Alternating between the two would be faster, but a
-rotten newest copy would look like a torn one, and the node would vote twice in its term.
+Each copy has its own sector. A new hard state is written to the first copy and synced, then to the second and synced.
+So a crash tears at most one copy; the other has the new state, or the previous one, which was still in force because no
+message has revealed the new one. If one copy is corrupted, that is detected and repaired from the other. If both are
+damaged, the node's promises are unknown, and it must not start (contract D1). Alternating between the two would be
+faster, but a corrupt newest copy would look like a torn one, and the node would vote twice in its term.
 
     copy     magic, version, size of the rest, checksum, then: incarnation, number, term, cluster, vote
 
-Every future version must begin with these four fields, so that a newer copy can be distinguished from a rotten one.
+Every future version must begin with these four fields, so that a newer copy can be distinguished from a corrupt one.
 """
 
 import struct
@@ -33,7 +33,7 @@ class HardState:
     """A stored term and vote.
 
     Attributes:
-        number: counts the ballots in this directory, from 1.
+        number: counts the hard states written in this directory, from 1.
         term: the current term.
         vote: the member voted for in it, or None.
         cluster: the cluster id, 0 for none.
@@ -68,15 +68,15 @@ class HardState:
 
 
 def creation(incarnation: int, first: HardState):
-    """Return the operations that create the file with a first ballot."""
+    """Return the operations that create the file with an initial hard state."""
     return [(CREATE, FILE, _SIZE_BYTES)] + first.writing(incarnation) + [(SYNC_DIRECTORY,)]
 
 
 def read_hard_state(disk, incarnation: int) -> "tuple[HardState, bool]":
-    """Return the ballot, and whether its copies differ, so that it must be rewritten.
+    """Return the hard state, and whether its copies differ, so that it must be rewritten.
 
     Raises:
-        NewerFormat: a newer program wrote it.
+        NewerFormat: a newer release wrote it.
         DamagedStorage: neither copy is readable.
     """
     if FILE not in disk.names():

@@ -1,7 +1,7 @@
-"""The note of a clean shutdown: everything that the member wrote has reached the disk, as each sync confirmed.
+"""The clean-shutdown marker: everything that the member wrote has reached the disk, as each sync confirmed.
 
-It names the end of the log and the last ballot. The next start deletes it and writes to the log, so a note that a crash
-brings back no longer matches. It need not be durable: if it is lost, the next start only rewrites a little, see
+It names the end of the log and the last hard state. The next start deletes it and writes to the log, so a marker that a
+crash brings back no longer matches. It need not be durable: if it is lost, the next start only rewrites a little, see
 `renewal.py`.
 """
 
@@ -21,18 +21,17 @@ _BODY = "<QQQQ"
 
 
 def note(incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> "Operations":
-    """Return the operations that write the note; everything else must have been synced without an error.
+    """Return the operations that write the marker; everything else must have been synced without an error.
 
     Args:
-        incarnation: of the data directory.
-        hard_state_number: the number of the last ballot.
+        hard_state_number: the number of the last hard state.
         position: (segment, offset) of the end of the log.
     """
     return [(CREATE, FILE, 0), (WRITE, FILE, 0, _encode(incarnation, hard_state_number, position))]
 
 
 def was_closed(disk, incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> bool:
-    """Whether there is a note that matches what was found."""
+    """Whether there is a marker that matches what was found."""
     expected = _encode(incarnation, hard_state_number, position)
     return FILE in disk.names() and disk.read(FILE, 0, len(expected) + 1) == expected
 

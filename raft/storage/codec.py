@@ -1,4 +1,4 @@
-"""Encodings shared by all files: checksums and texts."""
+"""Encodings shared by all files: checksums and strings."""
 
 import struct
 from binascii import crc32
@@ -15,7 +15,7 @@ def is_sealed(data: bytes, seed: int = 0) -> bool:
 
 
 def pack_text(text: "str | None") -> bytes:
-    """Return a text preceded by its length; None and the empty text differ."""
+    """Return a length-prefixed string; None and the empty string are distinct."""
     if text is None:
         return struct.pack("<H", 0)
     data = text.encode()
@@ -23,10 +23,10 @@ def pack_text(text: "str | None") -> bytes:
 
 
 def unpack_text(data: bytes, offset: int) -> "tuple[str | None, int]":
-    """Return the text that `pack_text` has put at an offset, and the offset after it.
+    """Return the string that `pack_text` wrote at an offset, and the offset after it.
 
     Raises:
-        ValueError: there is no complete text.
+        ValueError: the string is truncated.
     """
     if len(data) < offset + 2:
         raise ValueError("truncated string")

@@ -23,7 +23,7 @@ SYNC_DIRECTORY = "sync_directory"
 
 
 class Disk:
-    """The methods that a realization provides; it need not inherit from this class. Failures raise `OSError`."""
+    """The methods that an implementation provides; it need not inherit from this class. Failures raise `OSError`."""
 
     def names(self) -> "list[str]":
         """Return the names of all files, in any order."""
@@ -38,12 +38,7 @@ class Disk:
         return b""
 
     def create(self, name: str, size: int) -> None:
-        """Create a file of zeros and reserve its space; an existing file of that name is replaced.
-
-        Args:
-            name: of the file.
-            size: in bytes, 0 or more.
-        """
+        """Create a file of zeros and reserve its space; an existing file of that name is replaced."""
 
     def write(self, name: str, offset: int, data: bytes) -> None:
         """Write to a file, which grows if necessary."""
@@ -74,6 +69,6 @@ def replacement(name: str, data: bytes) -> "Operations":
 
 
 def perform(disk, operations) -> None:
-    """Carry out operations in order; the first failure ends this with its `OSError`."""
+    """Carry out operations in order; the first failure raises its `OSError`."""
     for operation in operations:
         getattr(disk, operation[0])(*operation[1:])

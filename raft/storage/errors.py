@@ -1,30 +1,26 @@
-"""What can be wrong with a data directory."""
+"""Errors about data directories."""
 
 from raft.errors import NoEffect
 
 REPLACE_MEMBER = (
     "The node must not start from it: remove the member from the cluster, then add it again with an empty directory"
 )
-"""The way out for a node whose storage is damaged."""
+"""The remedy for a node whose storage is damaged."""
 
 
 class StorageError(NoEffect):
-    """No node may start from this data directory; the message gives the cause and the way out."""
+    """No node may start from this data directory; the message gives the cause and the remedy."""
 
 
 class NoDataDirectory(StorageError):
-    """There is no data directory where one was expected.
-
-    Args:
-        problem: what is missing.
-    """
+    """There is no data directory where one was expected."""
 
     def __init__(self, problem: str) -> None:
         super().__init__(problem + ": this is not a node's data directory; check the path")
 
 
 class DamagedStorage(StorageError):
-    """The stored data is not what was written (contract D1).
+    """The stored data is corrupt (contract D1).
 
     Attributes:
         file: the name of the damaged file, within the data directory.
@@ -40,12 +36,12 @@ class DamagedStorage(StorageError):
 
 
 class NewerFormat(StorageError):
-    """A newer program wrote the file.
+    """A newer release wrote the file.
 
     Attributes:
         file: its name, within the data directory.
         version: the version of its format.
-        known: the newest version that this program can read.
+        known: the newest version that this release can read.
     """
 
     def __init__(self, file: str, version: int, known: int) -> None:

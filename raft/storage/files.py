@@ -5,7 +5,7 @@ from .log import SPARE
 from .segment import number_of
 
 BALLAST = "ballast"
-"""A file without content of value, deleted when a snapshot needs its space."""
+"""A file that only reserves space, deleted when a snapshot needs its space."""
 
 _NAMES = (ballot.FILE, closing.FILE, identity.FILE, identity.NEW_FILE, SPARE, BALLAST)
 

@@ -24,7 +24,7 @@ class Identity:
         node: the id of the member.
         incarnation: 1 to 2**64 - 1, drawn at random for this directory.
         is_witness: whether the member is a witness.
-        first: the encoded initial configuration of the cluster that it helps to found; empty if it joins one.
+        first: the encoded initial configuration of the cluster that it helps to bootstrap; empty if it joins one.
     """
 
     __slots__ = ("first", "incarnation", "is_witness", "node")
@@ -65,7 +65,7 @@ def read_identity(disk) -> Identity:
 
     Raises:
         NoDataDirectory: it has no owner.
-        NewerFormat: a newer program wrote it.
+        NewerFormat: a newer release wrote it.
         DamagedStorage: it is not readable.
     """
     if FILE not in disk.names():

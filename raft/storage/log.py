@@ -35,7 +35,7 @@ _MAX_KEPT_BACK_BYTES = 1 << 16
 def segment_bytes_for(entry_bytes: int) -> int:
     """Return the smallest segment size with which an entry of this payload eventually finds space.
 
-    A node learns of more space when half of what it knows of is used, so each half must suffice. See `Log.room_bytes`.
+    A node is granted more space once it has used half of its grant, so each half must suffice. See `Log.room_bytes`.
     """
     room_bytes = 2 * (entry_bytes + OVERHEAD_BYTES)
     return HEADER_BYTES + _MAX_KEPT_BACK_BYTES + -(-room_bytes * (RECORD_BYTES + BATCH_BYTES) // OVERHEAD_BYTES)
@@ -59,12 +59,11 @@ class Segment:
 
 
 class Log:
-    """The growing end of the log.
+    """The append end of the log.
 
     It collects records until they are written.
 
     Args:
-        incarnation: of the data directory.
         segment_bytes: size of a new segment; larger only if it must hold a larger batch.
 
     Attributes:
@@ -145,11 +144,11 @@ class Log:
 
     @property
     def room_bytes(self) -> int:
-        """How many bytes of entries, by `Entry.size_bytes`, certainly fit into the reserved space.
+        """How many bytes of entries, by `Entry.size_bytes`, are guaranteed to fit into the reserved space.
 
         A batch that does not fit into the newest segment goes to the next, with everything after it; so whatever fits
-        into the next segment alone always fits. Each entry may need its own batch. A part is held back for records that
-        ask for no space: marks, and the entries without which there is no leader.
+        into the next segment alone always fits. Each entry may need its own batch. Some is held back for records that
+        need no reservation: sync marks, and the entries that a leader needs to take office.
         """
         free = self._segment_bytes - HEADER_BYTES if self.has_spare else self.size - self.offset
         free -= min(_MAX_KEPT_BACK_BYTES, self._segment_bytes // 4)
@@ -207,7 +206,7 @@ class Log:
         return operations
 
     def sync(self) -> "Operations":
-        """Return the operations that make everything written durable; older segments are already."""
+        """Return the operations that make everything written durable; older segments already are."""
         self._is_unsynced = False
         return [(SYNC, self.segments[-1].name)]
 

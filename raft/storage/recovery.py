@@ -1,4 +1,4 @@
-"""Recovery: reads the whole log at a start, and repairs what a crash has left.
+"""Recovery: reads the whole log at startup, and repairs what a crash has left.
 
 A crash may leave a torn batch at the end, a segment that was being created, unfinished snapshots, and a snapshot
 without the compaction of the log that follows it. Each case has its own rule below. Anything else that differs from
@@ -83,7 +83,6 @@ class Recovered:
 
     Attributes:
         identity: the owner of the directory.
-        ballot: the `HardState`.
         restored: the `Restored` that the node starts from.
         snapshots: the names of the readable snapshots, newest last.
         received: a partly received newer snapshot, see `snapshots.Received`; None if there is nothing useful.
@@ -97,7 +96,7 @@ class Recovered:
         synced, synced_base: up to where the newest segment is known to be durable, and the base of the log there.
         unsynced: the `Batch`es after that, as read; the disk may not return them again.
         batches: how many batches the newest segment has.
-        repairs: operations to be carried out before anything is written.
+        repairs: operations to be executed before anything is written.
     """
 
     def __init__(self, identity, ballot) -> None:
@@ -128,8 +127,8 @@ def recover(disk) -> Recovered:
 
     Raises:
         NoDataDirectory: it is not a data directory.
-        NewerFormat: a newer program wrote it.
-        ProgramTooOld: it is of a feature level that this program cannot read.
+        NewerFormat: a newer release wrote it.
+        ProgramTooOld: it is of a feature level that this release cannot read.
         DamagedStorage: no node may start from it.
     """
     identity = read_identity(disk)
@@ -200,7 +199,7 @@ def _replay(disk, found: Recovered) -> Replayed:
         elif scanned is not None and (header.chain != chain or header.previous_end != scanned.end):
             is_newest = position + 1 == len(numbers)
             if is_newest and header.previous_end < scanned.end and was_never_begun(disk, number, incarnation):
-                # A crash undid the first naming of this segment; then the log grew, and the name was used again.
+                # A crash undid the first rename to this segment's name; then the log grew, and the name was used again.
                 found.repairs += [(DELETE, file_name(number)), (SYNC_DIRECTORY,)]
                 break
             raise damaged(number - 1, scanned.end, f"the next segment says that it ended at {header.previous_end}")
@@ -222,7 +221,8 @@ def _replay(disk, found: Recovered) -> Replayed:
         found.segments.append(Segment(number, log.highest))
         position += 1
         if position == len(numbers) and end_of(disk, number, incarnation) is not None:
-            # A member that is running beside this reader has begun another segment, perhaps with the end of this one.
+            # A member running concurrently with this reader has started another segment, perhaps with the end of this
+            # one.
             numbers.append(number + 1)
             headers.append(_header(disk, number + 1, incarnation))
     assert log is not None and scanned is not None
@@ -243,8 +243,8 @@ def _header(disk, number: int, incarnation: int):
 def _snapshots(disk, found: Recovered, log: Replayed):
     """Find the newest intact snapshot that is complete together with the log, and partly received ones.
 
-    A damaged snapshot is passed over only if the log has all entries after an older one, or after none. Otherwise
-    nothing is lost by stopping, and much by continuing (contract D1).
+    A damaged snapshot is skipped only if the log has all entries after an older one, or after none. Otherwise nothing
+    is lost by stopping, and much by continuing (contract D1).
     """
     damage = None
     newest = None

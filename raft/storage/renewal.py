@@ -1,10 +1,10 @@
-"""Rewrites what a start has read, because it may not be on the disk (contract D1).
+"""Rewrites what was read at startup, because it may not be on the disk (contract D1).
 
 After a failed writeback Linux marks pages as clean and keeps returning them: the next sync succeeds without writing
-anything. Writing the same bytes to the same place is enough only where the disk held data before. In space that was
+anything. Writing the same bytes to the same offset is enough only where the disk held data before. In space that was
 only reserved, ext4 writes them but still treats the space as empty. So the end of the log goes to a new file: the next
 segment begins with it, or the newest segment is copied if it has little else. A partly received snapshot is copied too.
-Only data that shares a block with something durable is rewritten in place, and so is the ballot, whose blocks were
+Only data that shares a block with something durable is rewritten in place, and so is the hard state, whose blocks were
 written when it was created.
 
 Older segments and finished snapshots were synced before anything referred to them.
@@ -20,7 +20,7 @@ BLOCK_BYTES = 512
 """The smallest block of a file system: either all of its content is there, or none."""
 
 _MAX_SHARE = 8  # a segment that is less than 1/8 full is copied as a whole
-_MIN_FREE_BYTES = 1 << 16  # for records that ask for no space, see `Log.room_bytes`
+_MIN_FREE_BYTES = 1 << 16  # for records that need no reservation, see `Log.room_bytes`
 _PIECE_BYTES = 1 << 20
 _NO_SPACE = (28, 122)  # ENOSPC and EDQUOT
 
@@ -28,16 +28,15 @@ _NO_SPACE = (28, 122)  # ENOSPC and EDQUOT
 def renew(disk, found) -> None:
     """Rewrite everything that may not be on the disk, and make it durable.
 
-    The data comes from memory, or is checked once more: the cache may have lost by now what it returned before.
+    The data comes from memory, or is checked once more: the page cache may since have evicted what it returned.
 
     Args:
-        disk: see `disk.py`.
         found: the `Recovered` directory; its description of the log and of a received snapshot is updated.
     """
     perform(disk, found.ballot.writing(found.identity.incarnation))
     if found.received is not None:
         _renew_received(disk, found)
-    # Last, and at once: earlier programs can read the log again only when the previous segment is cleared.
+    # Last, and without delay: earlier releases can read the log again only when the previous segment is cleared.
     is_moved_on = _renew_log(disk, found)
     perform(disk, [(SYNC_DIRECTORY,)])  # new names cannot be undone, so any failure here is fatal
     if len(found.segments) > 1:
@@ -49,7 +48,7 @@ def _renew_received(disk, found) -> None:
     if _has_space(disk, received.copying(disk, NEW_FILE)) and received.size:
         found.restored.download = received.download
     else:
-        # The download starts again. Everything else that is stored is worth more.
+        # The download starts again. All other stored data matters more.
         perform(disk, [(DELETE, received.part)])
         found.received = found.restored.download = None
 
@@ -75,7 +74,7 @@ def _renew_log(disk, found) -> bool:
 
 
 def _wiping(disk, name: str, begin: int, size: int):
-    """Yield the operations that overwrite a torn tail with zeros, so that it is not taken for a part of later batches.
+    """Yield the operations that overwrite a torn tail with zeros, so that it is not mistaken for part of later batches.
 
     Empty blocks are left alone: if the sync failed, they would lose what the next run writes to them.
     """
@@ -146,14 +145,12 @@ def _goes_on_in_next(disk, found) -> bool:
 
 
 def _clear_behind(disk, found, is_new: bool) -> None:
-    """Fill the previous segment with zeros after its end, because earlier programs treat anything else as damage.
+    """Fill the previous segment with zeros after its end, because earlier releases treat anything else as damage.
 
     What is there was rewritten in the newest segment, perhaps by a start that was stopped before it came here. In that
     case the newest segment has nothing else, and zeros may exist only in the cache, after a failed attempt.
 
     Args:
-        disk: see `disk.py`.
-        found: see `renew`.
         is_new: whether this start has created the newest segment.
     """
     before = found.segments[-2]
@@ -172,7 +169,7 @@ def _clear_behind(disk, found, is_new: bool) -> None:
 def _making(disk, size: int):
     """Return the operations that create the new file, if possible with the space of the next segment.
 
-    In that case the rename must be durable first: if a crash undid it later, the content would be taken for the next
+    In that case the rename must be durable first: if a crash undid it later, the content would be mistaken for the next
     segment.
     """
     if SPARE in disk.names() and disk.size(SPARE) >= size:

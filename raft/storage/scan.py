@@ -29,12 +29,7 @@ PIECE_BYTES = 1 << 18  # a larger record is read twice
 
 
 class Window:
-    """Reads a file in pieces, large enough to be fast and small enough to save memory.
-
-    Args:
-        disk: see `disk.py`.
-        name: of the file.
-    """
+    """Reads a file in pieces, large enough to be fast and small enough to save memory."""
 
     def __init__(self, disk, name: str) -> None:
         self._disk = disk
@@ -76,9 +71,6 @@ class SegmentScan:
     """Reads a segment whose header is intact.
 
     Args:
-        disk: see `disk.py`.
-        number: of the segment.
-        incarnation: of the data directory.
         chain: the checksum of the last record before the segment.
         limit: the end of the segment, see `end_of`; None for the end of the last intact batch.
 

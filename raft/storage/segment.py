@@ -8,8 +8,8 @@
     zeros    up to the end, reserved in advance
 
 The checksum of a record covers the record and the previous record's checksum: a *chain* through all segments, so that
-an intact record in the wrong place is detected (contract D3). The checksum of a batch header also covers its place:
-incarnation, segment and offset. Zeros are neither a valid record nor a valid header.
+an intact record at the wrong position is detected (contract D3). The checksum of a batch header also covers its
+position: incarnation, segment and offset. Zeros are neither a valid record nor a valid header.
 """
 
 import struct
@@ -62,7 +62,6 @@ class SegmentHeader:
 
     Attributes:
         number: counts from 1.
-        incarnation: of the data directory.
         previous_end: the end of the previous segment, all of it durable; 0 for the first segment.
         chain: the checksum of the previous record.
         base: (index, term) of the entry after which the log began when the segment was created.
@@ -87,7 +86,7 @@ def read_header(data: bytes, name: str) -> "SegmentHeader | None":
     """Return the header of a segment, or None if it was never written or is damaged.
 
     Raises:
-        NewerFormat: a newer program wrote it.
+        NewerFormat: a newer release wrote it.
     """
     if len(data) < HEADER_BYTES or data[:8] != MAGIC:
         return None
@@ -101,7 +100,7 @@ def read_header(data: bytes, name: str) -> "SegmentHeader | None":
 
 
 def place(incarnation: int, number: int, offset: int) -> int:
-    """Return the seed of a batch's checksum, which makes the batch valid only in this place."""
+    """Return the seed of a batch's checksum, which makes the batch valid only at this position."""
     return crc32(struct.pack(_PLACE, incarnation, number, offset))
 
 

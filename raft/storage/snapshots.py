@@ -75,11 +75,10 @@ class SnapshotWriter:
 
     Args:
         part: the temporary name.
-        snapshot: the description of the snapshot.
+        snapshot: the snapshot's metadata.
         name: the final name; None for that of a snapshot in a data directory.
 
     Attributes:
-        part, snapshot: see above.
         size: the size of the content so far, in bytes.
         fingerprint: of the content so far.
     """
@@ -148,11 +147,8 @@ class Received(SnapshotWriter):
     """A snapshot that a leader sends.
 
     Args:
-        snapshot: the description of the snapshot.
+        snapshot: the snapshot's metadata.
         expected: the fingerprint that its content must have.
-
-    Attributes:
-        expected: see above.
     """
 
     def __init__(self, snapshot: Snapshot, expected: int) -> None:
@@ -175,7 +171,7 @@ class Received(SnapshotWriter):
             pass
 
     def copying(self, disk, new_name: str) -> "Iterator[tuple[object, ...]]":
-        """Yield the operations that do the same, and copy those pieces to a new file that replaces the old one."""
+        """Like `resume`, and yield the operations that copy those pieces to a new file that replaces the old one."""
         yield (CREATE, new_name, 0)
         yield (WRITE, new_name, 0, encode_header(self.snapshot))
         for offset, data in self._pieces(disk):
@@ -223,12 +219,12 @@ def encode_header(snapshot: Snapshot) -> bytes:
 
 
 def read_header(disk, name: str) -> "tuple[Snapshot, int]":
-    """Return the description of the snapshot in a file, and where its pieces begin.
+    """Return the snapshot's metadata in a file, and where its pieces begin.
 
     Raises:
-        DamagedStorage: the file does not begin like a snapshot.
-        NewerFormat: a newer program wrote it.
-        ProgramTooOld: it is of a feature level that this program cannot read.
+        DamagedStorage: the file has no valid snapshot header.
+        NewerFormat: a newer release wrote it.
+        ProgramTooOld: it is of a feature level that this release cannot read.
     """
     first = disk.read(name, 0, _FIRST_BYTES)
     if len(first) < _FIRST_BYTES or first[:8] != MAGIC:
@@ -251,7 +247,6 @@ def counted(chunks, told, done: int, of: int) -> "Iterator[bytes]":
     """Yield chunks and report the progress; the total may differ slightly from the expected one.
 
     Args:
-        chunks: of bytes.
         told: called as told(bytes done, total bytes) after each chunk.
         done: how many bytes were done before.
         of: the expected total.
@@ -265,19 +260,15 @@ def counted(chunks, told, done: int, of: int) -> "Iterator[bytes]":
 class SnapshotFile:
     """A stored snapshot.
 
-    Args:
-        disk: see `disk.py`.
-        name: of the file.
-
     Attributes:
-        snapshot: its description.
+        snapshot: its metadata.
         size: the size of its content, in bytes.
         fingerprint: of its content.
 
     Raises:
         DamagedStorage: its beginning or its end is not readable.
-        NewerFormat: a newer program wrote it.
-        ProgramTooOld: it is of a feature level that this program cannot read.
+        NewerFormat: a newer release wrote it.
+        ProgramTooOld: it is of a feature level that this release cannot read.
     """
 
     def __init__(self, disk, name: str) -> None:
@@ -302,7 +293,7 @@ class SnapshotFile:
         """Return at most `limit` bytes of the content, from an offset on.
 
         Raises:
-            DamagedStorage: it is not what was written.
+            DamagedStorage: the content is corrupt.
         """
         number = offset // PIECE_BYTES
         skip = offset - number * PIECE_BYTES
@@ -314,16 +305,16 @@ class SnapshotFile:
         return b"".join(found)[skip : skip + max(end - offset, 0)]
 
     def pieces(self) -> "Iterator[bytes]":
-        """Yield the content, piece by piece.
+        """Yield the content, incrementally.
 
         Raises:
-            DamagedStorage: it is not what was written.
+            DamagedStorage: the content is corrupt.
         """
         for number in range((self.size + PIECE_BYTES - 1) // PIECE_BYTES):
             yield self._piece(number)
 
     def counted(self, told, before: int = 0, times: int = 1) -> "Iterator[bytes]":
-        """Yield the same, and report the progress.
+        """Like `pieces`, and report progress.
 
         Args:
             told: called as told(bytes done, total bytes) after each piece.

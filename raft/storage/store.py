@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .disk import Operations
 
 KEPT_SNAPSHOTS = 2
-"""How many snapshots to keep: the newest, and the previous one, which may be on its way to a follower."""
+"""How many snapshots to keep: the newest, and the previous one, which a follower may still be downloading."""
 
 _LEAST_BALLAST_BYTES = 1 << 16
 
@@ -35,8 +35,8 @@ _LEAST_BALLAST_BYTES = 1 << 16
 def create(disk, identity: Identity, segment_bytes: int = SEGMENT_BYTES) -> None:
     """Turn an empty directory into the data directory of a member.
 
-    It is one only when everything is done; after a crash in between it can be created again. The note of a clean
-    shutdown comes last, when the names of the files are durable.
+    It becomes valid only with the last operation; after a crash in between it can be created again. The clean-shutdown
+    marker comes last, when the names of the files are durable.
     """
     log = Log(identity.incarnation, segment_bytes)
     perform(disk, ballot.creation(identity.incarnation, HardState(1, 0, None, 0)))
@@ -48,12 +48,10 @@ def create(disk, identity: Identity, segment_bytes: int = SEGMENT_BYTES) -> None
 def create_from(disk, identity: Identity, snapshot: "Snapshot", chunks, segment_bytes: int = SEGMENT_BYTES) -> None:
     """Turn an empty directory into the data directory of a member that begins with a snapshot, and has not voted.
 
-    It is one only when everything is done. After a crash in between it must be deleted, never created again.
+    It becomes valid only with the last operation. After a crash in between it must be deleted, never created again.
 
     Args:
-        disk: see `disk.py`.
         identity: the owner of the directory.
-        snapshot: the snapshot.
         chunks: its content, an iterable of bytes.
         segment_bytes: size of the first segment.
     """
@@ -87,7 +85,6 @@ class Store:
     Reads the directory, and repairs what a crash has left.
 
     Args:
-        disk: see `disk.py`.
         segment_bytes: size of new segments.
 
     Attributes:
@@ -145,7 +142,7 @@ class Store:
         must_sync = sync
         for write in writes:
             if write.term is not None or write.cluster:
-                # Everything written before this ballot must be durable before it.
+                # Everything written before this hard state must be durable before it.
                 operations += log.flush(True)
                 operations += self._vote(write)
             if write.base[0] > log.base[0]:
@@ -197,7 +194,7 @@ class Store:
 
     @property
     def limit_bytes(self) -> int:
-        """How many bytes of entries, by `Entry.size_bytes`, it can certainly take in total since it was opened."""
+        """How many bytes of entries, by `Entry.size_bytes`, it is guaranteed to accept in total since it was opened."""
         return self._log.taken_bytes + self._log.room_bytes
 
     @property
@@ -251,7 +248,7 @@ class Store:
         return operations
 
     def _purge(self) -> "Operations":
-        """Delete segments that neither the log needs nor the oldest snapshot, which may replace a damaged one."""
+        """Delete segments needed neither by the log nor by the oldest snapshot, the fallback for a damaged one."""
         if not self._snapshots:
             return []
         oldest = int(self._snapshots[0][:20])

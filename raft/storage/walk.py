@@ -17,8 +17,8 @@ def walk(disk: "Any") -> "Iterator[tuple[str, Record]]":
 
     Raises:
         NoDataDirectory: it is not a data directory.
-        NewerFormat: a newer program wrote it.
-        DamagedStorage: something is not what was written; everything before it has been yielded.
+        NewerFormat: a newer release wrote it.
+        DamagedStorage: a record is corrupt; everything before it has been yielded.
     """
     incarnation = read_identity(disk).incarnation
     numbers = sorted([number for number in [number_of(name) for name in disk.names()] if number is not None])

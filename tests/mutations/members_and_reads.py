@@ -170,7 +170,7 @@ MEMBERS_AND_READS = (
         (
             (
                 "raft/reconfiguration.py",
-                "        self._answer()  # the last change may have been committed in this turn\n",
+                "        self._answer()  # the last change may have been committed in this batch\n",
                 "",
             ),
         ),
