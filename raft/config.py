@@ -33,8 +33,8 @@ _FIELDS = (
 class Config:
     """Validated settings. All arguments are keywords and integers, and become attributes of the same name.
 
-    An assignment is validated against the other settings; if it is invalid, the old value stays. Use `replaced` to
-    change several settings that bound each other.
+    An assignment outside the setting's range raises `InvalidConfig`. Settings that bound each other are compared only
+    by the constructor and by `replaced`, so that they can be assigned in any order.
 
     Args:
         election_timeout_ms: E. A follower that hears from no leader for a time drawn from [E, 2E) campaigns; a leader
@@ -116,18 +116,25 @@ class Config:
     def __init__(self, **settings: int) -> None:
         if "snapshot_entries" in settings or "snapshot_bytes" in settings:  # then nothing else delays snapshots
             settings["snapshot_growth_percent"] = settings.get("snapshot_growth_percent", 0)
+        names = []
         for name, default, _, _ in self._fields():
-            settings.setdefault(name, default)
-        self._validate(settings)
-        for field in self._fields():
-            setattr(self, field[0], settings[field[0]])
+            names.append(name)
+            setattr(self, name, settings.get(name, default))
+        for name in sorted(settings):
+            if name not in names:
+                raise InvalidConfig(name, settings[name], "one of: " + ", ".join(names))
+        timeout_ms = self.election_timeout_ms
+        for name, largest, bound in (
+            ("heartbeat_interval_ms", timeout_ms // 3, "a third of "),
+            ("lease_promise_ms", timeout_ms, ""),
+        ):
+            if getattr(self, name) > largest:
+                raise InvalidConfig(name, getattr(self, name), f"at most {bound}election_timeout_ms ({timeout_ms})")
 
     def __setattr__(self, name: str, value: int) -> None:
-        if hasattr(self, "feature_level"):  # the constructor sets it last, and has validated all settings at once
-            settings = self._settings()
-            if name in settings:
-                settings[name] = value
-                self._validate(settings)
+        for field, _, smallest, largest in self._fields():
+            if field == name and (type(value) is not int or not smallest <= value <= largest):
+                raise InvalidConfig(name, value, f"an integer from {smallest} to {largest}")
         object.__setattr__(self, name, value)
 
     def _fields(self) -> "tuple[tuple[str, int, int, int], ...]":
@@ -135,24 +142,6 @@ class Config:
 
     def _settings(self) -> "dict[str, int]":
         return {field[0]: getattr(self, field[0]) for field in self._fields()}
-
-    def _validate(self, settings: "dict[str, int]") -> None:
-        names = []
-        for name, _, smallest, largest in self._fields():
-            names.append(name)
-            value = settings[name]
-            if type(value) is not int or not smallest <= value <= largest:
-                raise InvalidConfig(name, value, f"an integer from {smallest} to {largest}")
-        for name in sorted(settings):
-            if name not in names:
-                raise InvalidConfig(name, settings[name], "one of: " + ", ".join(names))
-        timeout_ms = settings["election_timeout_ms"]
-        for name, largest, bound in (
-            ("heartbeat_interval_ms", timeout_ms // 3, "a third of "),
-            ("lease_promise_ms", timeout_ms, ""),
-        ):
-            if settings[name] > largest:
-                raise InvalidConfig(name, settings[name], f"at most {bound}election_timeout_ms ({timeout_ms})")
 
     def replaced(self, **settings: int) -> "Config":
         """Return a copy with some settings replaced, keeping its class.

@@ -130,8 +130,6 @@ def test_replaced_keeps_the_config_class_and_feature_level():
         ("election_timeout_ms", -5, "election_timeout_ms"),
         ("window_messages", "64", "window_messages"),
         ("feature_level", 99, "feature_level"),
-        ("lease_promise_ms", 1001, "lease_promise_ms"),
-        ("election_timeout_ms", 299, "heartbeat_interval_ms"),
     ],
 )
 def test_invalid_assignment_raises_and_keeps_the_old_value(field, value, blamed):
@@ -142,6 +140,15 @@ def test_invalid_assignment_raises_and_keeps_the_old_value(field, value, blamed)
 
     assert refusal.value.field == blamed
     assert vars(config) == vars(Config())
+
+
+def test_related_settings_can_be_assigned_in_any_order():
+    config = Config()
+
+    config.election_timeout_ms = 150
+    config.heartbeat_interval_ms = 30
+
+    assert vars(config) == vars(Config(election_timeout_ms=150, heartbeat_interval_ms=30))
 
 
 def test_valid_assignment_changes_only_that_setting():
