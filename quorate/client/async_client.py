@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Self
 
 from actors.runtime import background
@@ -35,9 +35,6 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
     batched. The cluster's `SessionLimits` allow 1024 writes in flight by default; further writes wait.
 
     Cancelling a task stops its call at once. A cancelled write may still take effect, as after `OutcomeUnknown`.
-
-    Attributes:
-        cluster: administration: membership, leadership and backups.
     """
 
     def __init__(
@@ -52,10 +49,15 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         loop = AsyncioLoop()
         self._core = ClientCore(endpoints, machine, keys, server_keys, tracing, loop, look_up)
         super().__init__(_LoopDispatcher(self._core, loop), loop)
-        self.cluster: AsyncClusterAdmin = AsyncClusterAdmin(self._dispatcher)
+        self._admin = AsyncClusterAdmin(self._dispatcher)
         self._connect_blocking = partial(Client, endpoints, machine=machine, keys=keys, server_keys=server_keys)
         self._blocking: Client | None = None  # created and closed only in the background thread, so it needs no lock
         self._uses_background = False
+
+    @cached_property  # unlike a property, it lets a subclass have an attribute of this name
+    def cluster(self) -> AsyncClusterAdmin:
+        """Administration: membership, leadership and backups."""
+        return self._admin
 
     async def __aenter__(self) -> Self:
         self._dispatcher.here().core.check_open()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Self
 
 from actors.runtime.default_loop import GEVENT
@@ -49,9 +49,6 @@ class Client(KeyValueCalls, DeprecatedAdmin):
     Raises:
         InvalidAddress: an endpoint is malformed.
         InvalidConfig: another argument is invalid.
-
-    Attributes:
-        cluster: administration: membership, leadership and backups.
     """
 
     def __init__(
@@ -68,7 +65,12 @@ class Client(KeyValueCalls, DeprecatedAdmin):
 
         self._dispatcher = self._connect(new_core)
         super().__init__(self._dispatcher)
-        self.cluster: ClusterAdmin = ClusterAdmin(self._dispatcher)
+        self._admin = ClusterAdmin(self._dispatcher)
+
+    @cached_property  # unlike a property, it lets a subclass have an attribute of this name
+    def cluster(self) -> ClusterAdmin:
+        """Administration: membership, leadership and backups."""
+        return self._admin
 
     def __enter__(self) -> Self:
         self._core.check_open()

@@ -30,11 +30,11 @@ else:
 class DeprecatedAdmin:
     """The deprecated methods of `Client`."""
 
-    cluster: ClusterAdmin
+    _admin: ClusterAdmin
 
     @deprecated("use cluster.change_members")
     def change(self, *changes: Change, timeout: float = 10.0) -> None:
-        self.cluster.change_members(*changes, timeout=timeout)
+        self._admin.change_members(*changes, timeout=timeout)
 
     @deprecated("use cluster.add_member")
     def add(
@@ -48,49 +48,49 @@ class DeprecatedAdmin:
         priority: int = 0,
         timeout: float = 10.0,
     ) -> None:
-        self.cluster.add_member(
+        self._admin.add_member(
             member, address, incarnation, learner=learner, witness=witness, priority=priority, timeout=timeout
         )
 
     @deprecated("use cluster.remove_member, or delete to remove a key")
     def remove(self, member: str, timeout: float = 10.0) -> None:
-        self.cluster.remove_member(member, timeout)
+        self._admin.remove_member(member, timeout)
 
     @deprecated("use cluster.promote_member")
     def promote(self, member: str, timeout: float = 10.0) -> None:
-        self.cluster.promote_member(member, timeout)
+        self._admin.promote_member(member, timeout)
 
     @deprecated("use cluster.demote_member")
     def demote(self, member: str, timeout: float = 10.0) -> None:
-        self.cluster.demote_member(member, timeout)
+        self._admin.demote_member(member, timeout)
 
     @deprecated("use cluster.transfer_leadership")
     def transfer(self, target: str | None = None, timeout: float = 5.0) -> str:
-        return self.cluster.transfer_leadership(target, timeout)
+        return self._admin.transfer_leadership(target, timeout)
 
     @deprecated("use cluster.log_level")
     def log_level(
         self, level: str | None = None, timeout: float = 5.0, *, cluster: bool = False
     ) -> list[EndpointAnswer]:
-        return self.cluster.log_level(level, timeout, all_members=cluster)
+        return self._admin.log_level(level, timeout, all_members=cluster)
 
     @deprecated("use cluster.debug_dump")
     def debug_dump(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointAnswer]:
-        return self.cluster.debug_dump(timeout, all_members=cluster)
+        return self._admin.debug_dump(timeout, all_members=cluster)
 
     @deprecated("use cluster.backup")
     def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
-        return self.cluster.backup(file, timeout, force=force)
+        return self._admin.backup(file, timeout, force=force)
 
 
 class AsyncDeprecatedAdmin:
     """The deprecated methods of `AsyncClient`."""
 
-    cluster: AsyncClusterAdmin
+    _admin: AsyncClusterAdmin
 
     @deprecated("use cluster.change_members")
     async def change(self, *changes: Change, timeout: float = 10.0) -> None:
-        await self.cluster.change_members(*changes, timeout=timeout)
+        await self._admin.change_members(*changes, timeout=timeout)
 
     @deprecated("use cluster.add_member")
     async def add(
@@ -104,36 +104,36 @@ class AsyncDeprecatedAdmin:
         priority: int = 0,
         timeout: float = 10.0,
     ) -> None:
-        await self.cluster.add_member(
+        await self._admin.add_member(
             member, address, incarnation, learner=learner, witness=witness, priority=priority, timeout=timeout
         )
 
     @deprecated("use cluster.remove_member, or delete to remove a key")
     async def remove(self, member: str, timeout: float = 10.0) -> None:
-        await self.cluster.remove_member(member, timeout)
+        await self._admin.remove_member(member, timeout)
 
     @deprecated("use cluster.promote_member")
     async def promote(self, member: str, timeout: float = 10.0) -> None:
-        await self.cluster.promote_member(member, timeout)
+        await self._admin.promote_member(member, timeout)
 
     @deprecated("use cluster.demote_member")
     async def demote(self, member: str, timeout: float = 10.0) -> None:
-        await self.cluster.demote_member(member, timeout)
+        await self._admin.demote_member(member, timeout)
 
     @deprecated("use cluster.transfer_leadership")
     async def transfer(self, target: str | None = None, timeout: float = 5.0) -> str:
-        return await self.cluster.transfer_leadership(target, timeout)
+        return await self._admin.transfer_leadership(target, timeout)
 
     @deprecated("use cluster.log_level")
     async def log_level(
         self, level: str | None = None, timeout: float = 5.0, *, cluster: bool = False
     ) -> list[EndpointAnswer]:
-        return await self.cluster.log_level(level, timeout, all_members=cluster)
+        return await self._admin.log_level(level, timeout, all_members=cluster)
 
     @deprecated("use cluster.debug_dump")
     async def debug_dump(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointAnswer]:
-        return await self.cluster.debug_dump(timeout, all_members=cluster)
+        return await self._admin.debug_dump(timeout, all_members=cluster)
 
     @deprecated("use cluster.backup")
     async def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
-        return await self.cluster.backup(file, timeout, force=force)
+        return await self._admin.backup(file, timeout, force=force)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial, wraps
+from functools import cached_property, partial, wraps
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
@@ -98,9 +98,6 @@ class LocalCluster(KeyValueCalls):
         DirectoryInTheWay: a new member's directory holds other data.
         StorageError: the stored data cannot be used; the message says why.
         ProgramTooOld: the stored data has a feature level that needs a newer version.
-
-    Attributes:
-        cluster: administration: membership, leadership and backups.
     """
 
     def __init__(
@@ -164,7 +161,12 @@ class LocalCluster(KeyValueCalls):
         self._nodes = runner.core.nodes
         self._dispatcher = Dispatcher(runner)
         super().__init__(self._dispatcher)
-        self.cluster: ClusterAdmin = ClusterAdmin(self._dispatcher)
+        self._admin = ClusterAdmin(self._dispatcher)
+
+    @cached_property  # unlike a property, it lets a subclass have an attribute of this name
+    def cluster(self) -> ClusterAdmin:
+        """Administration: membership, leadership and backups."""
+        return self._admin
 
     def __enter__(self) -> Self:
         self._core.check_open()
@@ -319,29 +321,29 @@ class LocalCluster(KeyValueCalls):
         id = self._nodes.new_id() if id is None else id
         if id in self._nodes:
             raise InvalidChange(id, "there is such a node; leave the id out, or remove that node first")
-        self.cluster.add_member(id, learner=learner, witness=witness, priority=priority, timeout=timeout)
+        self._admin.add_member(id, learner=learner, witness=witness, priority=priority, timeout=timeout)
         return id
 
     @deprecated("use cluster.remove_member")
     def remove(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self.cluster.remove_member(self._core.member_id(node if member is None else member), timeout)
+        self._admin.remove_member(self._core.member_id(node if member is None else member), timeout)
 
     @deprecated("use cluster.promote_member")
     def promote(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self.cluster.promote_member(self._core.member_id(node if member is None else member), timeout)
+        self._admin.promote_member(self._core.member_id(node if member is None else member), timeout)
 
     @deprecated("use cluster.demote_member")
     def demote(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self.cluster.demote_member(self._core.member_id(node if member is None else member), timeout)
+        self._admin.demote_member(self._core.member_id(node if member is None else member), timeout)
 
     @deprecated("use cluster.change_members")
     def change(self, *changes: Change, timeout: float = 5.0) -> None:  # noqa: D102
-        self.cluster.change_members(*changes, timeout=timeout)
+        self._admin.change_members(*changes, timeout=timeout)
 
     @deprecated("use cluster.transfer_leadership")
     def transfer(self, target: str | int | None = None, timeout: float = 5.0) -> str:  # noqa: D102
-        return self.cluster.transfer_leadership(None if target is None else self._core.member_id(target), timeout)
+        return self._admin.transfer_leadership(None if target is None else self._core.member_id(target), timeout)
 
     @deprecated("use cluster.backup")
     def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:  # noqa: D102
-        return self.cluster.backup(file, timeout, force=force)
+        return self._admin.backup(file, timeout, force=force)
