@@ -207,7 +207,7 @@ class TooManyReads(ReadFailed):
 
 
 class ChangeRefused(ProposalRefused):
-    """A membership change was refused; nothing has changed."""
+    """A membership change was refused. The voters are unchanged, but a member being added may remain a learner."""
 
 
 class TermNotCommitted(ChangeRefused):

@@ -22,6 +22,7 @@ from actors.runtime.loop import PendingResult, Tasks, TimedOut, run
 from raft.errors import (
     ChangeInProgress,
     MemberRemoved,
+    NoEffect,
     NoSpace,
     NotLeader,
     OutcomeUnknown,
@@ -151,7 +152,7 @@ class Requester:
                     deadline.in_doubt = error
                 elif not read_only:
                     raise
-            except ProposalRefused:
+            except NoEffect:
                 if deadline.in_doubt is not None:
                     raise deadline.in_doubt from None  # the refusal says nothing about earlier attempts
                 raise

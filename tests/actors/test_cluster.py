@@ -11,6 +11,7 @@ from actors import (
     LocalCluster,
     NotKeyValue,
     NotRunning,
+    OutcomeUnknown,
     OutOfBounds,
     UnknownNode,
     WrongThread,
@@ -257,6 +258,18 @@ def test_pending_calls_fail_when_the_cluster_closes():
         gevent.sleep(0.05)
 
     assert isinstance(waiting.get(timeout=T), ClusterClosed)
+
+
+def test_write_in_flight_at_close_has_an_unknown_outcome(tmp_path):
+    with LocalCluster(3, directory=tmp_path) as cluster:
+        cluster.put("key", "0", T)
+        leader = cluster.wait_for_leader(T)
+        last_index = next(status for status in cluster.status() if status.id == leader).raft.last_index
+        cluster.partition([leader], others(cluster, leader))
+        waiting = gevent.spawn(caught, cluster.put, "key", "1", T)
+        wait_until(lambda: any(status.raft.last_index > last_index for status in cluster.status()))
+
+    assert isinstance(waiting.get(timeout=T), OutcomeUnknown)
 
 
 def caught(method, *arguments):
