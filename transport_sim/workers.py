@@ -1,7 +1,6 @@
 """Worker processes. Every task gets an answer, even if its process hangs or dies, and no worker outlives its parent.
 
 Unlike the pools of the standard library, workers share no lock, so one can be killed while the others keep working.
-They never import `__main__`, which would run a user's script a second time.
 """
 
 from __future__ import annotations
@@ -19,6 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 from multiprocessing.connection import Connection, wait
+from multiprocessing.spawn import get_preparation_data
 from time import monotonic, sleep
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
@@ -52,10 +52,17 @@ class Worker(Generic[Task, Answer]):
         fork: copy this process instead of starting a new interpreter.
         quiet: discard the output of the process.
         hash_seed: the PYTHONHASHSEED of a new interpreter.
+        import_main: whether a new interpreter imports `__main__`, as `multiprocessing` does, so that it runs with the
+            patches of a script that wraps the command line. A script without a main guard would run again.
     """
 
     def __init__(
-        self, function: Callable[[Task], Answer], fork: bool = False, quiet: bool = False, hash_seed: int | None = None
+        self,
+        function: Callable[[Task], Answer],
+        fork: bool = False,
+        quiet: bool = False,
+        hash_seed: int | None = None,
+        import_main: bool = True,
     ) -> None:
         self.deadline = monotonic() + START_TIMEOUT_S
         self._timeout_s: float = START_TIMEOUT_S
@@ -69,8 +76,11 @@ class Worker(Generic[Task, Answer]):
                     lambda: _serve(tasks.fileno(), answers.fileno(), parent, quiet, function)
                 )
                 return
+            parent_state = get_preparation_data("") if import_main else {}
+            main = {key: value for key, value in parent_state.items() if key.startswith("init_main")}
             program = (
-                f"import sys; sys.path[:] = {list(map(str, sys.path))!r}; from {__name__} import _serve; "
+                f"import sys; sys.path[:] = {list(map(str, sys.path))!r}; "
+                f"from multiprocessing.spawn import prepare; prepare({main!r}); from {__name__} import _serve; "
                 f"_serve(0, {answers.fileno()}, {os.getpid()}, {quiet})"
             )
             self._process = subprocess.Popen(

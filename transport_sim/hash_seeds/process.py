@@ -36,7 +36,7 @@ class SecondProcess:
         self.start_s = 0.0  # CPU time spent on start-up and on loading the first machine
         self._machine = b""
         try:
-            self._worker = Worker(Replayer(), quiet=True, hash_seed=hash_seed)
+            self._worker = Worker(Replayer(), quiet=True, hash_seed=hash_seed, import_main=False)
         except Exception as error:  # there may be no interpreter to start, or a test may have patched `subprocess`
             raise ReplayFailed(f"cannot start a second process: {error}") from error
 
