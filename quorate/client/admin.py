@@ -8,13 +8,12 @@ from typing import TYPE_CHECKING
 from actors.client.deadline import Deadline
 from actors.runtime.loop import run
 from raft.changes import LEARNER, REMOVED, VOTER, Change
-from transport_zmq.wire.client_codec import DUMP, LOG_LEVEL
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
 
     from .client_core import EndpointAnswer
-    from .dispatch import Core, Dispatcher
+    from .dispatch import Core, DaemonRequest, Dispatcher
 
 
 class ClusterAdmin:
@@ -201,17 +200,17 @@ class AsyncClusterAdmin:
         self, level: str | None = None, timeout: float = 5.0, *, all_members: bool = False
     ) -> list[EndpointAnswer]:
         """Set the daemons' log level until they restart, and return each one's level."""
-        return await self._ask_each(LOG_LEVEL, level, timeout, all_members)
+        return await self._ask_each("log_level", level, timeout, all_members)
 
     async def debug_dump(self, timeout: float = 5.0, *, all_members: bool = False) -> list[EndpointAnswer]:
         """Return each daemon's diagnostics as JSON bytes, like `quorate debug dump`."""
-        return await self._ask_each(DUMP, None, timeout, all_members)
+        return await self._ask_each("dump", None, timeout, all_members)
 
     def _id(self, member: str) -> str:
         return self._dispatcher.here().core.member_id(member)
 
     async def _ask_each(
-        self, kind: int, argument: str | None, timeout: float, all_members: bool
+        self, kind: DaemonRequest, argument: str | None, timeout: float, all_members: bool
     ) -> list[EndpointAnswer]:
         return await self._dispatcher.call(
             lambda core, deadline: core.ask_each(kind, argument, deadline, all_members), timeout, is_read=True

@@ -32,9 +32,10 @@ from transport_zmq.security.keys import KeyPair, is_key
 from transport_zmq.sockets.address import Address, Resolve
 from transport_zmq.sockets.network import Network
 from transport_zmq.sockets.security import Security
-from transport_zmq.wire.client_codec import STATUS
+from transport_zmq.wire.client_codec import DUMP, LOG_LEVEL, STATUS
 
 from .cluster_connections import ClusterConnections
+from .dispatch import DaemonRequest
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
@@ -241,19 +242,20 @@ class ClientCore:
 
     async def status(self, deadline: Deadline, all_members: bool) -> list[EndpointStatus]:
         """Return the status of each endpoint, or of every member."""
-        found = await self.ask_each(STATUS, None, deadline, all_members)
+        found = await self.ask_each("status", None, deadline, all_members)
         return [EndpointStatus(each.endpoint, each.value, each.problem) for each in found]
 
     async def ask_each(
-        self, kind: int, argument: str | None, deadline: Deadline, all_members: bool
+        self, kind: DaemonRequest, argument: str | None, deadline: Deadline, all_members: bool
     ) -> list[EndpointAnswer]:
-        """Send `STATUS`, `LOG_LEVEL` or `DUMP` (see `client_codec`) to each endpoint, or to every member."""
+        """Send a request to each endpoint, or to every member."""
         if all_members:
             with suppress(RaftError):  # then the status of each endpoint shows the reason
                 await self.links.find_others(Deadline(deadline.left_s / 2))
         await self.links.wait_connected(deadline)
         found = []
-        for connection, future in self.links.ask_each(kind, argument, all_members):
+        code = {"status": STATUS, "log_level": LOG_LEVEL, "dump": DUMP}[kind]
+        for connection, future in self.links.ask_each(code, argument, all_members):
             try:
                 value = await self._loop.outcome(future, deadline.left_s)
                 found.append(EndpointAnswer(str(connection.address), value, None))

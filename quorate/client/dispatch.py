@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from raft.changes import Change
 
     from .client_core import EndpointAnswer
+
+
+DaemonRequest = Literal["status", "log_level", "dump"]
 
 
 class Core(Protocol):
@@ -61,7 +64,7 @@ class Core(Protocol):
         """Write a backup. The deadline covers only the search for an up-to-date member."""
 
     async def ask_each(
-        self, kind: int, argument: str | None, deadline: Deadline, all_members: bool
+        self, kind: DaemonRequest, argument: str | None, deadline: Deadline, all_members: bool
     ) -> list[EndpointAnswer]:
         """Send a request to each daemon."""
 

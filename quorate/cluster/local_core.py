@@ -31,6 +31,7 @@ from actors.runtime.affinity import Affinity
 from actors.storage.backup_file import BackupFile, check_is_free, write_backup
 from actors.storage.worker import Worker
 from actors.supervision.supervisor import Request, hand_over, leads_alone
+from quorate.client.dispatch import DaemonRequest
 from raft.changes import REMOVED, Change
 from raft.driver.requests import STALE, Backup, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import (
@@ -219,7 +220,7 @@ class LocalCore:
             worker.stop()
 
     async def ask_each(
-        self, kind: int, argument: str | None, deadline: Deadline, all_members: bool
+        self, kind: DaemonRequest, argument: str | None, deadline: Deadline, all_members: bool
     ) -> list[EndpointAnswer]:
         """Return no answers: a local cluster has no daemons."""
         return []
