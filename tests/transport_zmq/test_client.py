@@ -426,7 +426,7 @@ def test_endpoint_taken_over_by_another_cluster_is_not_used(nodes, blocking, tmp
 
     for number in range(20):
         blocking.put("k", str(number))
-    wait_until(lambda: any("another cluster" in (found.problem or "") for found in blocking.status()))
+    wait_until(lambda: any("different cluster" in (found.problem or "") for found in blocking.status()))
     assert (dict(stranger.machine.items()), stranger.actor.sessions) == ({}, 0), "there is nothing of the client"
 
 
@@ -443,7 +443,7 @@ def test_endpoints_of_two_clusters_are_never_mixed_up(tmp_path, closing):
         links._check_cluster(next(node.actor.cluster for node in (one, other) if not node.machine.items()))
     assert links._check_cluster(0) == next(node.actor.cluster for node in (one, other) if node.machine.items())
     problems = [found.problem for found in client.status()]
-    assert sum("another cluster" in (problem or "") for problem in problems) == 1
+    assert sum("different cluster" in (problem or "") for problem in problems) == 1
 
 
 # Its bounds
