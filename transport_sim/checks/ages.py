@@ -1,8 +1,8 @@
 """Checks the staleness that a node reports for stale reads (`Node.staleness_ms`).
 
 A node derives its staleness from the heartbeat rounds that it sent or received. For each round, the checker records the
-true time before which its leader knew of every commit. It compares what nodes report with these times and with the time
-at which each entry was committed.
+true time up to which the leader knew of every commit. It compares the reported staleness with these times and with each
+entry's commit time.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ class Known:
     """The heartbeat rounds that a node has seen since it last started.
 
     Attributes:
-        moments_ms: when it sent or received each round, by its own clock.
+        moments_ms: when the node sent or received each round, by its own clock.
         since_us: for each round, the true time up to which the round covers all commits.
         heard: heartbeats received but not yet handled.
-        round: the last round that it sent.
-        current_ms: the time at which it last claimed to be up to date.
+        round: the last round that the node sent.
+        current_ms: when the node last claimed to be up to date.
     """
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Known:
         self.current_ms: int | None = None
 
     def add(self, moment_ms: int, since_us: int) -> None:
-        """Record a round. Of several in the same millisecond, keep the one that covers the least."""
+        """Record a round. If several fall in the same millisecond, keep the earliest `since_us`."""
         if self.moments_ms and self.moments_ms[-1] == moment_ms:
             self.since_us[-1] = min(self.since_us[-1], since_us)
         else:
@@ -48,8 +48,8 @@ class Known:
 class Ages:
     """Raises `InvariantError` if a node is more stale than it reports.
 
-    `committed` is the checker's live list of committed prefixes. A deposed leader may take up to `timeout_ms` to
-    notice.
+    `committed` is the checker's live list of committed prefixes. A deposed leader may take up to `timeout_ms` to notice
+    that it was deposed.
     """
 
     def __init__(self, now_us: Callable[[], int], committed: Sequence[int], timeout_ms: int) -> None:
@@ -107,18 +107,18 @@ class Ages:
 
     def _told_by(self, heartbeat: Heartbeat) -> int:
         """Return the time up to which a heartbeat covers all commits: when its leader last heard from a quorum."""
-        # A round is not recorded if its leader steps down in the same batch; the previous round then counts.
+        # A round is not recorded if its leader steps down in the same batch; use the previous round instead.
         moments_ms, true_us = self._rounds.get(heartbeat.term, ([0], [0]))
         heard_ms = moments_ms[min(heartbeat.round, len(moments_ms)) - 1] - self._timeout_ms
         return true_us[bisect_right(moments_ms, heard_ms)]
 
     def _check(self, host: Host, known: Known, moment_ms: int) -> None:
-        """Check that a node has applied everything committed up to a moment, as far as its rounds cover it."""
+        """Check that a node has applied every entry that its heartbeat rounds cover as of `moment_ms`."""
         position = bisect_right(known.moments_ms, moment_ms) - 1
         if position < 0:
             raise InvariantError("L5", f"{host.id} reports its staleness without having heard a leader")
         since_us = known.since_us[position] + host.lasts_us(moment_ms - known.moments_ms[position])
-        since_us = min(since_us, self._now_us())  # a clock jump can put it in the future
+        since_us = min(since_us, self._now_us())  # a clock jump can push this into the future
         owed = bisect_left(self._committed_us, since_us) - 1
         applied = host.node.log.applied_index
         if applied < owed:

@@ -1,6 +1,6 @@
 """Identifiers for log prefixes, so that the checker compares whole logs by comparing two numbers.
 
-The identifier of a prefix is its *chain*: equal numbers mean equal entries from the first to the last.
+A prefix's identifier is called its *chain*. Two prefixes have the same chain only if all their entries are equal.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
 
 class Chains:
-    """The chains of one cluster. Chain 0 is the empty log."""
+    """Assigns chains to the log prefixes of one cluster. Chain 0 is the empty log."""
 
     def __init__(self) -> None:
         self._ids: dict[tuple[int, int, int, int, bytes], int] = {}
-        self._before: dict[int, int] = {}  # the chain of the prefix without the last entry
+        self._before: dict[int, int] = {}  # chain -> chain of the same prefix without its last entry
         self._at: dict[tuple[int, int], int] = {}  # (index, term) -> chain, the same in every log
 
     def ending_at(self, index: int, term: int) -> int:
@@ -27,13 +27,13 @@ class Chains:
         return self._at.get((index, term), 0)
 
     def extend(self, chain: int, entry: Entry, host: Host) -> int:
-        """Return the chain of a prefix with one more entry, and check the log matching property."""
+        """Return the chain that results from appending `entry` to `chain`, and check the log matching property."""
         if host.is_witness and entry.kind == COMMAND:
             return self._witnessed(chain, entry, host)
         return self.add(chain, entry, host.id)
 
     def add(self, chain: int, entry: Entry, owner: str) -> int:
-        """Like `extend`, for a full member's log."""
+        """Like `extend`, but only for the log of a full member (not a witness)."""
         ids = self._ids
         extended = ids.setdefault((chain, entry.term, entry.kind, entry.stamp_ms, entry.data), len(ids) + 1)
         self._before[extended] = chain
@@ -63,7 +63,7 @@ class Chains:
         ]
 
     def _witnessed(self, chain: int, entry: Entry, host: Host) -> int:
-        """Return the chain of a prefix at a witness, which stores commands without their data."""
+        """Like `extend`, but for the log of a witness, which stores commands without their data."""
         extended = self.ending_at(entry.index, entry.term)
         if entry.data or self._before.get(extended) != chain:
             raise InvariantError(

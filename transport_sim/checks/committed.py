@@ -23,10 +23,10 @@ class Heritage:
 
     Attributes:
         entries: the inherited entries, from index 1; they count as committed.
-        start: index and term of the snapshot that all members start from, if that is not the last of these entries.
+        start: index and term of the snapshot that all members start from; None if it ends at the last inherited entry.
         membership: the initial members; None if the entries define them.
-        skipped: how many numbers the state machine skips, so that it issues none twice (contract M14).
-        floor: the lowest number that it may continue after.
+        skipped: how far the state machine advances its counters, so that it never reissues a number (contract M14).
+        floor: the minimum value from which those counters continue.
     """
 
     entries: Sequence[Entry] = ()
@@ -47,7 +47,7 @@ class CommittedLog:
         chains: the chains of the committed prefixes, from index 0.
         terms: the term of the first leader that committed each index; 0 for inherited entries.
         commands: the commands that the state machine must have applied, in order.
-        commands_at: how many of them belong to each prefix.
+        commands_at: the number of commands in each committed prefix.
     """
 
     def __init__(self, configuration: Configuration, sessions: SessionModel, heritage: Heritage) -> None:
@@ -82,7 +82,7 @@ class CommittedLog:
         self.commands_at.append(len(self.commands))
 
     def _go_on_at(self, index: int, term: int) -> None:
-        """Skip ahead to the index of a snapshot that stands for the whole log so far."""
+        """Skip ahead to the index of a snapshot that replaces the whole log so far."""
         left_out = index + 1 - len(self.chains)
         self.chains += [self.known.snapshot(self.chains[-1], index, term)] * left_out
         self.terms += [0] * left_out

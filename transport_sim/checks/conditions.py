@@ -1,6 +1,6 @@
-"""Determines which members should be able to make progress: they run, are connected and have working disks.
+"""Determines which members should be able to make progress: those that are up, connected and have working disks.
 
-See `liveness.py` for what is expected of them.
+`liveness.py` checks that these members do make progress.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from transport_sim.world.network import Network
 from .quorums import is_quorum, voter_sets_of
 
 MAX_LOST = 0.01
-"""Acceptable share of lost messages."""
+"""The highest message loss rate at which progress is still required."""
 
 MAX_LATE = 0.02
-"""Acceptable share of delayed messages."""
+"""The highest message reordering rate at which progress is still required."""
 
 
 class Conditions:
@@ -32,7 +32,7 @@ class Conditions:
         self._cut: set[tuple[str, str]] = set()
 
     def state(self) -> tuple[int, int]:
-        """Return a value that changes with the conditions: machines, links, clocks, disks, requests or members.
+        """Return a value that changes whenever machines, links, clocks, disks, requests or the membership change.
 
         The newest configuration is included because a membership change may take effect long after it was requested,
         when a new voter has caught up.
@@ -47,7 +47,7 @@ class Conditions:
         return changes + self._disks_changed, newest_index
 
     def able(self) -> list[Host]:
-        """Return members that together must be able to make progress (contract P1), or an empty list."""
+        """Return a healthy quorum, which must be able to make progress (contract P1), or an empty list."""
         if not self._messages_arrive():
             return []
         fit = [host for host in self._hosts if self._works(host) and self._has_good_disk(host)]
@@ -63,7 +63,7 @@ class Conditions:
         return []
 
     def _messages_arrive(self) -> bool:
-        """Whether the network is healthy and carries no stray messages: late heartbeats keep followers from voting."""
+        """Whether the network is healthy and has no stray messages in flight: a late heartbeat can block a vote."""
         network_conditions = self._network.network_conditions
         round_trip_us = 2 * (network_conditions.least_us + 5 * network_conditions.usual_us)
         return (
@@ -93,7 +93,7 @@ class Conditions:
     def _connected(self, centre: Host, fit: Sequence[Host]) -> list[Host]:
         """Return a fully connected group around a host, or an empty list.
 
-        Every other running member must be connected to all of the group or to none.
+        Every running member outside the group must be connected either to all of its members or to none of them.
         """
         together = [host for host in fit if host is centre or self._linked(host, centre)]
         others = [host for host in self._hosts if host.actor is not None and host not in together]
@@ -115,7 +115,7 @@ class Conditions:
     # Votes
 
     def _voters(self, hosts: Sequence[Host]) -> list[Host]:
-        """Return the voters among these hosts if they can elect a leader and commit, whoever leads."""
+        """Return the voters among `hosts` if they can elect a leader and commit under any leader; otherwise []."""
         if not hosts:
             return []
         end = max(_end_of(host) for host in hosts)

@@ -1,4 +1,4 @@
-"""Profiles the checkers. A run without a `Meter` pays nothing for this."""
+"""Profiles the checkers. A run without a `Meter` has no profiling overhead."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class Meter:
         try:
             self._stopwatch.run(REST, action)
         finally:
-            # A copy, because the measured methods may still be called after the run.
+            # Copy the totals, because the instrumented methods may still be called after the run.
             self.seconds = {**self.seconds, WHOLE: sum(self.seconds.values())}
 
     def _measure(self, owner: object, method: str, part: str) -> None:

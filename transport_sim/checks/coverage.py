@@ -86,7 +86,7 @@ class Coverage:
         self._promoting: set[str] = set()  # leaders whose new voters have caught up
         self._removed: dict[str, bool] = {}  # by transferring leader: whether it is being removed
         self._offers: dict[tuple[str, str], int] = {}  # (leader, follower) -> index of the snapshot in flight
-        self._chunks: dict[str, int] = {}  # by follower: arrival of the last chunk
+        self._chunks: dict[str, int] = {}  # by follower: arrival time of the last snapshot chunk
         self._by_event: dict[type[Event], Callable[[Host, Any], None]] = {
             CampaignBegun: self._campaign_begun,
             CampaignWon: self._campaign_won,
@@ -130,7 +130,7 @@ class Coverage:
             self._reach("restart-from-snapshot-alone")
 
     def crashed(self, host: Host) -> None:
-        """Call this just before the node crashes."""
+        """Observe a crash. Must be called just before the node goes down."""
         leading = host.node.leading
         if leading is not None and leading.deadline is not None and self._is_quiet(leading.deadline, host):
             self._died_quiet[host.node.term] = host
@@ -291,7 +291,7 @@ class Coverage:
                 self._reach("witness-decided-commit")
 
     def _truncated(self, host: Host, event: Truncated) -> None:
-        disk = host.disk  # still holds those truncated entries that were written
+        disk = host.disk  # the disk still holds any truncated entries that were already written
         lost = disk.entries[event.first - 1 - disk.base[0] :]
         if not lost:
             return

@@ -3,8 +3,8 @@
 This includes the disks of nodes that are down, because they may come back.
 
 With interval syncing, a power loss may drop acknowledged entries (contract D6). A committed entry may then be lost, but
-only if a leader without it needed the votes of members that lost it this way. `CommittedLost` reports this, and
-`aftermath.py` checks the rest of the run.
+only if electing a leader that lacks it required votes from members that lost it in a power loss. `CommittedLost`
+reports this case, and `aftermath.py` checks the rest of the run.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ class Election:
     """The election of a leader.
 
     Attributes:
-        votes: the voters that elected it.
-        in_force: the quorum systems by which it may have counted the votes.
-        chain: the chains of its log; the list grows while it leads.
+        votes: the voters that elected the leader.
+        in_force: the quorum systems that the leader may have used to count the votes.
+        chain: the chains of the leader's log; the list grows during its term.
     """
 
     votes: Sequence[str]
@@ -48,8 +48,8 @@ class Election:
 class Durability:
     """Tracks the contents of every disk in a cluster.
 
-    The collections passed in are the checker's own, and grow during the run. `inherited` is the number of entries taken
-    over from another cluster, whose members play no part in this one (contract M9).
+    The collections passed in are shared with the checker and grow during the run. `inherited` is the number of entries
+    inherited from another cluster, whose members do not take part in this cluster (contract M9).
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class Durability:
             raise self._missing(election, self._committed[index], message)
 
     def committed_in(self, term: int, index: int, chain: Sequence[int]) -> None:
-        """Check that leaders already elected in later terms have an entry that only now commits (contract S4)."""
+        """Check that a newly committed entry is in the log of every leader already elected in a later term (S4)."""
         for later in sorted(self._elections):
             election = self._elections[later]
             if later > term and not election.has(index, chain):
@@ -103,8 +103,8 @@ class Durability:
     def check_somebody_may_lead(self) -> None:
         """Raise `CommittedLost` if power loss has left no electable member.
 
-        That happens when every full voter lacks a committed entry, or an entry that a witness holds and therefore
-        requires of a candidate.
+        That happens when a committed entry is missing from every full voter. It also happens when they all lack an
+        entry that a witness holds, because the witness then refuses to vote for them.
         """
         index = len(self._committed) - 1
         membership = self._memberships.newest
@@ -122,7 +122,7 @@ class Durability:
     # Disks
 
     def began(self, host: Host, known: MembershipHistory | None) -> None:
-        """Record a node's disk at its first start, with the membership that it knows, if any."""
+        """Record a node's disk at its first start, along with its initial membership, if it has one."""
         state, disk = self._states[host.id], host.disk
         state.disk_term = disk.term
         state.disk_vote = disk.vote
@@ -188,13 +188,13 @@ class Durability:
             state.disk_memberships.append(entry)
 
     def _check_lost(self, first: int, lost: list[int]) -> None:
-        """Check entries that a disk has dropped: no leader may be electable without a committed one."""
+        """If a disk has dropped committed entries, check that no member can be elected without them."""
         committed = self._committed[first : first + len(lost)]
         if committed and lost[: len(committed)] == committed:
             self._check_nobody_is_elected_without(len(self._committed) - 1)
 
     def cut(self, host: Host, index: int) -> None:
-        """Check a power loss that cut a disk's log back to `index`."""
+        """Check a power loss that truncated a disk's log after `index`."""
         state = self._states[host.id]
         if host.disk.policy is ALWAYS:
             raise InvariantError("D1", f"entry {index + 1} of {host.id} was not on the disk and is lost with the power")
@@ -208,7 +208,7 @@ class Durability:
         self._check_lost(index + 1, taken)
 
     def lost(self, host: Host, known: MembershipHistory | None) -> None:
-        """Record that a disk was replaced; the node restarts with the membership that it knows, if any."""
+        """Record that a disk was replaced. `known` is the membership that the node restarts with, if any."""
         state = self._states[host.id]
         state.lost_chain = state.disk_chain
         state.disk_chain = [0]
@@ -220,8 +220,9 @@ class Durability:
     def check_committed(self, host: Host, index: int, in_force: Sequence[VoterSets]) -> None:
         """Check that a quorum has durably stored the entry that a leader just committed.
 
-        `in_force` are the quorum systems that the leader may have used; each voter set needs a full voter among the
-        holders. Members that have since lost the entry count, because their acknowledgement was true when sent.
+        `in_force` lists the quorum systems that the leader may have used. In each voter set, at least one full voter
+        must hold the entry. Members that have since lost the entry still count, because their acknowledgement was valid
+        when they sent it.
         """
         membership = self._states[host.id].memberships.newest
         holders = [
@@ -247,7 +248,7 @@ class Durability:
         return self._committed[index] in self._states[id].lost_power
 
     def _check_nobody_is_elected_without(self, index: int) -> None:
-        """Check that every electable member has this entry, unless it needs voters that lost it in a power loss."""
+        """Check that no member can be elected without this entry, except by voters that lost it in a power loss."""
         ends = {id: host.disk.end for id, host in self._hosts.items()}
         for id, host in self._hosts.items():
             known = self._states[id].disk_memberships

@@ -1,8 +1,8 @@
-"""Checks that a node concludes no more than the messages it received prove.
+"""Checks that every step a node takes is justified by the messages it has received.
 
-A node that breaks one of Raft's rules usually gets away with it: a read confirmed by the wrong round is stale only if
-another leader commits in that instant. These checks fail at the first unproven step, whether or not harm follows. They
-keep their own record of the messages, and count quorums without the core's code.
+Breaking one of Raft's rules rarely has a visible effect: a read confirmed by the wrong heartbeat round is stale only if
+another leader commits at that instant. These checks therefore fail at the first unjustified step, even if it does no
+harm. They keep their own record of the messages, and count quorums without the core's code.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ ROUNDING_US = 3_000  # clocks count whole milliseconds
 
 @dataclass
 class _Term:
-    """What a leader has sent and received in its term. Times are true times in microseconds."""
+    """The messages that a leader has sent and received in its term. Times are true time, in microseconds."""
 
     rounds: dict[int, int] = field(default_factory=dict)  # when each round of heartbeats was sent
     echoed: dict[str, int] = field(default_factory=dict)  # send time of the last round each member answered
@@ -56,8 +56,8 @@ class _Run:
     def __init__(self, host: Host) -> None:
         node = host.node
         self.terms: defaultdict[int, _Term] = defaultdict(_Term)
-        self.leaders: set[tuple[str, int]] = set()  # the (leader, term) pairs that it has heard from
-        self.candidates: dict[tuple[str, int], tuple[int, int]] = {}  # (candidate, term) -> end of its log
+        self.leaders: set[tuple[str, int]] = set()  # (leader, term) pairs that the node has heard from
+        self.candidates: dict[tuple[str, int], tuple[int, int]] = {}  # (candidate, term) -> last (term, index)
         self.may_commit = node.log.commit_index
         self.confirmed_us = NEVER  # a quorum has confirmed the reads that arrived up to this time
         self.leased_us = NEVER  # a lease covered the reads that arrived up to this time
@@ -75,7 +75,7 @@ class _Run:
 
 
 class Evidence:
-    """Tracks a cluster's messages, and raises `InvariantError` at a step that they do not justify."""
+    """Tracks a cluster's messages, and raises `InvariantError` if a node takes a step that no message justifies."""
 
     def __init__(self, now_us: Callable[[], int], hosts: Sequence[Host], memberships: MembershipHistory) -> None:
         self._now_us = now_us
@@ -163,7 +163,7 @@ class Evidence:
 
         def answered(error: Exception | None, result: object) -> None:
             run.open_reads -= 1
-            reply(error, result)  # first, because a stale result is a better diagnosis than a missing proof
+            reply(error, result)  # reply first: a stale result is a clearer failure than a missing proof
             if error is not None:
                 return
             self._count_echoes(host, run)
@@ -240,7 +240,7 @@ def _check_matches(host: Host, run: _Run) -> None:
 
 
 def _check_commit(host: Host, run: _Run) -> None:
-    """A commit needs an append that verifies the entry, a snapshot, or the acknowledgements of a quorum (R2)."""
+    """A commit must be justified by a matching append, a snapshot, or acknowledgements from a quorum (R2)."""
     index = host.node.log.commit_index
     if not any(index <= _reached(host, run, term.acknowledged) for term in _terms_led(host, run)):
         proof = "no append has verified as committed" if host.node.leading is None else "no quorum has acknowledged"
@@ -262,7 +262,7 @@ def _check_vote(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
 
 
 def _check_installation(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
-    """Installing a snapshot deletes the log, so it must not hold or gain entries that a leader may count (N3)."""
+    """Installing a snapshot deletes the log, so the log must not hold or gain entries that a leader may count (N3)."""
     snapshot = host.node.snapshots.installing
     assert snapshot is not None
     if snapshot is run.installing and log_end != run.log_end:
@@ -278,7 +278,7 @@ def _terms_led(host: Host, run: _Run) -> list[_Term]:
 
 
 def _reached(host: Host, run: _Run, values: Mapping[str, int]) -> int:
-    """Return the highest value that a quorum reached in any configuration of this batch; the leader always counts."""
+    """Return the highest value reached by a quorum of any configuration in this batch. The leader always counts."""
 
     def by_majority(half: Sequence[str]) -> int:
         ranked = sorted(FOREVER if voter == host.id else values.get(voter, NEVER) for voter in half)

@@ -8,7 +8,7 @@ from transport_sim.world.host import Host
 
 
 def check_campaign_slot(host: Host, down: str) -> None:
-    """Check that a follower that shortens its election timeout leaves a slot for each member ranked before it.
+    """Check that a follower that campaigns early leaves a time slot for each higher-ranked member.
 
     This checks the planned time, not the outcome: lost messages and clock drift may spoil any single election.
     """

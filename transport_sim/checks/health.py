@@ -1,7 +1,7 @@
 """Checks that leaders report exactly the followers that are stuck (contract R8).
 
-A follower makes progress when it acknowledges more entries or receives more of a snapshot. The checker sees this in the
-messages to its leader. A follower that installs a snapshot is exempt.
+A follower makes progress when it acknowledges more entries or receives more of a snapshot. The checker observes this in
+the follower's messages to the leader. A follower is exempt while it installs a snapshot.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ class Follower:
 
     Attributes:
         match_index: the highest acknowledged index.
-        matched_ms: when that last increased.
-        seen_index: its value in the previous round.
+        matched_ms: when `match_index` last increased.
+        seen_index: `match_index` as of the previous heartbeat round.
         advanced_ms: when the follower last made progress or had every entry.
-        is_stuck: whether the leader reports it as stuck.
+        is_stuck: whether the leader reports the follower as stuck.
     """
 
     def __init__(self, now_ms: int) -> None:
@@ -42,8 +42,8 @@ class Reign:
 
     Attributes:
         round: the last observed round of heartbeats.
-        last_index: the end of the leader's log at that time.
-        configuration: the configuration at that time.
+        last_index: the leader's last log index as of that round.
+        configuration: the leader's configuration as of its last batch.
         answers: responses received but not yet handled.
         answered: the followers whose responses the leader handles in this batch.
     """
@@ -88,9 +88,9 @@ class Health:
         since_ms = follower.matched_ms
         progress = leading.progress[event.follower]
         if progress.has_lost:
-            return  # its acknowledgements are counted with a delay
+            return  # the follower lost entries, so the leader counts its acknowledgements late
         if event.follower in reign.answered and progress.advanced_ms == host.node.now:
-            return  # the leader reported it, then handled its response in the same batch
+            return  # the leader reported the follower, then handled its response in the same batch
         if event.stuck and since_ms is not None and host.node.now - since_ms < self._timeout_ms:
             raise InvariantError(
                 "R8",

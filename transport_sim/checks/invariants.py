@@ -1,7 +1,8 @@
-"""The contract's safety promises (S1-S8, and those visible in single messages), checked after every event.
+"""Checks the contract's safety guarantees after every event: S1-S8, and those visible in a single message.
 
-The checker keeps its own record of every node's log and disk, as chains (`chains.py`), and compares the node with it.
-So each event costs only as much as it changed. `durability.py` checks the disks of all nodes together.
+The checker keeps its own record of every node's log and disk, as chains (`chains.py`), and compares the node with that
+record. The cost of checking an event is therefore proportional to what the event changed. `durability.py` checks the
+disks of all nodes together.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ _RECOUNT_EVERY = 16  # batches between recounts of a node's pending bytes, which
 
 
 class Checker:
-    """Checks a cluster; every method raises `InvariantError` if a promise is broken.
+    """Checks a cluster; every method raises `InvariantError` if a guarantee is violated.
 
     Args:
         sessions: decides which committed commands must reach the state machine.
@@ -104,7 +105,7 @@ class Checker:
         return self._states[host.id].chain[-1]
 
     def on_disk(self, host: Host) -> tuple[list[Entry], Membership | None]:
-        """Return all entries on a node's disk, including those in its snapshot, and the members they define, if any."""
+        """Return all entries on a node's disk, including compacted ones, and the membership they define, if any."""
         state = self._states[host.id]
         memberships = state.disk_memberships
         return self._chains.entries(state.disk_chain[-1]), None if memberships is None else memberships.newest
@@ -115,7 +116,7 @@ class Checker:
     # Starts
 
     def started(self, host: Host) -> None:
-        """Check a node that was started from its disk, and reset its record."""
+        """Check a node that has just started from its disk, and reset the checker's record of it."""
         state = self._states[host.id]
         node = host.node
         self._hosts[host.id] = host
@@ -149,7 +150,7 @@ class Checker:
         check_finishes_removal(host, state)
 
     def _known_at_first(self, host: Host) -> MembershipHistory | None:
-        """Return the members that a node with a new disk knows."""
+        """Return the membership that a node with a new disk starts with; None if the node is joining."""
         return None if host.joins else MembershipHistory(0, self._first)
 
     # Received messages
@@ -200,7 +201,7 @@ class Checker:
         if state.hearing is not None:
             if state.hearing == node.term:
                 state.heard_ms = node.now
-                if state.down_spoke:  # not on arrival: a vote request ahead of it in the mailbox may still be granted
+                if state.down_spoke:  # only now: a vote request ahead of that message may still be granted
                     state.down = None
             state.hearing = None
         if state.down is not None:
@@ -220,7 +221,7 @@ class Checker:
             self._follow_turn(host, self._states[host.id])
 
     def _follow_turn(self, host: Host, state: CheckerState) -> None:
-        """Check the changes of term, role, log and commit index."""
+        """Check how a node's term, role, log and commit index changed in this batch."""
         node = host.node
         log = node.log
         same_term = node.term == state.term
@@ -228,7 +229,7 @@ class Checker:
             self._check_term(host, state)
         leads = node.term if isinstance(node.role, Leader) else None
         if state.leads is not None and leads != state.leads:
-            state.chain = list(state.chain)  # the old list stays on record as that term's leader log
+            state.chain = list(state.chain)  # copy: the old list remains the record of that term's leader log
         if log.base_index != state.base_index:
             self._check_base(host, state)
         length = len(state.entries)
@@ -268,7 +269,7 @@ class Checker:
         state.vote = node.vote
 
     def _check_raise(self, host: Host, state: CheckerState) -> None:
-        """Check that a node raised its term for its own campaign or because of a message with that term."""
+        """Check that a node raised its term only to campaign, or because it received a message with that term."""
         node = host.node
         told = state.other_terms | state.vote_terms
         campaigned = node.vote == host.id and (node.term - 1 == state.term or node.term - 1 in told)
@@ -291,7 +292,7 @@ class Checker:
         return host.node.now - state.heard_ms < grace_ms
 
     def _check_pending(self, host: Host, state: CheckerState) -> None:
-        """Check the bytes that count against the limit: entries that are uncommitted, or not yet on the local disk."""
+        """Check a node's count of pending bytes: entries that are uncommitted or not yet on the local disk."""
         log = host.node.log
         pending = sum(entry.size_bytes for entry in state.entries[log.appliable_index :] if entry is not None)
         if log.pending_bytes != pending:
@@ -367,7 +368,7 @@ class Checker:
         state.echoes = {}
 
     def _check_leader_is_heard(self, host: Host, state: CheckerState) -> None:
-        """Check that a leader without replies from a majority steps down within two election timeouts."""
+        """Check that a leader steps down within two election timeouts of losing contact with a majority."""
         now = host.node.now
         grace_ms = 2 * (self._election_timeout_ms + 2 * self._longest_pause_ms)
         if now - max(state.led_since_ms, state.rolled_ms) <= grace_ms:
@@ -434,7 +435,7 @@ class Checker:
         self._durability.cut(host, index)
 
     def disk_lost(self, host: Host) -> None:
-        """Record that a node's disk was replaced, so that it has forgotten its votes."""
+        """Record that a node's disk was replaced, which erases its votes."""
         self._durability.lost(host, self._known_at_first(host))
         self._votes = {key: vote for key, vote in self._votes.items() if key[0] != host.id}
 
@@ -447,7 +448,7 @@ class Checker:
     # Sent messages
 
     def sent(self, host: Host, receiver: str, message: Message) -> None:
-        """Check that everything a message promises is on the sender's disk."""
+        """Check that the state that a message claims is durable on the sender's disk."""
         state = self._states[host.id]
         if message.binds_term and message.term > state.disk_term:
             raise InvariantError("E1", f"{host.id} sends {message!r} while its durable term is {state.disk_term}")

@@ -21,9 +21,9 @@ class Levels:
 
     def __init__(self, hosts: Sequence[Host]) -> None:
         self._hosts = hosts
-        self._seen: dict[str, tuple[Node, int, Configuration]] = {}  # each node with its level and newest configuration
+        self._seen: dict[str, tuple[Node, int, Configuration]] = {}  # by host: node, level, newest configuration
         self._committed: list[int | None] = [BASE_LEVEL]  # the level at each committed index, None if unknown
-        self._highest = BASE_LEVEL  # the highest of these
+        self._highest = BASE_LEVEL  # the highest committed level
 
     def turn_ended(self, host: Host) -> None:
         node = host.node
@@ -54,7 +54,7 @@ class Levels:
         self._seen[host.id] = (node, in_force, newest)
 
     def stopped(self, host: Host, level: int) -> None:
-        """Check that a node that stopped at an unsupported level has stored nothing of that level."""
+        """Check that a node that stopped because of an unsupported feature level has stored no data of that level."""
         stored = [
             Membership.read(entry.data).feature_level for entry in host.disk.entries if entry.kind == CONFIGURATION
         ]
@@ -84,7 +84,7 @@ class Levels:
             self._committed.append(level)
 
     def _check_raise(self, host: Host) -> None:
-        """Check that every member supports a level that a leader raises; members with a new disk are exempt."""
+        """Check that a leader raises the level only if all members support it; members with a new disk are exempt."""
         node = host.node
         known = node.log.configurations
         index, newest = known.newest_index, known.newest

@@ -1,4 +1,4 @@
-"""Checks that the cluster makes progress while faults last (contract P1, P2).
+"""Checks that the cluster makes progress during faults (contract P1, P2).
 
 As long as no machine, link or disk changes state, a healthy quorum must make progress, whatever is wrong with the other
 members. The checker samples the cluster several times per election timeout.
@@ -24,7 +24,7 @@ from .situations import Situations
 STEPS = 10
 """Time limit for progress, in multiples of an election timeout plus a write to the slowest disk."""
 
-LOOKS = 4  # per election timeout
+LOOKS = 4  # samples per election timeout
 
 
 class Liveness:
@@ -52,12 +52,12 @@ class Liveness:
         self._state = (-1, 0)
         self._able: list[Host] = []
         self._since_us = 0  # when the conditions last changed
-        self._advanced_us = 0  # when there was last progress, or nothing to do
+        self._advanced_us = 0  # when the cluster last made progress or had nothing to do
         self._committed = 0
         self._applied = 0  # applied index of a leader outside the healthy quorum
         self._elections = 0
         self._leader: Host | None = None
-        self._periods = 0  # periods without a change, at most 2
+        self._periods = 0  # grace periods since the conditions last changed, at most 2
         self._reached: dict[str, tuple[int, int, int, int]] = {}
 
     def look(self) -> None:
@@ -143,7 +143,8 @@ class Liveness:
     def _got_further(self, host: Host, leader: Host) -> bool:
         """Whether a member is closer to catching up than ever before in this term.
 
-        Only a snapshot and the log up to the term's first entry count, because later entries may keep coming forever.
+        Only snapshot data and entries up to the term's first entry count as catching up, because new entries may keep
+        arriving forever.
         """
         role = leader.node.leading
         assert role is not None
@@ -197,7 +198,7 @@ def _shared(disk: SimDisk, log: Log) -> int:
     low = max(disk.base[0], log.base_index)
     high = min(disk.end[1], log.last_index)
     if high < low:
-        return disk.base[0]  # it needs a snapshot
+        return disk.base[0]  # the member needs a snapshot
     while low < high:
         middle = (low + high + 1) // 2
         low, high = (middle, high) if disk.term_at(middle) == log.term_at(middle) else (low, middle - 1)

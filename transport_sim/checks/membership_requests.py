@@ -23,8 +23,8 @@ class MembershipRequest:
 
     Attributes:
         parts: the requested role of each member.
-        run: the host's start count when it was asked.
-        since: index of the last committed configuration at that time.
+        run: the host's start count at the time of the request.
+        since: index of the last committed configuration at the time of the request.
         waits: whether the request is pending.
     """
 
@@ -37,17 +37,17 @@ class MembershipRequest:
 
     @property
     def is_over(self) -> bool:
-        """Whether the node that was asked can no longer carry it out."""
+        """Whether the node that received the request can no longer carry it out."""
         return not self.waits or self.host.starts != self.run or self.host.actor is None
 
     def allows(self, member: str, part: str) -> bool:
-        """Whether it may give a member this role: a future voter starts as a learner."""
+        """Whether this request may give `member` the role `part`. A new voter is first added as a learner."""
         wanted = self.parts.get(member)
         return wanted == part or (wanted == VOTER and part == LEARNER)
 
 
 class MembershipRequests:
-    """Tracks the requests that may still take effect; any other change raises `InvariantError`."""
+    """Tracks the requests that may still take effect, and raises `InvariantError` for an unrequested change."""
 
     def __init__(self, memberships: MembershipHistory) -> None:
         self._memberships = memberships
@@ -104,7 +104,7 @@ class MembershipRequests:
 
 
 def part_of(membership: Membership, member: str) -> str:
-    """Return the role of a member, or the one it will have after a joint configuration."""
+    """Return a member's role; in a joint configuration, the role it will have afterwards."""
     if member in membership.voters:
         return VOTER
     return LEARNER if member in membership.learners else REMOVED

@@ -1,4 +1,4 @@
-"""Checks the membership promises (contract M1 to M8, M17) against the checker's own decoding of the log."""
+"""Checks the membership guarantees (contract M1 to M8, M17) against the checker's own decoding of the log."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def in_force(state: CheckerState) -> list[VoterSets]:
 
 
 def votes_for(host: Host, state: CheckerState) -> list[str]:
-    """Return the voters that elected a node, under the configuration before its own first entry (E2, M6)."""
+    """Return the voters that elected a leader, under the configuration that precedes its term (E2, M6)."""
     log = host.node.log
     membership = state.memberships.at(log.last_at_most(log.last_index, host.node.term - 1))
     granted = [(voter, incarnation) for voter, term, incarnation in state.granted if term == host.node.term]
@@ -94,7 +94,7 @@ def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHis
 def check_finishes_removal(host: Host, state: CheckerState) -> None:
     """Check that a restarted voter still campaigns if the last configuration in its log demotes it (M5).
 
-    That entry may be in no other log, and then nobody else can be elected.
+    That configuration entry may exist in no other log, in which case no other member can be elected.
     """
     memberships, incarnation = state.memberships, host.disk.incarnation
     before = memberships.at(memberships.newest_index - 1)

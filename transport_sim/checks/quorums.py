@@ -32,10 +32,10 @@ def is_quorum(members: Collection[str], voter_sets: VoterSets) -> bool:
 
 
 def suffices(configurations: Iterable[Membership], up: Collection[Host]) -> bool:
-    """Whether these hosts, with their present disks, can elect a leader under every one of the configurations.
+    """Whether these hosts, with their current disks, can elect a leader in each of the configurations.
 
-    With a witness all voters are needed: a voter that is down may be the only one with the entries that the witness has
-    acknowledged.
+    A configuration with a witness requires all voters to be up, because a voter that is down may hold the only full
+    copy of entries that the witness has acknowledged.
     """
     for configuration in configurations:
         voter_sets = configuration.voter_sets

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Removals:
-    """Raises `InvariantError` if a node considers itself removed although every committed configuration has it."""
+    """Raises `InvariantError` if a node considers itself removed but is in every committed configuration."""
 
     def __init__(self, checker: Checker) -> None:
         self._checker = checker

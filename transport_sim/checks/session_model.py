@@ -1,7 +1,7 @@
 """A reference model of client sessions (C1, C5), which decides which commands reach the state machine.
 
-It scans all sessions for every entry: slow, but short enough to compare with the contract. The checker compares every
-node's state machine with it.
+The model scans all sessions for every entry. That is slow, but keeps the code short enough to review against the
+contract. The checker compares every node's state machine with the model.
 """
 
 from __future__ import annotations
@@ -50,11 +50,11 @@ class SessionModel:
             self._machine.use_version(self._machine.oldest)
         self.applied = self._machine.commands
         self._limits = limits
-        self._is_agreed = False  # whether the log has set the limits, which also enables the rules of feature level 2
+        self._is_agreed = False  # whether a log entry has set the limits, which enables the feature level 2 rules
         self._clients: dict[int, _Client] = {}
 
     def skip_numbers(self, count: int, floor: int) -> None:
-        """Make the machine skip numbers, if it issues any, as it does after a restore."""
+        """Advance the state machine's counters, if it has any, as happens after a restore."""
         skip = getattr(self._machine, "skip_numbers", None)
         if skip is not None:
             skip(count, floor)
@@ -114,7 +114,7 @@ class SessionModel:
             self._free_space()
 
     def _free_space(self) -> None:
-        """Evict replies of sessions above half their fair share, least recently used first, until 25% is free."""
+        """Evict cached replies of sessions above half their fair share, in LRU order, until 25% is free."""
         limits = self._limits
         if not self._is_agreed or self._kept_bytes <= limits.reply_bytes:
             return

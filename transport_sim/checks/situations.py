@@ -1,7 +1,7 @@
-"""Rare situations that some runs must reach: a promise is tested only if the situation it covers occurs.
+"""Rare situations that some runs must reach: a guarantee is tested only if the situation it covers occurs.
 
-An invariant says "never", a situation says "sometimes". A series of runs that never reaches one of them is too easy.
-`coverage.py` detects them.
+An invariant asserts that something never happens; a situation asserts that something sometimes happens. A series of
+runs that misses a situation is not testing hard enough. `coverage.py` detects the situations.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Checks that leadership transfers end in time, and as reported (contract L3)."""
+"""Checks that leadership transfers finish in time and report their result correctly (contract L3)."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""The faults of a run, and when they are injected."""
+"""The faults that a run injects, and their timing."""

@@ -29,18 +29,18 @@ STRUCK = (
 """The kinds of faults that are injected one at a time."""
 
 LASTING = 0.3
-"""Share of the runs with periods of constant conditions, among those without lease attacks."""
+"""Fraction of runs that have periods of constant conditions. Runs with lease attacks never do."""
 
 THEMES = ("elections", "replication", "snapshots", "reads", "membership")
-"""The parts of the protocol whose races a run may target, see `targeted_faults.py`."""
+"""The areas of the protocol in which a run may provoke races; see `targeted_faults.py`."""
 
 RACING = 0.6
-"""Share of the runs that target races, among those without periods of constant conditions."""
+"""Fraction of runs that provoke races. Runs with periods of constant conditions never do."""
 
 
 @dataclass(frozen=True)
 class Climate:
-    """A preset of fault profiles: a run draws one value from each tuple.
+    """A fault profile preset. A run draws one value from each tuple.
 
     Attributes:
         weight: how often it is drawn, relative to the others.
@@ -76,7 +76,7 @@ class Climate:
 
 CLIMATES = {
     # No faults, because the elections they cause could hide a bug. The run starts from any combination of logs and
-    # terms that Raft allows, so a member that cannot win the first election never will.
+    # terms that Raft allows; without faults, a member that cannot win the first election never gets elected.
     "calm": Climate(
         weight=12,
         usual_us=(200, 800, 3_000),
@@ -133,7 +133,7 @@ CLIMATES = {
         past=0.1,
         usurper=0.5,
     ),
-    # Most things work most of the time.
+    # Frequent faults, but the cluster works most of the time.
     "flaky": Climate(
         weight=36,
         usual_us=(200, 800, 3_000, 10_000),
@@ -152,7 +152,7 @@ CLIMATES = {
         past=0.2,
         usurper=0.5,
     ),
-    # Nothing works for long.
+    # Constant faults: the cluster is never healthy for long.
     "hostile": Climate(
         weight=36,
         usual_us=(800, 3_000, 10_000),
@@ -172,7 +172,7 @@ CLIMATES = {
         usurper=0.5,
     ),
 }
-"""All presets by name, from the mildest to the worst."""
+"""All presets by name, from the mildest to the harshest."""
 
 
 @dataclass
@@ -218,8 +218,8 @@ def draw_climate(rng: RandomSource) -> str:
 def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: bool = True) -> FaultProfile:
     """Draw a run's fault profile from the preset `name`, using only the enabled `kinds`.
 
-    Each part of the profile uses its own fork of `rng`. `may_race` allows targeting races in the protocol, which reveal
-    nothing about a user's state machine.
+    Each part of the profile uses its own fork of `rng`. `may_race` allows the run to provoke protocol races, which are
+    of no use in testing a user's state machine.
     """
     climate = CLIMATES[name]
     profile = FaultProfile(name, _draw_conditions(rng.fork("weather"), climate, kinds))
@@ -236,7 +236,7 @@ def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: b
     profile.worst_moments = trouble.pick(climate.worst_moments) if "worst-moment" in kinds else 0.0
     if climate.pace_us:
         profile.pace_us = trouble.pick(climate.pace_us)
-        # Runs with jumping clocks have no leases, so they should be rare.
+        # Clock jumps rule out leases, so enable them less often than other faults.
         drawn = {kind: trouble.happens(climate.share / (3 if kind == "clock-jump" else 1)) for kind in STRUCK}
         possible = [kind for kind in STRUCK if kind in kinds]
         profile.struck = tuple(kind for kind in possible if drawn[kind]) or tuple(possible[:1])

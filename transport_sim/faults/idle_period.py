@@ -21,7 +21,7 @@ class IdlePeriods:
         self._stopped = False
 
     def stop(self) -> None:
-        """Start no more idle periods; a current one runs to its end."""
+        """Start no more idle periods. One that has already started is not cut short."""
         self._stopped = True
 
     def begin(self) -> None:

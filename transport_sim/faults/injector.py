@@ -25,7 +25,7 @@ MAX_PAUSE_US = 1_000_000
 LATE_US = 3_000_000  # long enough for several elections
 
 _WEIGHTS = {"partition": 3, "one-way": 3, "crash": 3, "pause": 2, "bit-rot": 2}  # relative frequency; 1 for others
-_STOPS = ("rolling-restart", "disk-error", "disk-full")  # faults that stop machines without a check for a majority
+_STOPS = ("rolling-restart", "disk-error", "disk-full")  # stop machines even if no majority remains
 _IS_JOINT = 3  # minimum number of members for a bridge
 _HAS_STRANGERS = 4  # minimum number of members for a ring
 
@@ -98,7 +98,7 @@ class Injector:
             self._again()
 
     def stop(self, configurations: Sequence[Membership], is_changing: bool = False) -> None:
-        """Stop injecting, heal all links, and start either all hosts or just enough to elect a leader.
+        """Stop injecting faults, heal all links, and start either all hosts or just enough to elect a leader.
 
         Args:
             configurations: all configurations that may be in force.
@@ -119,7 +119,7 @@ class Injector:
             host.disk.fails = False
             host.disk.make_space()
             host.disk.tearing = 0.0
-            if host in down or host.disk.has_failed:  # otherwise it would fail later, with nobody to restart it
+            if host in down or host.disk.has_failed:  # a failed disk would stop the node later, with no restart
                 host.crash()
             if host not in down and host.actor is None and host.starts:
                 host.start()
@@ -199,7 +199,7 @@ class Injector:
         self._again()
 
     def _victim(self) -> Host:
-        """Return a random host, more often the leader."""
+        """Return a random host, with a bias towards the leader."""
         leader = self._leader()
         if leader is not None and self._rng.happens(0.4):
             return leader
@@ -249,7 +249,7 @@ class Injector:
                 self._switch_off(host, duration_us)
 
     def _move(self) -> None:
-        """Restart some or all machines at other addresses, possibly at each other's."""
+        """Restart some or all machines at new addresses, or with their addresses swapped."""
         places = self._network.places
         # Assumption 4 of docs/contract.md: a joining member does not move before it has received a configuration.
         running = [host for host in self._hosts if host.actor is not None and host.node.configuration.members]
@@ -331,7 +331,7 @@ class Injector:
     # Disks
 
     def _lose_disk(self) -> None:
-        """Wipe a pivotal member. If the others trusted it, they could elect a leader without committed entries (M6)."""
+        """Wipe a pivotal member's disk. If its vote still counted, a new leader could lack committed entries (M6)."""
         self._hit_key_member(self._replacement.may_begin, self._come_back)
 
     def _lose_power(self) -> None:
@@ -341,7 +341,7 @@ class Injector:
     def _hit_key_member(
         self, may_hit: Callable[[Host], bool], hit: Callable[[Host, partitions.Links, int], None]
     ) -> None:
-        """Let a bare majority commit entries, hit one of its members, and connect that one only to the minority."""
+        """Let a bare majority commit entries, then `hit` one of its followers and partition it with the minority."""
         order = self._rng.shuffle(self._hosts)
         learning_us = self._rng.between(self._timeout_us // 2, 2 * self._timeout_us)
         duration_us = self._rng.between(2 * self._timeout_us, 6 * self._timeout_us)

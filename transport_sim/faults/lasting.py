@@ -17,11 +17,13 @@ from transport_sim.world.scheduler import Scheduler
 from . import partitions
 
 LASTS = 3 * STEPS
-"""Length of such a period, in multiples of an election timeout plus a write to the slowest disk: the time until a disk
-counts as hanging, and two more periods."""
+"""Length of a constant-condition period, in multiples of an election timeout plus a write to the slowest disk.
+
+This allows time for a disk to count as hung, plus two of the liveness checker's grace periods.
+"""
 
 SLOW = 0.5
-"""Share of these periods in which every disk is slow."""
+"""Fraction of constant-condition periods in which every disk is slow."""
 
 HANGS_US = 3_600_000_000
 
@@ -51,7 +53,7 @@ class Lasting:
         self._hold = hold
         self._stopped = False
         self._is_in_flight = False
-        self._broken: list[Host] = []  # machines to restart at the end
+        self._broken: list[Host] = []  # machines to restart when the period ends
         self._slowed: set[Host] = set()
         self._speeds = {host.id: host.disk.speed for host in hosts}
         self._conditions = network.network_conditions
@@ -64,7 +66,7 @@ class Lasting:
         if self._is_in_flight:
             self._end()
         for host in self._hosts:
-            # A job with many syncs that began on a slow disk would outlast the healed cluster's recovery deadline.
+            # A job with many syncs that started on a slow disk would otherwise overrun the recovery deadline.
             if isinstance(host.disk, ByteDisk) and host in self._slowed:
                 host.disk.retime()
 
@@ -72,7 +74,7 @@ class Lasting:
         self._scheduler.after(self._rng.between(200_000, 3_000_000), self._begin)
 
     def _begin(self) -> None:
-        """Heal everything, then start one fault on each of a few machines."""
+        """Heal all faults, then inject one persistent fault on each of a few machines."""
         if self._stopped or not self._rng.strikes("lasting"):
             return
         self._is_in_flight = True
@@ -103,7 +105,7 @@ class Lasting:
         self._scheduler.after(LASTS * (self._timeout_us + slowest_us), self._go_on)
 
     def _victims(self) -> list[Host]:
-        """Return less than half of the voters, often including the leader; full voters first if there are witnesses."""
+        """Return a minority of the voters, often including the leader. Full voters are chosen before witnesses."""
         leader = self._leader()
         if leader is None:
             return []
@@ -160,7 +162,7 @@ class Lasting:
         self._cut({(other, host.id) for other in self._others(host)})
 
     def _strand_favourite(self) -> bool:
-        """Connect the highest-priority voter only to the runner-up, whose transfers to it then keep failing."""
+        """Connect the top-priority voter only to the runner-up, so that leadership transfers to it keep failing."""
         leader = self._leader()
         if leader is None or not leader.node.configuration.priorities or len(leader.node.configuration.voters) < 2:
             return False

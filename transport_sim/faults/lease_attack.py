@@ -1,9 +1,10 @@
-"""An attack on leases: a new leader is elected early, without the old one knowing.
+"""An attack on leases: a new leader is elected early, without the old leader's knowledge.
 
 Leader stickiness and check-quorum hide most lease bugs, because the old leader steps down before another can be
-elected. So the attack first cuts one voter off from the leader until it is ready to campaign. It then isolates the
-leader, delays the messages in flight to it, and restarts all other voters so that they forget their leader. Only their
-lease promises now protect the old lease (contract L2), including those made before the restart (E10).
+elected. So the attack first disconnects one voter from the leader until that voter is ready to campaign. It then
+isolates the leader, delays the messages in flight to the leader, and restarts all other voters so that they forget who
+leads. The old lease is now protected only by the voters' lease promises (contract L2), including those made before the
+restart (E10).
 
 In a second variant, the leader is asked to transfer leadership and is isolated once it has sent `TimeoutNow`. No
 promise prevents that election, so the leader must give up its lease first.
@@ -26,7 +27,7 @@ class LeaseAttack:
 
     Args:
         read: sends a lease read to a host.
-        propose: starts proposing commands to a host, and returns a function that stops it.
+        propose: starts proposing commands to a host, and returns a function that stops the proposals.
         pause: pauses or resumes all proposals, because a voter that lacks entries cannot be elected.
         hold: suspends or resumes all other faults.
     """
@@ -86,7 +87,7 @@ class LeaseAttack:
         self._network.cut = {(leader.id, usurper.id), (usurper.id, leader.id)}
         least_us, max_us = self._promises_are_over(leader, usurper)
         if self._rng.happens(0.5):
-            least_us //= 2  # too early for everyone except a restarted voter that forgot its promise
+            least_us //= 2  # so early that only a restarted voter that forgot its promise would vote
         aim_us = self._rng.between(least_us, max_us)
         grace_us = 3 * self._timeout_us
         self._scheduler.after(2 * self._timeout_us, self._await_campaign, leader, usurper, aim_us, grace_us)
@@ -106,9 +107,9 @@ class LeaseAttack:
             self._scheduler.after(LOOK_US, self._await_campaign, leader, usurper, aim_us, grace_us - LOOK_US)
 
     def _promises_are_over(self, leader: Host, usurper: Host) -> tuple[int, int]:
-        """Return how long the promises of enough voters last, and how long the leader may rely on them.
+        """Return how long it takes for enough lease promises to expire, and how long the leader may rely on them.
 
-        The second is always a little longer than the first, because messages may be delayed.
+        The second duration is always a little longer than the first, because messages may be delayed.
         """
         promise_ms = leader.node.config.lease_promise_ms
         voters = leader.node.configuration.voters
@@ -143,7 +144,7 @@ class LeaseAttack:
             self._scheduler.after(LOOK_US // 10, self._await_order, leader, usurper, latest_us)
 
     def _read_at(self, leader: Host, usurper: Host) -> None:
-        """Send lease reads to the old leader while the new one gets writes."""
+        """Send lease reads to the old leader while the new leader receives writes."""
         self._pause(False)
         end = self._propose(usurper)
         for moment in range(READS):

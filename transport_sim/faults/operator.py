@@ -1,4 +1,4 @@
-"""A simulated operator, who changes the membership and transfers leadership at random, during faults."""
+"""A simulated operator that changes the membership and transfers leadership at random during faults."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Operator(Repeated):
         self._record = record
         self.held = False
         self.is_busy = False
-        # Pending requests by number: the host asked, its start count, and the members named.
+        # Pending requests by number: the receiving host, its start count, and the affected members.
         self._asked: dict[int, tuple[Host, int, set[str]]] = {}
         self._number = 0
         actions = {"membership": self._change, "transfer": self._transfer}
@@ -53,7 +53,7 @@ class Operator(Repeated):
             self._again()
 
     def role_changed(self, host: Host, role: str) -> None:
-        """Sometimes ask a new leader for a change before it has committed anything."""
+        """Sometimes request a membership change from a new leader before it has committed anything."""
         if role == "leader" and self._change in self._actions and not self._stopped and self._rng.happens(0.2):
             self._scheduler.after(self._rng.between(0, 2_000), self._ask_new_leader, host)
 
@@ -92,7 +92,7 @@ class Operator(Repeated):
 
     @property
     def waits(self) -> bool:
-        """Whether a change is pending on a host that has not crashed since."""
+        """Whether a change is pending on a host that has not crashed since the request."""
         return bool(self._in_flight())
 
     def _in_flight(self) -> list[set[str]]:

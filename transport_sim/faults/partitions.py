@@ -1,6 +1,6 @@
 """Shapes of network partitions, as sets of cut links: pairs of a sender and a receiver.
 
-Some depend on the leader: in the minority it must step down, in the majority it must stay.
+Some shapes depend on who leads: a leader in the minority must step down, and a leader in the majority must not.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ def between(*groups: Sequence[str]) -> Links:
 
 
 def split(rng: RandomSource, ids: Sequence[str], victim: str, leader: str | None) -> Links:
-    """Split at least two members: at random, `victim` alone, or `leader` with a minority or a bare majority."""
+    """Split two or more members in two: at random, `victim` alone, or `leader` in a minority or a bare majority."""
     shape = rng.between(0, 3)
     one, other = rng.split(ids)
     if shape == 1:
@@ -35,7 +35,7 @@ def split(rng: RandomSource, ids: Sequence[str], victim: str, leader: str | None
 
 
 def one_way(rng: RandomSource, ids: Sequence[str], victim: str) -> Links:
-    """Draw links to cut in one direction: those from a victim, those to it, or a few random ones."""
+    """Draw links to cut in one direction: the victim's outgoing links, its incoming links, or a few random links."""
     shape = rng.between(0, 2)
     few = {(a, b) for a in ids for b in ids if a != b and rng.happens(0.3)}
     others = [id for id in ids if id != victim]
@@ -51,7 +51,7 @@ def bridge(rng: RandomSource, ids: Sequence[str]) -> Links:
 
 
 def ring(rng: RandomSource, ids: Sequence[str]) -> Links:
-    """Draw a ring in which each member reaches only its two neighbours; cuts nothing below four members."""
+    """Draw a ring in which each member reaches only its two neighbours. With under four members, no link is cut."""
     order = rng.shuffle(ids)
     size = len(order)
     return {

@@ -10,7 +10,7 @@ from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
 RECONNECT_US = 100_000  # ZeroMQ's reconnect interval
-LATE = 0.1  # share of the reports that are delayed, possibly until the process runs again
+LATE = 0.1  # fraction of reports that are delayed, possibly until the process has restarted
 KILLED_LEADERS, KILLED_OTHERS = 0.5, 0.1  # share of crashes that kill only the process
 
 
@@ -56,7 +56,7 @@ class Refusals:
         self._scheduler.after(RECONNECT_US, self._reconnect, host, ended, starts)
 
     def _report(self, host: Host, leader: Host) -> None:
-        if not _follows(host, leader):  # the transport reports only the leader
+        if not _follows(host, leader):  # the transport reports refusals only for the leader
             return
         if leader.actor is not None:
             self._network.changes += 1  # a false refusal counts as a link fault, so it may cause an election (P2)

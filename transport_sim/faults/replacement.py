@@ -1,8 +1,8 @@
 """Replaces machines whose disk is corrupt or lost: the member is removed and added again with a new disk.
 
-Raft does not need this for safety, since a member that cannot read its state does not take part. But it must not rejoin
-as if nothing had happened (contract M6). To test that, some machines return with an empty disk under their old id, and
-the others must not trust them. The numbered assumptions are those of docs/contract.md.
+Replacement is not needed for safety, since a member that cannot read its state does not participate. But such a member
+must not rejoin as if nothing had happened (contract M6). To test this, some machines return with an empty disk under
+their old id, and the other members must not trust them. Assumption numbers refer to docs/contract.md.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .operator import Operator
 
 
 class Replacement:
-    """Replaces machines one at a time; `waiting` is the one being replaced, or None."""
+    """Replaces machines one at a time; `waiting` is the host being replaced, or None."""
 
     def __init__(
         self,
@@ -43,7 +43,7 @@ class Replacement:
         self._lost = 0  # the incarnation that is being replaced
 
     def may_begin(self, host: Host) -> bool:
-        """Whether a disk may be lost: the cluster has bootstrapped, and can do without it (assumptions 1 and 2)."""
+        """Whether a host may lose its disk: the cluster is bootstrapped and can spare it (assumptions 1 and 2)."""
         if self.waiting is not None or self._operator.waits or not host.starts:
             return False
         known = self._checker.configurations()
@@ -65,7 +65,7 @@ class Replacement:
         self._scheduler.after(self._timeout_us // 2, self._look, host)
 
     def _is_bound(self, host: Host) -> bool:
-        """Whether its id is bound to a disk. If not, the next disk is bound, and must be of its kind (assumption 7)."""
+        """Whether the host's id is bound to a disk. If not, its next disk must be of the same kind (assumption 7)."""
         return all(
             host.id in membership.incarnations
             for membership in self._checker.configurations()
@@ -73,7 +73,7 @@ class Replacement:
         )
 
     def _may_bootstrap(self, host: Host) -> bool:
-        """Whether an empty disk may start as an initial member: such disks must stay a minority (assumption 3)."""
+        """Whether a wiped host may start as an initial member: empty disks must remain a minority (assumption 3)."""
         empty = [other for other in self._hosts if other is host or not (other.joins or other.disk.cluster)]
         return not host.joins and 2 * len(empty) <= len(self._checker.memberships.all[0].voters)
 

@@ -29,10 +29,10 @@ class RollingRestart:
         """Start a rolling restart; the previous one must have finished.
 
         Args:
-            order: the machines; one that is already down is skipped.
+            order: the machines in restart order; any that are already down are skipped.
             in_good_order: whether to shut down gracefully, transferring leadership and syncing all writes.
             down_us: how long each machine is down.
-            pause_us: pause before the next machine.
+            pause_us: the pause before restarting the next machine.
         """
         self.is_in_flight = True
         self._left = list(order)

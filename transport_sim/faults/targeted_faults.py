@@ -1,9 +1,10 @@
-"""Injects faults in windows that random faults seldom hit, because they last only as long as a message or a write.
+"""Injects faults in time windows too short for random faults to hit often: one message delay or one write.
 
-A *moment* is a state that a node has just entered: it campaigns, has an unsynced vote, leads a joint configuration, or
-installs a snapshot. A *race* pairs a moment with a fault: chosen messages are delayed or replayed, the disk stalls, the
-node restarts, or the leader is deposed. Each run draws a subset of its themes' races, because races mask each other as
-faults do. All of this is within Raft's fault model: no message is forged or altered.
+A *moment* is a state that a node has just entered, such as campaigning, holding an unsynced vote, leading a joint
+configuration, or installing a snapshot. A *race* pairs a moment with a fault: selected messages are delayed or
+replayed, the disk stalls, the node restarts, or the leader is deposed. Each run uses a random subset of the races in
+its themes, because races, like faults, can mask each other. All of this is within Raft's fault model: no message is
+forged or altered.
 """
 
 from __future__ import annotations
@@ -40,11 +41,11 @@ from .injector import Injector
 from .operator import Operator
 
 CHOSEN = 0.7  # share of a theme's races that a run uses
-LEASE_READS = 30  # around the end of a lease
-READS = 8  # during any other race
+LEASE_READS = 30  # reads sent around the time that a lease expires
+READS = 8  # reads sent during any other race
 
 Steps = Iterator[float]
-"""A multi-step fault: it yields the delay before each next step, in election timeouts."""
+"""A multi-step fault: a generator that yields the delay before each step, in election timeouts."""
 
 
 @dataclass
@@ -55,7 +56,7 @@ class Race:
         moment: see `TargetedFaults._moments_of`.
         strike: injects the fault on the host that reached the moment.
         rest: maximum cooldown in election timeouts, which lets the cluster make progress in between.
-        likely: the probability that it triggers.
+        likely: the probability that the moment triggers the fault.
     """
 
     moment: str
@@ -66,11 +67,11 @@ class Race:
 
 
 class TargetedFaults:
-    """Checks for these moments after each batch, and injects their faults while `injector` is active.
+    """Detects moments after each batch, and injects the matching faults while `injector` is active.
 
     Args:
         read: sends a read with the given consistency to a host.
-        propose: starts proposing commands to a host, and returns a function that stops it.
+        propose: starts proposing commands to a host, and returns a function that stops the proposals.
     """
 
     def __init__(
@@ -239,14 +240,14 @@ class TargetedFaults:
             self._scheduler.after(int(pause * self._timeout_us), self._step, steps)
 
     def _lasts_us(self, least: float, most: float) -> int:
-        """Draw a duration between two numbers of election timeouts."""
+        """Draw a duration between `least` and `most` election timeouts."""
         return self._rng.between(int(least * self._timeout_us), int(most * self._timeout_us))
 
     def _all_but(self, host: Host) -> list[str]:
         return [other.id for other in self._cluster.hosts if other is not host]
 
     def _some_but(self, host: Host) -> list[str]:
-        """Draw all other hosts, or about half of them."""
+        """Return the ids of all other hosts, or of a random half of them."""
         share = self._rng.pick((0.5, 1))
         return [other for other in self._all_but(host) if self._rng.happens(share)]
 
@@ -255,7 +256,7 @@ class TargetedFaults:
     def _hold(
         self, links: list[tuple[str, str]], types: tuple[type[Message], ...], least: float = 0.2, most: float = 2.5
     ) -> None:
-        """Delay messages by some election timeouts, independently on each link."""
+        """Delay messages by `least` to `most` election timeouts, independently on each link."""
         for link in links:
             self._scheduler.after(self._lasts_us(least, most), self._network.release, self._network.hold([link], types))
 
@@ -268,7 +269,7 @@ class TargetedFaults:
                 self._network.replay(self._rng.pick(past))
 
     def _delay_acknowledgements(self, leader: Host) -> None:
-        """Let the followers get ahead of what the leader knows, so that it retransmits entries."""
+        """Delay the followers' responses, so that the leader retransmits entries they already have."""
         self._hold([(other, leader.id) for other in self._all_but(leader)], (AppendAccepted, AppendRejected))
         self._write(leader)
 
@@ -289,7 +290,7 @@ class TargetedFaults:
         self._replay((Append,), host)
 
     def _delay_timeout_now(self, leader: Host) -> Steps:
-        """Let a transfer time out, and its target campaign only after the leader has served reads and writes again."""
+        """Delay `TimeoutNow` so that the target campaigns after the leader has given up and resumed serving."""
         transfer = leader.node.transfer
         if transfer is None:
             return
@@ -312,12 +313,12 @@ class TargetedFaults:
         return self._read_for_a_while([host for host in self._cluster.hosts if host.id in members])
 
     def _delay_confirmation(self, host: Host) -> Steps:
-        """Hold back what would confirm a read, while more reads arrive."""
+        """Delay the messages that would confirm a read, while more reads arrive."""
         self._hold([(other, host.id) for other in self._some_but(host)], (ReadReply, HeartbeatEcho), 0.2, 1)
         return self._read_for_a_while([host])
 
     def _read_at_its_end(self, host: Host) -> Steps:
-        """Send lease reads until after the end of the lease, once per term."""
+        """Send lease reads until the lease has expired, at most once per term."""
         self._read_in = host.node.term
         for _ in range(LEASE_READS):
             self._read(host, LEASE)
@@ -326,11 +327,11 @@ class TargetedFaults:
     # Leaders
 
     def _write(self, leader: Host) -> None:
-        """Propose commands for a short while, sooner than clients would find a new leader."""
+        """Propose commands for a short time, without waiting for clients to find the new leader."""
         self._scheduler.after(self._lasts_us(0.3, 1), self._propose(leader))
 
     def _strand(self, leader: Host) -> Steps:
-        """Cut off a leader, perhaps with one follower, while it takes writes and reads: its log gets a stale tail."""
+        """Isolate a leader, possibly with one follower, and send it writes and reads so that its log diverges."""
         others = self._rng.shuffle(self._all_but(leader))
         along = self._rng.pick((0, 0, 1))
         self._injector.cut(partitions.between([leader.id, *others[:along]], others[along:]), self._lasts_us(2, 5))
@@ -340,7 +341,7 @@ class TargetedFaults:
     # Members
 
     def _swap_roles(self, leader: Host) -> None:
-        """Demote and promote members, which needs no catching up and usually a joint configuration."""
+        """Demote voters and promote learners. This needs no catch-up, and usually needs a joint configuration."""
         configuration = leader.node.configuration
         members = [
             member for member in self._rng.shuffle(configuration.members) if member not in configuration.witnesses
@@ -355,13 +356,13 @@ class TargetedFaults:
             self._operator.ask(leader, changes)
 
     def _favour_one_voter_set(self, candidate: Host) -> None:
-        """Delay the votes from outside one voter set of a joint configuration."""
+        """In a joint configuration, pick one voter set and delay the votes of all other members."""
         configuration = candidate.node.configuration
         half = self._rng.pick(configuration.voter_sets)
         self._hold([(other, candidate.id) for other in self._all_but(candidate) if other not in half], (VoteReply,))
 
     def _elect_while_joint(self, leader: Host) -> Steps:
-        """Let a joint configuration spread but not commit, then restart the leader."""
+        """Let a joint configuration replicate but not commit, then restart the leader."""
         self._hold([(other, leader.id) for other in self._all_but(leader)], (AppendAccepted,), 1, 2)
         yield 0.5
         self._restart(leader)
@@ -385,7 +386,7 @@ class TargetedFaults:
         self._injector.switch_off(host, self._lasts_us(0.01, 0.2))
 
     def _hold_up_install(self, host: Host) -> Steps:
-        """Stall the disk until there may be another leader, and possibly crash the current one."""
+        """Stall the disk long enough for the leader to change, and possibly crash the current leader."""
         host.disk.stall(self._lasts_us(0.5, 4))
         leader = self._cluster.leader()
         if leader is not None and self._rng.happens(0.5):

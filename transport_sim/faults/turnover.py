@@ -1,7 +1,7 @@
-"""Faults around the moments when an id is bound to a disk: bootstrap and machine replacement (contract M6).
+"""Faults during bootstrap and machine replacement, when a member id is bound to a disk (contract M6).
 
-Members disagree about the membership only if some of them miss these entries, and that shows only in an election. So
-each scenario keeps a member away and then forces an election.
+Members disagree about the membership only if some of them miss the entries that bind an id, and the disagreement shows
+only in an election. So each scenario keeps one member out of contact and then forces an election.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Turnover:
             host.start()
             leader = self._cluster.leader()
             if leader is not None and self._rng.happens(0.6) and self._rng.strikes("crash"):
-                self._injector.switch_off(leader, 3 * self._timeout_us)  # before it can bind the newcomer
+                self._injector.switch_off(leader, 3 * self._timeout_us)  # before it can bind the late member's id
             else:
                 self._scheduler.after(self._rng.between(0, self._timeout_us // 4), self._depose)
 
@@ -82,7 +82,7 @@ class Turnover:
         victim = others[0]
         victim.crash()
         self._replacement.begin(victim, comes_back)
-        away = [others[1].id] if len(voters) >= 5 else []  # the rest is still a majority
+        away = [others[1].id] if len(voters) >= 5 else []  # the others still form a majority
         links = self._isolate(away)
         if away:
             self._cluster.network.cut = links
@@ -92,7 +92,7 @@ class Turnover:
         return partitions.between(ids, [host.id for host in self._cluster.hosts if host.id not in ids])
 
     def _wait_for_promotion(self, host: Host, away: list[str], links: partitions.Links, deadline_us: int) -> None:
-        """Once the new disk is a voter, make it campaign right after a restart, reaching only the absent member."""
+        """Once `host` is a voter again, restart it and force an election, often with only `away` reachable."""
         is_voter = host.actor is not None and host.node.configuration.votes(host.id)
         is_voter = is_voter and host.node.configuration.incarnations.get(host.id) == host.disk.incarnation
         if not is_voter and self._scheduler.now_us < deadline_us and not self._injector.is_stopped:
@@ -102,7 +102,7 @@ class Turnover:
             self._cluster.network.heal()
         alone = self._rng.happens(0.7)
         if is_voter and self._injector.is_active and self._rng.strikes("crash"):
-            host.crash()  # it forgets what is committed
+            host.crash()  # the restart resets its commit index
             host.start()
             if alone:
                 self._injector.cut(self._isolate([host.id, *away]))

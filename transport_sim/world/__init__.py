@@ -1,1 +1,1 @@
-"""Virtual time, and the machines, disks and networks in it."""
+"""The simulated world: virtual time, machines, disks and networks."""

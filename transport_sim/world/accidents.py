@@ -1,6 +1,6 @@
 """Ways to stop a member that runs on the real storage: a power loss, a killed process, or a failed sync.
 
-Each can happen again during recovery.
+Each of these failures can also happen during recovery.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ if TYPE_CHECKING:
     from .faulty_disk import FaultyDisk
 
 LEAST_POWER_LOSS = 0.5
-"""Minimum share of power losses among all crashes: torn writes are what the real storage must survive."""
+"""Minimum fraction of crashes that are power losses, because the real storage must be tested against torn writes."""
 
 MAX_START = 12
-"""Maximum number of operations after which a start is interrupted."""
+"""Maximum number of disk operations before a startup is interrupted."""
 
 
 def end_process(files: FaultyDisk, rng: RandomSource) -> None:
@@ -30,7 +30,7 @@ def end_process(files: FaultyDisk, rng: RandomSource) -> None:
 
 
 def suppose_stop(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSource) -> bool:
-    """Crash a copy of a disk before an operation, in a random way; return whether unsynced data may be lost."""
+    """Crash a disk copy in a random way just before `operation`; return whether unsynced data may be lost."""
     if rng.happens(0.5):
         files.crash(rng, rng.pick((0.0, rng.unit(), 1.0)))
         return True

@@ -15,7 +15,7 @@ _ADVICE = "it must depend on the commands alone, not on clocks, random numbers, 
 
 @dataclass(frozen=True)
 class _Replica:
-    """A replica between two starts. `program` is the index of the machine version that it runs."""
+    """One replica, from a start until the next restart. `program` is the index of its state machine version."""
 
     name: str
     program: int
@@ -23,9 +23,10 @@ class _Replica:
 
 
 class Agreement:
-    """Compares every replica's results and states with the first to reach the same position (contract S5).
+    """Compares each replica's results and state with the first replica to reach the same position (contract S5).
 
-    `examples` has an unused machine of each version, oldest first. Divergence is an error only while `is_active`.
+    `examples` holds an unused state machine of each version, oldest first. Divergence is an error only while
+    `is_active` is true.
     """
 
     def __init__(self, examples: Sequence[object]) -> None:
@@ -40,7 +41,7 @@ class Agreement:
 
     @property
     def states(self) -> dict[int, bytes]:
-        """The digest of the snapshot at each position at which one was taken."""
+        """The digests of all snapshots taken so far, by position."""
         return {position: digest for position, (digest, _) in self._states.items()}
 
     def started(self, owner: str, program: int) -> None:
@@ -112,7 +113,7 @@ class Agreement:
         return f"two versions of {self._machine} behave differently"
 
     def _cause(self, one: _Replica, other: _Replica, position: int, mark: str) -> str:
-        """Explain why two replicas may have diverged; `mark` is how typed machines declare additions."""
+        """Explain why two replicas may have diverged. `mark` names the typed machine marker to suggest."""
         if one.program == other.program:
             restored = one.is_restored or other.is_restored
             return f"{_ADVICE}, or on something that a snapshot lacks" if restored else _ADVICE

@@ -36,5 +36,5 @@ class SimAlarms:
         return alarm
 
     def soon(self, action: Callable[[], None]) -> SimAlarm:
-        """Call `action` after everything that is due now."""
+        """Call `action` after all events that are already due."""
         return self.after(0, action)

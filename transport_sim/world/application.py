@@ -22,15 +22,15 @@ if TYPE_CHECKING:
     from .host import Host
 
 _MODEL = "an undisturbed replica"
-"""The replica that applies each command as soon as it is committed, and meets no faults."""
+"""Name of the reference replica, which applies each command as soon as it is committed and suffers no faults."""
 
 
 class Application:
     """The state machine that every node of a run replicates.
 
     Args:
-        make: the machine's factory; None to replicate only the list of commands. Several factories are versions of one
-            machine, oldest first: members start with the first, and are upgraded one by one.
+        make: the state machine's factory; None to replicate only the list of commands. A sequence of factories gives
+            successive versions of one machine, oldest first: members start with the first, and are upgraded one by one.
         invariant: called with a node's machine after each batch that changed it; raises or returns False if violated.
         at_end: like `invariant`, but called for every member once all faults are healed and all logs are equal.
         of_users: whether a user wrote the machine or the clients.
@@ -40,9 +40,9 @@ class Application:
 
     Attributes:
         stopwatch: times the machine, the invariants and the clients.
-        examples: an unused machine of each version, to look up which methods it has.
-        example: the last of them, or None.
-        journal: optionally records the calls to the undisturbed replica.
+        examples: an unused state machine of each version, used to inspect its methods.
+        example: the newest of `examples`, or None.
+        journal: optionally records the calls to the reference replica.
         follows_levels: whether a typed machine follows the cluster's feature level, rather than using the newest.
         last_failure: returns the last exception that a typed machine caught, as a string.
     """
@@ -71,7 +71,7 @@ class Application:
         self._machine = Machine if kept_as_log else SnapshotMachine
 
     def anew(self) -> Application:
-        """Return a copy for another cluster, whose replicas are not compared with this one's."""
+        """Return a copy for use in another cluster. Replicas are not compared across clusters."""
         return Application(self._makes or None)
 
     def stop_comparing(self) -> None:
@@ -94,7 +94,7 @@ class Application:
 
     @property
     def states(self) -> dict[int, bytes]:
-        """The digests of all snapshots so far, by the position of the machine, see `Machine`."""
+        """The digests of all snapshots so far, by state machine position; see `Machine`."""
         return self._agreement.states
 
     @property
@@ -104,14 +104,14 @@ class Application:
 
     @property
     def is_watchable(self) -> bool:
-        """Whether clients can wait for changes of the machine."""
+        """Whether the state machine supports blocking queries."""
         return self._can("watcher")
 
     def text_of(self, command: bytes) -> str:
         return text_of(self.example, command)
 
     def in_words(self, proposal: object) -> tuple[str, str] | None:
-        """Return the client and the text of a user's command; None for any other proposal."""
+        """Return the client name and the command text for a user's command; None for any other proposal."""
         if not self.of_users or not isinstance(proposal, bytes):
             return None
         found = sender_and_payload(decode(proposal).payload)
@@ -123,7 +123,7 @@ class Application:
     def machine(self, owner: str = _MODEL, *, agrees: bool = True, version: int = MACHINES) -> Machine:
         """Return a new state machine for a node or for the checker's model.
 
-        It is compared with the other replicas if `agrees`. Versions count from 1.
+        If `agrees` is true, the machine is compared with the other replicas. Versions start at 1.
         """
         journal = self.journal if owner == _MODEL else None
         versions = self._versions if agrees else None

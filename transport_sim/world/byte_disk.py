@@ -1,11 +1,11 @@
-"""A simulated disk with real files: faults hit single bytes, and a model predicts what the storage must recover.
+"""A simulated disk with real file formats and byte-level faults. A model predicts what the storage must recover.
 
 The model is a `SimDisk`, maintained in parallel. After every crash the storage must recover exactly what was
 acknowledged, plus possibly a prefix of the pending writes (contract D1, D3, D5). With interval syncing, a power loss
 may also drop the last acknowledged entries, but nothing else (contract D6).
 
-After a process crash, the next process may read data that is only in the page cache, so the fate of pending writes is
-known only once the storage has reopened.
+After a process crash, the next process may read data that is only in the page cache, so it is not known which pending
+writes survived until the storage has reopened.
 """
 
 from __future__ import annotations
@@ -39,13 +39,13 @@ from .rng import RandomSource
 from .scheduler import Scheduler
 
 SEGMENT_BYTES = (4_096, 8_192, 16_384)
-"""Sizes of segments: small, so that a run fills many of them."""
+"""Log segment sizes. They are small so that a run fills many segments."""
 
 SECTOR_BYTES = 16
-"""Unit that a crash keeps or loses as a whole: smaller than on real disks, so that small writes tear, too."""
+"""The unit of atomic writes. It is smaller than on real disks so that small writes can be torn too."""
 
 SUPPOSED = 0.002
-"""Minimum share of the operations before which a crash is tried on a copy of the disk."""
+"""Minimum fraction of operations before which a crash is simulated on a copy of the disk."""
 
 
 class ByteDisk(SimDisk):
@@ -75,11 +75,11 @@ class ByteDisk(SimDisk):
         self._shapes: Counter[tuple[object, ...]] = Counter()
         self._worker = DiskWorker(scheduler, self._lasts_us, self._carry_out, self._break)
         self._store: Store | None = None
-        self._acknowledged = 0  # counts entries
+        self._acknowledged = 0  # total number of acknowledged entries
         super().__init__(scheduler, rng, speed, tell, changed, is_witness, policy=policy, cut=cut)
 
     def format(self) -> None:
-        """Start as a new disk with a new incarnation."""
+        """Erase the disk and give it a new incarnation."""
         super().format()
         self.files = FaultyDisk(SECTOR_BYTES)
         self._left = Job([])  # the job that a process crash interrupted, until the storage reopens
@@ -89,7 +89,7 @@ class ByteDisk(SimDisk):
 
     @property
     def is_opened(self) -> bool:
-        """Whether a running node has loaded it."""
+        """Whether a running node has loaded this disk."""
         return self._store is not None
 
     @property
@@ -99,7 +99,7 @@ class ByteDisk(SimDisk):
         return self._store
 
     def _lasts_us(self, operation: str) -> int:
-        """Return the duration of an operation: a sync takes as long as a write of the model, others almost no time."""
+        """Return an operation's duration. A sync takes as long as a `SimDisk` write; the rest are nearly instant."""
         speed = self.speed
         if operation not in (SYNC, SYNC_DIRECTORY):
             return speed.least_us // 10
@@ -107,7 +107,7 @@ class ByteDisk(SimDisk):
         return self._rng.long_tailed(speed.least_us, speed.usual_us) + (speed.stall_us if stalls else 0)
 
     def _carry_out(self, operation: tuple[Any, ...]) -> None:
-        """Execute an operation, unless the disk fails during a sync or a write before it."""
+        """Execute an operation. A failing disk raises `OSError` at its next sync, or possibly at an earlier write."""
         self._suppose_crash(operation)
         kind = operation[0]
         if self.fails and (kind in (SYNC, SYNC_DIRECTORY) or (kind == WRITE and self._rng.happens(0.5))):
@@ -135,11 +135,11 @@ class ByteDisk(SimDisk):
         self._tell(StorageBroke(why))
 
     def stall(self, duration_us: int) -> None:
-        """Start nothing for a while; running operations are not delayed."""
+        """Start no new jobs for `duration_us`; the running job is not delayed."""
         self._worker.stall(self._scheduler.now_us + duration_us)
 
     def retime(self) -> None:
-        """Apply a higher speed to the running job too; see `DiskWorker.retime`."""
+        """Apply a speed increase to the job that is already running; see `DiskWorker.retime`."""
         self._worker.retime()
 
     def interrupt(self, kind: str, share: float, action: Callable[[], None]) -> None:
@@ -149,7 +149,7 @@ class ByteDisk(SimDisk):
     # Startup
 
     def _open(self) -> Store:
-        """Start the storage, perhaps after failed attempts, and compare what it recovers with the model."""
+        """Open the storage, possibly after failed attempts, and compare the recovered state with the model."""
         while self._rng.strikes("torn-write", self.tearing / 4):
             self._stop_while_starting(self._rng, loses_power=True)
         while self._may_fail_again and self._cache.strikes("disk-error", 0.3):
@@ -159,7 +159,7 @@ class ByteDisk(SimDisk):
         self._take(outcome)
         self._left = Job([])
         self._may_fail_again = self._is_shaken = False
-        self._unsynced = 0  # each start rewrites what it has read
+        self._unsynced = 0  # at startup, the storage rewrites the data that it has read
         return opened
 
     def _stop_while_starting(self, rng: RandomSource, loses_power: bool) -> None:
@@ -167,7 +167,7 @@ class ByteDisk(SimDisk):
         stop_while_starting(self.files, self._segment_bytes, rng, loses_power)
         self._find_outcome()
 
-    # What a power loss may drop (contract D6)
+    # Entries that a power loss may drop (contract D6)
 
     def _sync_later(self, entries: int) -> None:
         self._unsynced += entries
@@ -180,7 +180,7 @@ class ByteDisk(SimDisk):
             self._scheduler.at(over_us, self._interval_is_over, self._power_cycles, self._acknowledged)
 
     def _interval_is_over(self, power_cycle: int, acknowledged: int) -> None:
-        """Wait for the operations that are queued now; then the entries must be durable."""
+        """Mark the acknowledged entries as synced once the operations now in the queue have finished."""
         if power_cycle == self._power_cycles:
             self._worker.do(Job([], lambda: self._synced(acknowledged)))
 
@@ -192,7 +192,8 @@ class ByteDisk(SimDisk):
     def rot(self, share: float) -> None:
         """Corrupt the byte at the relative position 0 <= share < 1 in the directory.
 
-        In the log, only the part that a header marks as durable is hit: corruption after it looks like a torn write.
+        In the log, only the part that a header marks as durable is corrupted: later damage would look like a torn
+        write.
         """
         self._switch_off()
         newest = recover(self.files).segments[-1].number
@@ -214,7 +215,7 @@ class ByteDisk(SimDisk):
             )
 
     def _fall_back(self, found: Recovered) -> None:
-        """Drop corrupt snapshots from the model; an older one, or none, needs the longer log that was kept for it."""
+        """Drop corrupt snapshots from the model, and restore the log entries that the fallback state needs."""
         intact = [kept for kept in self.snapshots if snapshot_name(kept[0].index, kept[0].term) in found.snapshots]
         restored = found.restored
         if intact[-1:] != self.snapshots[-1:] and restored.base[0] <= self.base[0]:
@@ -257,9 +258,9 @@ class ByteDisk(SimDisk):
         return len(outcome.writes)
 
     def _suppose_crash(self, operation: tuple[Any, ...]) -> None:
-        """Occasionally check, on a copy, that the storage would recover and stay usable if the power failed now.
+        """Occasionally crash a copy of the disk, and check that the storage recovers and remains usable.
 
-        New sequences of operations are checked often, common ones rarely.
+        Unfamiliar sequences of operations are checked often, and common sequences rarely.
         """
         rng = self._supposed
         job = self._worker.jobs[0]
@@ -280,7 +281,7 @@ class ByteDisk(SimDisk):
         return self._outcome(started(self._owner, recover, self.files), self.files, self._left, self._is_shaken)
 
     def _outcome(self, found: Recovered, files: FaultyDisk, job: Job, is_shaken: bool) -> CrashState:
-        """Return what survived of the interrupted job and unsynced entries; raise `InvariantError` if it is illegal."""
+        """Return the permitted crash state that matches `found`; raise `InvariantError` if there is none."""
         possible = [*outcomes(job)]
         if is_shaken and self._unsynced:
             possible += without_unsynced(job, found, self.end[1] - self._unsynced)

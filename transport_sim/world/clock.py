@@ -13,7 +13,7 @@ class SimClock:
     """The clock port of one host.
 
     Args:
-        offset_us: its reading when the run begins.
+        offset_us: the clock's reading when the run begins.
         drift_ppm: clock drift in parts per million; positive runs fast.
 
     Attributes:
@@ -34,7 +34,7 @@ class SimClock:
         return ((self._scheduler.now_us + self.ahead_us) * self._rate_ppm // 1_000_000 + self._offset_us) // 1000
 
     def lasts_us(self, milliseconds: int) -> int:
-        """Return the virtual time in which the clock advances by `milliseconds`."""
+        """Return how much virtual time passes while the clock advances by `milliseconds`."""
         return milliseconds * 1_000_000_000 // self._rate_ppm
 
     def when_us(self, time_ms: int) -> int:

@@ -1,13 +1,13 @@
-"""The commands of a user's state machine as text, for traces and failures."""
+"""Formats the commands of a user's state machine for traces and failure messages."""
 
 from __future__ import annotations
 
 MAX_COMMAND_LENGTH = 200
-"""Maximum length of a command in texts, in characters."""
+"""Maximum length of a formatted command, in characters."""
 
 
 def text_of(machine: object, command: bytes) -> str:
-    """Format a command with the machine's `describe`, or else as bytes; truncate it if it is long."""
+    """Format a command with the machine's `describe`, falling back to `repr`; long results are truncated."""
     describe = getattr(machine, "describe", None)
     if callable(describe):
         try:

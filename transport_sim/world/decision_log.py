@@ -1,8 +1,8 @@
 """The log of random decisions: every fault and client action has a key, and can be suppressed in a replay.
 
-A key names the kind of fault, the random stream that decided it, and its position in that stream: `drop n1>n2 17`. Keys
-do not depend on other streams, so removing some faults leaves the rest intact as long as the run takes the same course.
-This is what makes shrinking possible.
+A key consists of the kind of fault, the random stream that decided it, and its position in that stream: `drop n1>n2
+17`. Keys do not depend on other streams, so removing some faults leaves the rest intact as long as the run follows the
+same path. This makes shrinking possible.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class DecisionLog:
         return True
 
     def acts(self, kind: str, key: str) -> bool:
-        """Whether an action that is not a fault may take effect, such as a command or a read."""
+        """Whether a non-fault action, such as a command or a read, may take effect."""
         if not self._all_may:
             if self._only is not None and key not in self._only:
                 return False

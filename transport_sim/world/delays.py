@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from .scheduler import Scheduler
 
 BAD_TIMEOUTS = 6
-"""In election timeouts: a disk that takes this long for one write counts as hanging."""
+"""A disk counts as hung if one write takes this many election timeouts."""
 
 CALM = 2
-"""A disk counts as faster again after this many times the duration of its slowest write."""
+"""The latency estimate drops after this multiple of (slowest write + election timeout) without a slow write."""
 
 
 @dataclass
@@ -34,20 +34,20 @@ class DiskSpeed:
 
 
 class Delays:
-    """Measures the writes of a disk.
+    """Measures a disk's write latency.
 
     Attributes:
-        slowest_us: current upper estimate of the latency. It rises at once, and falls after the disk has been faster
-            for a while. Without writes it stays the same.
+        slowest_us: current upper estimate of the latency. It rises immediately, drops once the disk has been faster for
+            a while, and does not change while the disk is idle.
     """
 
     def __init__(self, scheduler: Scheduler) -> None:
         self.slowest_us = 0
-        self._slow_at_us = 0  # when a write last took about this long
+        self._slow_at_us = 0  # when a write last took about `slowest_us`
         self._reported_us = 0  # the estimate when `look` last reported a change
         self._scheduler = scheduler
         self._begun_us: dict[int, int] = {}  # start of each pending write by number, oldest first
-        self._done_in_us = -1  # slowest write completed since the last look; -1 for none
+        self._done_in_us = -1  # longest latency since the last `look`; -1 if no write has completed
 
     def begin(self, number: int) -> None:
         self._begun_us[number] = self._scheduler.now_us

@@ -1,8 +1,8 @@
-"""A model of a member's disk: slow and asynchronous; a crash loses what was not durable.
+"""A model of a member's disk. Writes are slow and asynchronous, and a crash loses data that is not yet durable.
 
-It fails like a real disk. After a failed sync, nothing more is reported as durable. The next start may still read the
-failed writes from the page cache; unless they are rewritten, the next power loss removes them and everything after
-them. Writes wait while the disk is full, see `space.py`. Corruption is detected on reading, and prevents a start.
+The model fails like a real disk. After a failed sync, nothing more is reported as durable. The restarted node may still
+read the failed writes from the page cache; unless they are rewritten, the next power loss removes them and everything
+after them. Writes wait while the disk is full, see `space.py`. Corruption is detected on reading, and prevents startup.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ class DamagedStorage(Exception):
 
 
 class SimDisk(Storage):
-    """The storage port over a simulated disk.
+    """Implements the storage port on a simulated disk.
 
-    Pending writes may finish in any order, like a queue of syncs. Each builds on the previous one, so the durable state
-    is the contiguous prefix of finished writes. A crash keeps that prefix, possibly further writes, and possibly part
-    of the next one, see `torn`. It also keeps a prefix of a snapshot download.
+    Pending writes may finish in any order, like a queue of syncs. Each write builds on the previous one, so the durable
+    state is the contiguous prefix of finished writes. A crash keeps that prefix, possibly further writes, and possibly
+    part of the next write, see `torn`. It also keeps a prefix of a snapshot download.
 
     Args:
         tell: posts to the node's mailbox.
@@ -54,10 +54,10 @@ class SimDisk(Storage):
         download: the received part of a newer snapshot, or None.
         incarnation: a random number, drawn when the disk is formatted.
         power_loss: probability that a crash is a power loss rather than a process crash.
-        takes_all: whether a power loss drops everything that it may, rather than a random part.
+        takes_all: whether a power loss drops all unsynced entries, rather than a random number of them.
         fails: whether the next write to finish will fail.
         has_failed: whether a write has failed since the last start; nothing is written after that.
-        has_just_failed: whether it failed synchronously, in the current batch.
+        has_just_failed: whether a write failed synchronously in the current batch.
         is_damaged: whether the content is corrupt and cannot be loaded.
         tearing: probability that a crash tears the pending write.
     """
@@ -91,7 +91,7 @@ class SimDisk(Storage):
         self._cache = rng.fork(" cache")
         self._quick = rng.fork(" quick")
         self._in_flight: deque[Write] = deque()
-        self._waiting: list[Write] = []  # the last of the pending writes: those that wait for space
+        self._waiting: list[Write] = []  # the tail of the pending writes, which is waiting for disk space
         self._done: set[int] = set()
         self._last_done_us = 0
         self._power_cycles = 0
@@ -102,7 +102,7 @@ class SimDisk(Storage):
         self.format()
 
     def format(self) -> None:
-        """Start as a new disk with a new incarnation."""
+        """Erase the disk and give it a new incarnation."""
         self.term = 0
         self.vote: str | None = None
         self.cluster = 0
@@ -114,8 +114,8 @@ class SimDisk(Storage):
         self.download: Download | None = None
         self._received = b""
         self._unsynced = 0  # number of trailing entries that a power loss may drop
-        self._shown: list[Write] = []  # writes that the next start reads, although they may not be on the disk
-        self._hole: int | None = None  # first entry that is not really on the disk, although it can be read
+        self._shown: list[Write] = []  # writes that are readable after a restart, but may not be on the disk
+        self._hole: int | None = None  # index of the first entry that is readable but not on the disk
 
     @property
     def forgets(self) -> bool:
@@ -129,12 +129,12 @@ class SimDisk(Storage):
 
     @property
     def is_new(self) -> bool:
-        """Whether nothing was ever written."""
+        """Whether the disk has never been written to."""
         return self.term == 0 and not self.snapshots
 
     @property
     def end(self) -> tuple[int, int]:
-        """Term and index of the last durable entry, or of the base."""
+        """Term and index of the last durable entry, or of the log's base if there are no entries."""
         if self.entries:
             return self.entries[-1].term, self.entries[-1].index
         return self.base[1], self.base[0]
@@ -175,7 +175,7 @@ class SimDisk(Storage):
         self._write_again()
 
     def _write_again(self) -> None:
-        """Rewrite data that was only in the cache, as the real storage does at each start."""
+        """Rewrite data that was only in the page cache, as the real storage does at startup."""
         self._hole = None
 
     def write(self, write: Write) -> bool:
@@ -206,14 +206,14 @@ class SimDisk(Storage):
         self._last_done_us = self._scheduler.now_us + duration_us
 
     def make_space(self) -> None:
-        """Free space and continue the writes that wait for it."""
+        """Free disk space and resume the writes that were waiting for it."""
         self.space.make()
         waiting, self._waiting = self._waiting, []
         for write in waiting:
             self._begin(write)
 
     def finish(self) -> None:
-        """Finish the pending writes now, as for a clean shutdown; a failing disk does not."""
+        """Finish the pending writes now, as in a clean shutdown, unless the disk is failing."""
         while len(self._in_flight) > len(self._waiting) and not (self.fails or self.has_failed):
             self._make_durable(self._in_flight.popleft())
 
@@ -225,7 +225,7 @@ class SimDisk(Storage):
         self.is_damaged = True
 
     def crash(self, loses_power: bool = True) -> int:
-        """Drop pending writes and return how many. If `loses_power`, this may be a power loss; see `power_loss`."""
+        """Drop pending writes and return their count. If `loses_power`, power fails with probability `power_loss`."""
         for _ in self._waiting:
             self._in_flight.pop()
         if self.has_failed and self._cache.happens(0.7):
@@ -257,10 +257,10 @@ class SimDisk(Storage):
             self._make_durable(part)
 
     def _show_what_failed(self) -> None:
-        """Let the next start read some of the failed writes, although none of them has reached the disk."""
+        """Keep some failed writes readable after the restart, although none of them has reached the disk."""
         for _ in range(self._cache.between(0, len(self._in_flight))):
             if self._in_flight[0].install is not None:
-                break  # the snapshot content that it needs may be lost
+                break  # the snapshot content that this write needs may have been lost
             self._shown.append(self._in_flight.popleft())
 
     def _fall_into_hole(self, first: int) -> None:
@@ -290,7 +290,7 @@ class SimDisk(Storage):
         self._tell(Persisted(number))
 
     def _breaks(self) -> bool:
-        """Whether the current operation fails; the node is informed of the first failure."""
+        """Whether the current operation fails. Only the first failure is reported to the node."""
         if self.has_failed:
             return True
         if self.fails:
@@ -323,14 +323,14 @@ class SimDisk(Storage):
         self._changed(write)
 
     def _syncs_all_of(self, write: Write) -> bool:
-        """Whether a write is durable at once, including its entries; the same rule as in `Store.write`."""
+        """Whether a write, including its entries, is synced immediately. Mirrors the rule in `Store.write`."""
         if not self.policy.interval_ms or changes_members(write.entries):
             return True
         truncates = bool(write.entries) and write.entries[0].index <= self.end[1]
         return truncates or write.base[0] > self.base[0] or write.install is not None
 
     def _sync_later(self, entries: int) -> None:
-        """Schedule the sync for newly written entries, together with those written until then."""
+        """Schedule a sync for newly written entries, unless one is already scheduled."""
         if self.policy.interval_ms and not self._unsynced:
             speed = self.speed
             takes_us = self._power.long_tailed(speed.least_us, speed.usual_us)
@@ -343,7 +343,7 @@ class SimDisk(Storage):
             self._unsynced = 0
 
     def _cut(self, index: int, term: int) -> None:
-        """Drop the beginning of the log; drop all of it if it does not contain the entry at `index` and `term`."""
+        """Compact the log up to `index`, or drop the whole log if it has no entry with that index and term."""
         position = index - self.base[0]
         holds = position <= len(self.entries) and self.entries[position - 1].term == term
         self.entries = self.entries[position:] if holds else []

@@ -1,4 +1,4 @@
-"""Executes disk operations in virtual time and in order, like the thread of a data directory."""
+"""Executes disk operations in order and in virtual time, like a data directory's I/O thread."""
 
 from __future__ import annotations
 
@@ -19,21 +19,20 @@ if TYPE_CHECKING:
 
 
 RETRY_US = 1_000_000
-"""Interval at which a job without space is retried."""
+"""Retry interval for a job that ran out of disk space."""
 
 
 @dataclass(eq=False)
 class Job:
-    """Operations that belong together.
+    """A group of disk operations that runs as a unit.
 
     Attributes:
         operations: see `raft/storage/disk.py`.
-        done: called when all are executed.
-        writes: the writes that they store, in order.
-        saved: the snapshot that they complete, with its content, or None.
+        done: called when all operations have been executed.
+        writes: the node's writes that these operations persist, in order.
+        saved: the snapshot that these operations complete, with its content, or None.
         reads: whether the job also reads, which takes as long as a sync.
-        give_up: called with the number of executed operations if there is no space for the rest. None to wait for
-            space.
+        give_up: called with the number of executed operations if the disk fills up. If None, the job waits for space.
     """
 
     operations: Operations
@@ -45,7 +44,7 @@ class Job:
 
 
 class DiskWorker:
-    """Runs jobs in order. A job that runs out of space is either abandoned, or retried while all others wait.
+    """Runs jobs in order. A job that runs out of space is either abandoned, or retried while later jobs wait.
 
     A job's operations take effect when it completes or the power fails; the disk is not observed in between.
 
@@ -87,11 +86,11 @@ class DiskWorker:
             self._begin()
 
     def stall(self, until_us: int) -> None:
-        """Start no job before a time; the running one is not delayed."""
+        """Start no job before `until_us`; the running job is not delayed."""
         self._stalled_until_us = until_us
 
     def retime(self) -> None:
-        """Shorten the rest of the running job to what it would take at the current speed."""
+        """Reschedule the running job's remaining operations at the current disk speed, if that is faster."""
         if not self._due_us:
             return
         job, at_us = self.jobs[0], self._scheduler.now_us
@@ -102,7 +101,7 @@ class DiskWorker:
     def interrupt(self, kind: str, share: float, action: Callable[[], None]) -> None:
         """Call `action` during the next job that has an operation of this kind, unless the power fails first.
 
-        The call comes after the fraction 0 <= share < 1 of the job's duration.
+        `share` (0 <= share < 1) is the fraction of the job's duration that passes before the call.
         """
         self._interrupts.append((kind, share, action))
 
@@ -114,7 +113,7 @@ class DiskWorker:
             self._end(last)
 
     def power_off(self) -> list[Job]:
-        """Execute what is due, drop the rest, and return the unfinished jobs; the first may be executed in part."""
+        """Execute due operations, then drop and return the unfinished jobs; the first may be partly executed."""
         try:
             while not self._has_failed and self._due_us and self._due_us[0] <= self._scheduler.now_us:
                 self._next()

@@ -1,13 +1,13 @@
 """An in-memory disk that loses unsynced data in a crash, completely or in part (contract D3).
 
-The storage sees it like any disk (`raft/storage/disk.py`). A crash may lose, keep or tear unsynced writes, write by
-write and sector by sector. Directory changes behave as on a journalling file system: a crash undoes any number of the
-last ones, but never one without those after it.
+It implements the disk interface in `raft/storage/disk.py`. A crash may lose, keep or tear unsynced writes, write by
+write and sector by sector. Directory changes behave as on a journalling file system: a crash may undo the most recent
+changes, but always preserves their order.
 
-A failed sync behaves as in an operating system with a cache: the data can still be read, but no later sync writes it
-unless it is written again. In a block that never held data, not even rewriting helps, as on ext4 with preallocated
-space: the data is readable until the power fails. Directory changes have no such fault: a journalling file system that
-cannot write them stops.
+A failed sync behaves as it does with a page cache: the data remains readable, but no later sync persists it unless it
+is written again. If the block has never held data, even rewriting does not help, as with preallocated space on ext4:
+the data is readable only until the power fails. Directory changes cannot fail in this way, because a journalling file
+system stops if it cannot write them.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class _File:
                 self.keep(at, piece)
 
     def lose_unused(self) -> None:
-        """Lose the blocks of unsynced writes that never held data."""
+        """Mark the blocks touched by unsynced writes as lost, unless they already hold data."""
         for offset, data in self.unsynced:
             self.lost |= _blocks(offset, data)
         self.lost &= ~self.used
@@ -54,11 +54,11 @@ class FaultyDisk:
     """The disk of one machine.
 
     Args:
-        sector_bytes: the unit that is written as a whole or not at all.
+        sector_bytes: the unit of atomic writes.
 
     Attributes:
-        capacity: limit for the total size of all files in bytes, or None. If they exceed it already, they cannot grow.
-        before: called with every changing operation before it is executed; its exceptions are passed on.
+        capacity: limit on the total size of all files in bytes, or None. Files already over the limit cannot grow.
+        before: called before each operation that modifies the disk; its exceptions propagate to the caller.
     """
 
     def __init__(self, sector_bytes: int = SECTOR_BYTES) -> None:
@@ -106,7 +106,7 @@ class FaultyDisk:
         file.unsynced = []
 
     def fail_to_sync(self, name: str, rng: RandomSource) -> None:
-        """Fail a sync: some of the data reaches the disk, the rest can only be read."""
+        """Fail a sync: some of the data reaches the disk, and the rest stays only in the page cache."""
         file = self._file(name)
         kept = rng.pick((0.0, 0.0, rng.unit()))
         for offset, data in file.unsynced:
@@ -136,7 +136,7 @@ class FaultyDisk:
         self._changes = []
 
     def drop_cache(self, name: str, share: float) -> None:
-        """Evict a file's clean pages after a relative position, so that reads return what is on the disk."""
+        """Evict a file's clean pages from the relative position `share` on, so that reads go to the disk."""
         file = self._file(name)
         held = bytearray(file.durable)
         for offset, data in file.unsynced:

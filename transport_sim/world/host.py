@@ -51,13 +51,13 @@ if TYPE_CHECKING:
     from transport_sim.traces.recording import Recorder
 
 Reply = Callable[[Exception | None, object], None]
-"""Receives the answer to a request: an error or None, and the result."""
+"""A callback that receives a request's error (or None) and its result."""
 
 MODEL, REAL = STORAGES = ("model", "real")
-"""The storage on the disks: a model, or the real code, byte by byte."""
+"""The storage implementations: a model, or the real storage code on a byte-level disk."""
 
 TURN_DELAY_US = 5_000  # maximum delay of a busy actor before a batch
-WITNESS_DISKS = 0.3  # share of new disks that are formatted for a witness, whatever the member was before
+WITNESS_DISKS = 0.3  # fraction of new disks formatted as witnesses, regardless of the member's previous role
 COMPARE_ENTRIES = 50  # entries between state comparisons
 UPGRADE_US = 500_000  # time until an outdated release is replaced
 
@@ -81,7 +81,7 @@ class World:
         long_snapshots: probability that `snapshot` is slow, which stalls the node.
         has_clients: whether hosts serve requests.
         compare_ms: the interval between state comparisons, see `StateDigest.every_ms`.
-        boards: whether members run as boards do, without the optional features of `RaftActor`.
+        boards: whether members run as on microcontroller boards, without the optional features of `RaftActor`.
     """
 
     scheduler: Scheduler
@@ -122,12 +122,12 @@ class Host:
 
     Attributes:
         actor: the running actor, or None while the node is down.
-        node: the node of the running actor, or of the last one.
-        machine: its state machine, without the session wrapper.
+        node: the running actor's node, or the most recent node while the host is down.
+        machine: the node's state machine, without the session wrapper.
         starts: how often the node has started.
-        joins: whether it starts without a configuration and waits to be added.
-        had_another_disk: whether its disk was ever replaced.
-        level: the lowest level of events that it observes.
+        joins: whether the node starts without a configuration and waits to be added.
+        had_another_disk: whether the host's disk was ever replaced.
+        level: the minimum level of the events that the host observes.
         changes: counts starts, stops, pauses, clock jumps, transfers and membership changes on this host.
         restoring_us: the duration of a restore; random if None.
         failing_snapshots: overrides `World.failing_snapshots` unless None.
@@ -168,7 +168,7 @@ class Host:
 
     @property
     def is_witness(self) -> bool:
-        """Whether its disk was formatted for a witness; it then has no state machine."""
+        """Whether the host's disk was formatted for a witness, which has no state machine."""
         return self.disk.is_witness
 
     @property
@@ -177,12 +177,12 @@ class Host:
 
     @property
     def feature_level(self) -> int:
-        """The feature level that the node knows, as reported to clients; 0 while it is down."""
+        """The node's feature level as reported to clients; 0 while the node is down."""
         return 0 if self.actor is None else self.node.features.level
 
     @property
     def has_machine(self) -> bool:
-        """Whether the state machine can be used: a witness has none, and one that is being restored is not ready."""
+        """Whether the state machine is usable: False on a witness, and during a restore."""
         return not self.is_witness and self.node.snapshots.restoring is None
 
     @property
@@ -191,11 +191,11 @@ class Host:
         return first_place(self.id) if places is None else places.of(self.id)
 
     def lasts_us(self, milliseconds: int) -> int:
-        """Return the virtual time in which the host's clock advances by `milliseconds`."""
+        """Return how much virtual time passes while the host's clock advances by `milliseconds`."""
         return self._clock.lasts_us(milliseconds)
 
     def start(self) -> None:
-        """Start the node from its disk; it does not start if the disk is corrupt."""
+        """Start the node from its disk, unless the disk is corrupt."""
         world = self._world
         if self.disk.forgets and self.starts and not self.disk.is_new:
             self.lose_disk()
@@ -255,7 +255,7 @@ class Host:
         )
 
     def upgrade(self) -> None:
-        """Install the next release, which runs from the next start."""
+        """Install the next release; it takes effect when the node restarts."""
         self._world.programs.upgrade(self.id)
 
     def crash(self, loses_power: bool = True) -> None:
@@ -273,12 +273,12 @@ class Host:
             actor.behaviour.abandon("the node crashed")
 
     def stop(self) -> None:
-        """Shut the node down cleanly: everything it has written is durable."""
+        """Shut the node down cleanly, so that all its writes are durable."""
         self.disk.finish()
         self.crash()
 
     def prepare_to_join(self) -> None:
-        """Prepare to be added: with the old disk, or with a new one of any kind if it is certainly not a member."""
+        """Prepare to join the cluster. A host that is certainly not a member may first get a new disk."""
         is_member = any(self.id in membership.members for membership in self._world.checker.configurations())
         loses_disk = self._rng.happens(0.5) or self.disk.is_damaged
         if self.starts and not self.disk.is_new and not is_member and loses_disk:
@@ -292,7 +292,7 @@ class Host:
 
         Args:
             joins: whether the node waits to be added; otherwise it starts again as an initial member.
-            witness: whether the new disk is for a witness; None to keep the kind.
+            witness: whether to format the new disk for a witness; None for the same kind as the old disk.
         """
         self._world.faults["lost-disk"] += 1
         self.joins = joins
@@ -316,7 +316,7 @@ class Host:
         return self._paused_until_us > self._world.scheduler.now_us
 
     def jump_clock(self, by_us: int) -> None:
-        """Let the clock jump forward or back."""
+        """Make the clock jump forward or back."""
         self._clock.jump(by_us)
         self.changes += 1
         if self.actor is not None:
@@ -331,7 +331,7 @@ class Host:
         return self._earlier_lease_reads + (self.node.reads.served_by_lease if self.starts else 0)
 
     def receive(self, message: Message) -> bool:
-        """Accept a message from the network; return False if the node is down, which loses the message."""
+        """Deliver a message from the network. If the node is down, drop the message and return False."""
         if self.actor is None:
             return False
         self._world.checker.delivered(self, message)
@@ -346,8 +346,8 @@ class Host:
             self.actor.actor_ref.tell(message)
 
     def learn_of_end(self, member: str) -> None:
-        """Report to the node that a peer's process seems to have died, which may be false (contract E13)."""
-        if self.actor is not None and not self._world.boards:  # datagrams are never refused
+        """Notify the node that a peer's process seems to have died. The report may be false (contract E13)."""
+        if self.actor is not None and not self._world.boards:  # boards use datagrams, which are never refused
             self._world.checker.reported_down(self, member)
             self._world.coverage.reported_down(self, member)
             self.tell(MemberDown(member))
@@ -435,7 +435,7 @@ class Host:
             self._world.leadership.observe(event)
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
         if isinstance(event, TransferBegun) and snapshots is not None and snapshots.is_long:
-            self.changes += 1  # it may transfer leadership before its next snapshot (contract N9)
+            self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
         if (
             isinstance(event, SnapshotFailed)
             and snapshots is not None
@@ -492,7 +492,7 @@ class Host:
         return lasts_us if rng.strikes("slow-restore", self._world.slow_restores) else 0
 
     def _snapshot(self, content: Sequence[bytes]) -> Iterable[bytes]:
-        """Return a snapshot's content, possibly after a delay; or inject a failure, now or while it is read."""
+        """Return a snapshot's content, possibly after a delay, or inject a failure now or partway through reading."""
         rng = self._snapshots
         lasts_us = self.snapshot_us
         if lasts_us is None and rng.strikes("long-snapshot", self._world.long_snapshots):
@@ -501,7 +501,7 @@ class Host:
             self.pause(lasts_us)
             self._clock.ahead_us = lasts_us
         probability = self._world.failing_snapshots if self.failing_snapshots is None else self.failing_snapshots
-        if self._world.boards or not rng.strikes("failing-snapshot", probability):  # it would stop a board
+        if self._world.boards or not rng.strikes("failing-snapshot", probability):  # a failure stops a board
             return content
         if rng.happens(0.5):
             raise SnapshotError

@@ -18,8 +18,8 @@ MAX_REIGN = 6  # maximum entries per leader
 def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], founding: bytes | None = None) -> None:
     """Write logs that earlier leaders could have left under the rules of Raft (paper section 5.4.1).
 
-    In each term, at most one member was elected, by a majority that cast its votes in that term and had no log more up
-    to date. The leader appended entries, and some members received a prefix of its log.
+    In each term, at most one member was elected, by a majority that voted in that term and whose logs were no more up
+    to date than its own. The leader appended entries, and some members received a prefix of its log.
 
     `disks` must be empty. `founding` is the command that bootstraps a new cluster, if any.
     """
@@ -36,7 +36,8 @@ def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], foundin
         _reign(rng, disks, leader, term, founding)
     longest = max(_end(disk) for disk in disks.values())
     for member in sorted(disks):
-        # A candidate whose requests were all lost. A higher term with a shorter log can block an election.
+        # Simulate a candidate whose vote requests were all lost: a higher term with a shorter log can block an
+        # election.
         if rng.happens(0.6 if _end(disks[member]) < longest else 0.1):
             disks[member].term = max(disks[member].term, TERMS) + rng.between(1, 3)
             disks[member].vote = member

@@ -10,7 +10,7 @@ from .scheduler import Scheduler
 
 
 class SimLoop(CoroutineTasks):
-    """Runs coroutines in virtual time, each until it waits."""
+    """Runs coroutines in virtual time; each runs until it suspends."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler

@@ -1,8 +1,8 @@
-"""The state machine of a simulated node: a list of all commands, and inside it the machine under test.
+"""A simulated node's state machine: it records all commands and wraps the machine under test.
 
-The checks use the list. Commands for the inner machine are marked, see `addressed`, and passed on to it. Its own
-`snapshot` and `restore` are part of every snapshot. It must meet the requirements of
-`raft.machines.protocols.StateMachine`.
+The checkers use the list of recorded commands. Commands meant for the inner machine are tagged (see `addressed`) and
+forwarded to it, and every snapshot includes the inner machine's own snapshot. The inner machine must meet the
+requirements of `raft.machines.protocols.StateMachine`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 _MARK = b"@"
 _LENGTH_BYTES = 8
-_OF_VERSION = 1 << 40  # exceeds the steps under any one version; a later version may be part of the state too
+_OF_VERSION = 1 << 40  # position offset per version, larger than any step count; the version may be part of the state
 _ESCAPED = re.compile(rb"\\(.)")
 
 
@@ -74,13 +74,13 @@ class Query:
 
 
 class Answer:
-    """The result of a command from the inner machine.
+    """The inner machine's result for a command.
 
     Attributes:
-        position: length of the list of commands after this one.
+        position: the number of applied commands, including this one.
         value: the value that the machine returned.
-        encoded: its encoding, or None if it cannot be encoded.
-        problem: the reason, if it cannot be encoded.
+        encoded: the encoded value, or None if encoding failed.
+        problem: why encoding failed, if it did.
     """
 
     __slots__ = ("encoded", "position", "problem", "value")
@@ -96,7 +96,7 @@ class Answer:
 
 
 class Machine:
-    """The list of commands that a node has applied.
+    """A state machine that records the commands a node applies, and forwards tagged ones to `inner`.
 
     Args:
         inner: the machine under test, or None.
@@ -105,8 +105,8 @@ class Machine:
 
     Attributes:
         commands: all commands applied since the start of the log.
-        is_changed: whether the inner machine has changed since this was last reset.
-        is_restoring: whether a restore is in progress, so that nothing may use the machine.
+        is_changed: whether the inner machine has changed since this flag was last reset.
+        is_restoring: whether a restore is in progress; using the machine is then an error.
         in_force: the active version; 0 for an unversioned machine.
         typed: the hooks of a typed machine, else None.
         checks_restores: whether a typed machine is regularly compared with a restored copy of itself.
@@ -158,7 +158,7 @@ class Machine:
 
     @property
     def _position(self) -> int:
-        """Number of steps of the inner machine; replicas with the same number must have the same state."""
+        """The inner machine's step count; replicas at the same position must have the same state."""
         return len(self.commands) + self._moments + self.in_force * _OF_VERSION
 
     def _pass_time(self, now_ms: int) -> None:
@@ -172,7 +172,7 @@ class Machine:
             self._measure(TIME, self.inner.pass_time, now_ms)
         except Exception as error:
             raise self._raised(error, f"raises {_told(error)} when time passes, on every member") from error
-        if self.typed is not None and self.typed.failures > failures:  # no client would ever learn of it
+        if self.typed is not None and self.typed.failures > failures:  # no client would ever see this exception
             raise self._broken(f"raises {self.typed.inner.last_failure} when time passes, on every member")
         if self._journal is not None:
             self._journal.add("pass_time", now_ms, self._position)
@@ -230,7 +230,7 @@ class Machine:
         return Answer(position, value, encoded)
 
     def encode_result(self, result: int | Answer) -> bytes:
-        """Encode a result, for storage in the sessions."""
+        """Encode a result for the session reply cache."""
         if isinstance(result, int):
             return result_codec.encode(result)
         if result.encoded is None:
@@ -262,7 +262,7 @@ class Machine:
 
 
 class Watcher:
-    """The inner machine's function for a blocking query; it remembers when it was last called."""
+    """Wraps the inner machine's poll function for a blocking query, and records when it was last called."""
 
     def __init__(self, machine: Machine, poll: Callable[[], Any]) -> None:
         self._machine = machine
@@ -276,20 +276,21 @@ class Watcher:
 
     @property
     def is_current(self) -> bool:
-        """Whether it was called after the machine's last step."""
+        """Whether the query has been polled since the machine's last step."""
         return self._polled_at == self._machine._position
 
 
 class SnapshotMachine(Machine):
-    """A machine with snapshots, used unless the inner machine lacks them.
+    """A `Machine` that supports snapshots. It is used unless the inner machine does not support them.
 
-    A snapshot consists of length-prefixed padding, the length of the list (8 bytes), the list with one command per
-    line, the number of time updates (8 bytes, only if the machine takes them), and the inner machine's snapshot. The
-    padding differs between some members, because users' machines may also encode equal states differently: a download
-    must then restart when the leader changes (contract N2).
+    A snapshot consists of length-prefixed padding, the size of the command list (8 bytes), the list with one command
+    per line, the number of time updates (8 bytes, only if the machine has `pass_time`), and the inner machine's
+    snapshot. The padding differs between some members, because users' machines may also encode equal states
+    differently: a download must then restart when the leader changes (contract N2).
 
     Attributes:
-        trouble: called with each snapshot's content; returns it, or fails immediately or while it is read.
+        trouble: a fault injection hook that receives each snapshot's content. It returns the content, or fails
+            immediately or partway through reading.
     """
 
     def __init__(
@@ -303,10 +304,10 @@ class SnapshotMachine(Machine):
         super().__init__(inner, owner, agreement, stopwatch, journal)
         self.trouble: Callable[[Sequence[bytes]], Iterable[bytes]] | None = None
         self._read_late: Iterator[bytes] | None = None  # a snapshot that is read only after the next command
-        self._was = b""  # its expected digest
+        self._was = b""  # the expected digest of `_read_late`
 
     def use_hooks(self, follows_levels: Callable[[], bool]) -> None:
-        """Pass on the hooks of the typed machine inside; see `TypedHooks`."""
+        """Expose the hooks of the inner typed machine; see `TypedHooks`."""
         self.typed = self.__quorate__ = TypedHooks(self.inner.__quorate__, self._comparable, follows_levels)
 
     def _comparable(self) -> list[bytes]:
@@ -314,7 +315,7 @@ class SnapshotMachine(Machine):
         return [*self.commands, self._contents(self.typed.inner.comparable()[1])]
 
     def apply(self, command: bytes) -> int | Answer:
-        """Apply a command; an earlier snapshot must not change with it."""
+        """Apply a command, and check that doing so does not change an earlier snapshot."""
         answer = super().apply(command)
         late, self._read_late = self._read_late, None
         if late is not None and digest(self._contents(late)) != self._was:
@@ -404,7 +405,7 @@ class SnapshotMachine(Machine):
 
 
 def _in_pieces(contents: bytes) -> Iterator[bytes]:
-    """Split a snapshot into chunks of 1, 2, 4, … bytes, unlike those in which it was written."""
+    """Split a snapshot into chunks of 1, 2, 4, … bytes, so that `restore` cannot rely on the original chunking."""
     at, size = 0, 1
     while at < len(contents):
         yield contents[at : at + size]

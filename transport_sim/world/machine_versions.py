@@ -8,7 +8,7 @@ from .checker_state import InvariantError
 class MachineVersions:
     """The active version at each command, according to the first replica that applied it.
 
-    A mismatch is an error only while `is_active`.
+    A mismatch is an error only while `is_active` is true.
     """
 
     def __init__(self) -> None:

@@ -1,6 +1,6 @@
 """The checker's view of the membership, decoded from the log without any of the core's code.
 
-The checker compares the core's configurations with it: the voter sets, the witnesses and each member's incarnation.
+The checker compares the core's configurations with this view: voter sets, witnesses and each member's incarnation.
 """
 
 from __future__ import annotations
@@ -54,16 +54,16 @@ class Membership:
         return (self.voters, self.outgoing) if self.outgoing else (self.voters,)
 
     def counts(self, id: str, incarnation: int) -> bool:
-        """Whether a disk counts as this voter: the bound one, or any before the cluster has an id."""
+        """Whether a disk may vote as `id`: only the bound incarnation may, or any while the cluster has no id."""
         is_voter = id in self.voters or id in self.outgoing
         return is_voter and (self.incarnations.get(id) == incarnation if self.cluster else True)
 
     def may_lead(self, id: str, incarnation: int) -> bool:
-        """Whether a disk counts as this voter, and the voter is not a witness."""
+        """Whether a disk may vote as `id` (see `counts`), and `id` is not a witness."""
         return self.counts(id, incarnation) and id not in self.witnesses
 
     def is_that_of(self, configuration: Configuration) -> bool:
-        """Whether the core's configuration matches."""
+        """Whether the core's `configuration` matches this membership."""
         return (
             self.voter_sets == configuration.voter_sets
             and self.voters == configuration.voters
@@ -81,8 +81,8 @@ class MembershipHistory:
     """The configurations in a log, or in its committed part.
 
     Args:
-        index: the index as of which the first one is known, 0 for the start of the log.
-        membership: the first one.
+        index: the index from which `membership` applies; 0 for the start of the log.
+        membership: the earliest known membership.
     """
 
     def __init__(self, index: int, membership: Membership) -> None:
@@ -100,7 +100,7 @@ class MembershipHistory:
 
     @property
     def newest_index(self) -> int:
-        """The index of its entry."""
+        """The log index of the latest membership."""
         return self._known[-1][0]
 
     def at(self, index: int) -> Membership:
@@ -109,28 +109,28 @@ class MembershipHistory:
 
     @property
     def all(self) -> list[Membership]:
-        """All of them, oldest first."""
+        """All known memberships, oldest first."""
         return [membership for _, membership in self._known]
 
     def behind(self, membership: Membership) -> list[Membership]:
-        """Return those that came after `membership`."""
+        """Return the memberships that follow `membership`."""
         memberships = self.all
         return memberships[next(at for at in range(len(memberships)) if memberships[at] is membership) + 1 :]
 
     def index_before(self, index: int) -> int:
-        """Return the index of the last configuration entry before an index."""
+        """Return the index of the last configuration entry before `index`."""
         return next((since for since, _ in reversed(self._known) if since < index), 0)
 
     def since(self, index: int) -> list[Membership]:
-        """Return the memberships from entries after an index."""
+        """Return the memberships whose entries come after `index`."""
         return [membership for since, membership in self._known if since > index]
 
     def append(self, entry: Entry) -> None:
-        """Add the membership in a new configuration entry."""
+        """Decode a new configuration entry and add its membership."""
         self._known.append((entry.index, Membership.read(entry.data)))
 
     def begin(self, index: int, membership: Membership) -> None:
-        """Start with a membership as of an index, after a snapshot."""
+        """Add a membership that applies from `index` on, as after a snapshot."""
         self._known.append((index, membership))
 
     def truncate(self, first: int) -> None:

@@ -24,7 +24,7 @@ LARGE_TWICE = 0.5
 """Probability that a snapshot chunk is duplicated, if duplication is enabled: large messages are resent most often."""
 
 REMEMBERED = 32
-"""How many delivered messages of each type and receiver can be replayed."""
+"""How many delivered messages are kept for replay, per message type and receiver."""
 
 
 class Packet(NamedTuple):
@@ -38,7 +38,7 @@ class Packet(NamedTuple):
 
 @dataclass(eq=False)
 class Hold:
-    """Messages of some types that wait at the end of some links until they are released."""
+    """Holds back messages of the given types on the given links until they are released."""
 
     links: Collection[tuple[str, str]]
     types: Collection[type[Message]]
@@ -47,7 +47,7 @@ class Hold:
 
 @dataclass
 class NetworkConditions:
-    """The network conditions.
+    """The network's latency and fault rates.
 
     Attributes:
         least_us, usual_us: latency in microseconds, see `RandomSource.long_tailed`.
@@ -74,7 +74,7 @@ class Network:
         network_conditions: may be changed at any time.
         late: members that receive messages late, with the maximum delay in microseconds.
         filter: optional; called with (sender, receiver, message), and returns False to suppress the message.
-        is_tapped: whether a script holds or drops single messages.
+        is_tapped: whether a script is holding or dropping individual messages.
         changes: how often links were cut or repaired, or messages held or replayed.
         delivered: the number of delivered messages.
         places: the members' addresses, if they may move; None if every member is always reachable.
@@ -97,7 +97,7 @@ class Network:
         self.delivered = 0
         self.places: Places | None = None
         self.trace: Recorder | None = None
-        self._strays_until_us: dict[str, int] = {}  # by sender: when its last reordered message arrives
+        self._strays_until_us: dict[str, int] = {}  # by sender: arrival time of its last reordered message
         self._conditions_until_us: dict[float, int] = {}  # the same, by reorder probability
         self._past: dict[tuple[str, type[Message]], deque[Packet]] | None = None
         self._sent = 0
@@ -110,7 +110,7 @@ class Network:
 
     @property
     def cut(self) -> set[tuple[str, str]]:
-        """The (sender, receiver) pairs whose link is cut: messages are lost when they are sent or arrive."""
+        """The cut links, as (sender, receiver) pairs. A message is lost if its link is cut on sending or arrival."""
         return self._cut
 
     @cut.setter
@@ -172,7 +172,7 @@ class Network:
         return self._strays_until_us.get(sender, 0) > self._scheduler.now_us
 
     def has_strays_beyond(self, share: float) -> bool:
-        """Whether messages reordered at a probability above `share` are still in flight."""
+        """Whether any message is still in flight that was reordered while the reorder rate was above `share`."""
         return any(
             until_us > self._scheduler.now_us for was, until_us in self._conditions_until_us.items() if was > share
         )
@@ -203,7 +203,7 @@ class Network:
         self.cut = {(a, b) for a in members for b in members if a != b and group_of[a] != group_of[b]}
 
     def in_time(self, member: str) -> None:
-        """Stop delaying a member's messages."""
+        """Stop delaying messages to a member."""
         self.late.pop(member, None)
 
     def heal(self) -> None:
@@ -211,7 +211,7 @@ class Network:
         self.cut = set()
 
     def hold(self, links: Collection[tuple[str, str]], types: Collection[type[Message]]) -> Hold:
-        """Hold back messages as they arrive, including those that are in flight already."""
+        """Hold back matching messages as they arrive, including those already in flight."""
         hold = Hold(links, types)
         self.holds.append(hold)
         self.changes += 1

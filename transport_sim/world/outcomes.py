@@ -1,4 +1,4 @@
-"""The states that a crash may leave, and the comparison of a recovered storage with them."""
+"""Enumerates the states that a crash may leave, and compares the recovered storage with them."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ class CrashState:
         writes: the pending writes that took effect, the last one possibly in part.
         saved: a pending snapshot that was completed, with its content, or None.
         end: the recovered log, if acknowledged entries are lost, or None.
-        base: the base of the log, if a new snapshot moves it back to where it was before a corrupt one was dropped, or
-            None.
+        base: the log's base, if a new snapshot returns it to its position before a corrupt snapshot was dropped;
+            otherwise None.
     """
 
     writes: Sequence[Write] = ()
@@ -47,7 +47,7 @@ class CrashState:
 
 
 def outcomes(job: Job) -> Iterator[CrashState]:
-    """Yield the states that a crash may leave of a job: some of its first writes, or its snapshot."""
+    """Yield the states that a crash during a job may leave: a prefix of the job's writes, or its snapshot."""
     yield CrashState()
     taken: list[Write] = []
     for write in job.writes:
@@ -62,7 +62,7 @@ def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[
     """Yield the states that a power loss may leave if the last acknowledged entries were unsynced (contract D6).
 
     The entries from some index after `synced_index` are lost, and so is every pending write. A snapshot survives; if
-    the log ends before it, the log restarts after it.
+    the log ends before the snapshot's index, the log restarts from the snapshot.
     """
     if found.last > synced_index or (found.last == synced_index and not found.is_cut_short):
         yield CrashState(end=found)
@@ -71,7 +71,7 @@ def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[
 
 
 def _parts(write: Write) -> Iterator[Write]:
-    """Yield the parts of a write that a crash may leave: the hard state, that and the entries, or everything."""
+    """Yield the parts of a write that may survive a crash: the hard state, hard state plus entries, or everything."""
     if write.term is not None or write.cluster:
         yield Write(write.number, write.term, write.vote, (), cluster=write.cluster)
     if write.install is not None:
@@ -132,7 +132,7 @@ def goes_on(opened: Store, files: FaultyDisk, rng: RandomSource, segment_bytes: 
     before = opened.restored
     term = before.term or 1
     last = before.entries[-1].index if before.entries else before.base[0]
-    entry = Entry(last + 1, term, NOOP, bytes(rng.pick((0, segment_bytes))))  # the larger one starts a segment
+    entry = Entry(last + 1, term, NOOP, bytes(rng.pick((0, segment_bytes))))  # the larger size forces a new segment
     operations, position = opened.write([Write(1, term, before.vote, (entry,))])
     perform(files, operations)
     opened.synced(position)

@@ -1,8 +1,8 @@
 """The hosts' addresses, and what each member knows of its peers' addresses (contract M11).
 
-Each member runs the real `AddressBook`; this module simulates its connections and probes. A message arrives only if one
-of the addresses that it is sent to is the receiver's. Hosts move with their disks, to new addresses or to each other's.
-Those that moved learn all current addresses; the others are not informed.
+Each member runs the real `AddressBook`; this module simulates its connections and probes. A message arrives only if it
+is sent to the receiver's current address. Hosts move with their disks, either to new addresses or by swapping
+addresses. Hosts that move learn all current addresses; the other hosts are not informed.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Places:
     """The addresses of all hosts.
 
     Args:
-        hosts: the list may be filled later.
+        hosts: all hosts; the list may be filled later.
         founding: the addresses in the initial configuration.
         timeout_us: the election timeout.
 
@@ -59,9 +59,9 @@ class Places:
         self._at: dict[str, str] = {}
         self._books: dict[str, AddressBook] = {}
         self._told: dict[str, dict[str, str]] = {}
-        self._remembered: dict[str, tuple[int, dict[str, Entry]]] = {}  # with the incarnation of the disk
+        self._remembered: dict[str, tuple[int, dict[str, Entry]]] = {}  # by member: incarnation, stored address book
         self._followed: dict[str, Configuration] = {}
-        self._links: dict[str, dict[str, int]] = {}  # by member: its connected peers, each with its start count
+        self._links: dict[str, dict[str, int]] = {}  # by member: the start count of each connected peer
         self._probes_at_us: dict[str, int] = {}
         self._connecting: set[str] = set()
         self._looks_at_us: dict[str, int] = {}
@@ -71,7 +71,7 @@ class Places:
         return self._at.get(id, first_place(id))
 
     def move(self, hosts: Sequence[Host], swap: bool) -> None:
-        """Move stopped hosts to new addresses, or with `swap`, each to the address of the next."""
+        """Move stopped hosts to new addresses, or with `swap`, rotate their addresses among them."""
         places = [self.of(host.id) for host in hosts]
         for number, host in enumerate(hosts):
             self.moves += 1
@@ -91,7 +91,7 @@ class Places:
         for host in hosts:
             self._told[host.id] = {other.id: self.of(other.id) for other in self._hosts}
 
-    # Callbacks of the cluster
+    # Cluster callbacks
 
     def started(self, host: Host) -> None:
         """Set up the address book of a node that was just started."""
@@ -108,7 +108,7 @@ class Places:
             self._connect_soon(other)
 
     def finds(self, sender: str, receiver: str, message: Message) -> bool:
-        """Whether a message is sent to the address of its receiver."""
+        """Whether the sender would send this message to the receiver's current address."""
         book = self._books[sender]
         namesake = book.namesake(receiver, message)
         return namesake is not None and self.of(receiver) in ([namesake] if namesake else book.addresses(receiver))
@@ -132,7 +132,7 @@ class Places:
             self._connect(host, is_due=True)
         if self._scheduler.now_us < self._looks_at_us.get(host.id, 0):
             return
-        self._looks_at_us[host.id] = self._scheduler.now_us + self._timeout_us // 4  # as often as a daemon
+        self._looks_at_us[host.id] = self._scheduler.now_us + self._timeout_us // 4  # same interval as a daemon
         if book.settle(node.log.appliable_index, known.at(node.log.appliable_index)):
             self._remembered[host.id] = host.disk.incarnation, dict(book.entries)
         leader = node.leading
@@ -144,9 +144,9 @@ class Places:
             host.change(moved.changes, self._changed)
 
     def lost_links(self) -> set[tuple[str, str]]:
-        """Return the pairs of running members that need not find each other: assumption 4 of docs/contract.md.
+        """Return the links between running members that may never find each other (docs/contract.md, assumption 4).
 
-        Neither has a hint of the other's address, and no third member is in touch with both.
+        In such a pair, neither member has a hint of the other's address, and no third member is in contact with both.
         """
         running = [host for host in self._hosts if host.actor is not None and self.moves]
         in_touch: dict[str, set[str]] = {host.id: {host.id} for host in running}
@@ -168,7 +168,7 @@ class Places:
         ]
 
     def _reachable(self, host: Host) -> list[Host]:
-        """Return the peers that run at an address known to the member, and are not partitioned from it."""
+        """Return the running peers whose address this member knows, and from which it is not partitioned."""
         book, cut = self._books[host.id], self._network.cut
         return [
             other
@@ -189,7 +189,7 @@ class Places:
             self._scheduler.after(GREETING_US, connect)
 
     def _connect(self, host: Host, is_due: bool = False) -> None:
-        """Unverify the addresses of broken connections and probe new ones; if due and any is unverified, probe all."""
+        """Unverify disconnected peers and probe new connections; if `is_due` and any peer is unverified, probe all."""
         book, before = self._books[host.id], self._links[host.id]
         reachable = self._reachable(host)
         links = self._links[host.id] = {other.id: other.starts for other in reachable}

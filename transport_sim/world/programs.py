@@ -11,7 +11,7 @@ from raft.config import Config
 from raft.features import BASE_LEVEL
 
 LATEST = 5
-"""The highest feature level in a simulation; it may be above that of the real program."""
+"""The highest feature level in a simulation; it may exceed the level that the real release supports."""
 
 
 MACHINES = 3

@@ -1,4 +1,4 @@
-"""The base of simulation actors that act repeatedly, with random pauses."""
+"""The base class for simulated actors that act repeatedly, with random pauses."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from .scheduler import Scheduler
 
 
 class Repeated:
-    """Calls `_act` until stopped, except while `paused`. A subclass defines `_act`, and starts with `_again`."""
+    """Calls `_act` until stopped, except while `paused`. Subclasses define `_act` and call `_again` to start."""
 
     def __init__(self, scheduler: Scheduler, rng: RandomSource, mean_pause_us: int, least_pause_us: int = 0) -> None:
         self.paused = False

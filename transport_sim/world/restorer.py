@@ -1,4 +1,4 @@
-"""Restores state machines in virtual time: the port `Restorer` of `raft.driver.ports`."""
+"""Restores state machines in virtual time; implements the `Restorer` port in `raft.driver.ports`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PARTS = 5
 
 
 def in_parts(content: bytes) -> StoredContent:
-    """Return a snapshot's content in the form in which a storage returns it."""
+    """Split a snapshot's content into chunks, as a storage would return it."""
     size = len(content) // PARTS + 1
     return StoredContent((content[at : at + size] for at in range(0, len(content), size)), len(content))
 
@@ -28,7 +28,7 @@ class SimRestorer:
     """Restores one node's state machine, chunk by chunk; using the machine meanwhile is an error.
 
     Args:
-        lasts_us: returns the duration; 0 restores synchronously.
+        lasts_us: returns how long a restore takes; 0 restores synchronously.
         machine: the innermost machine, which is marked as being restored.
         tell: posts to the node's mailbox.
     """
@@ -43,7 +43,7 @@ class SimRestorer:
         self._is_closed = False
 
     def restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int | None) -> bool:
-        """Restore the machine; return whether it is done. If not, `MachineRestored` follows."""
+        """Restore the machine; return whether the restore has finished. If not, `MachineRestored` is sent later."""
         lasts_us = self._lasts_us()
         if not lasts_us:
             machine.restore(chunks)

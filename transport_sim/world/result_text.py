@@ -1,4 +1,4 @@
-"""The results of a user's state machine as text, for failures."""
+"""Formats the results of a user's state machine for failure messages."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from raft.machines import result_codec
 from .command_text import shortened
 
 AROUND = 30
-"""Number of bytes that are shown before and after the place where two contents part."""
+"""Number of bytes shown before and after the first difference between two results."""
 
 NOT_ENCODED = "a result that cannot be encoded"
 
@@ -17,7 +17,7 @@ NOT_ENCODED = "a result that cannot be encoded"
 def differing(
     command: bytes, machines: tuple[object, object], results: tuple[bytes | None, bytes | None]
 ) -> tuple[str, str]:
-    """Format two machines' results for a command; for long bytes and dicts with equal keys, only the difference.
+    """Format two results of one command. For long bytes, and dicts with the same keys, show only the difference.
 
     `results` are encoded, or None where encoding failed.
     """
@@ -45,5 +45,5 @@ def _decoded(machine: Any, command: bytes, result: bytes | None) -> Any:
         if callable(getattr(machine, "decode_answer", None)):  # a typed machine
             return machine.decode_answer(command, result)
         return getattr(machine, "decode_result", result_codec.decode)(result)
-    except Exception:  # it is the text of an exception
+    except Exception:  # the result is an exception message
         return result.decode("utf-8", "replace")

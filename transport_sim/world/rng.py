@@ -3,7 +3,7 @@
 Only `Random.random` is used: Python guarantees its sequence. Everything else is derived by multiplication, because the
 last digits of functions such as logarithms differ between C libraries.
 
-Each component has its own stream, forked by name. So the decisions of one do not influence those of another.
+Each component has its own stream, forked by name, so one component's decisions do not affect another's.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class RandomSource:
         return self.decision_log.strikes(kind, f"{kind} {self._name} {self._decided}")
 
     def acts(self, kind: str) -> bool:
-        """Whether an action that is not a fault is performed: only if the decision log allows it."""
+        """Whether the decision log allows a non-fault action, such as a command or a read."""
         self._decided += 1
         return self.decision_log.acts(kind, f"{kind} {self._name} {self._decided}")
 

@@ -1,4 +1,4 @@
-"""pykka actors in virtual time: a message in the inbox makes the scheduler run the actor."""
+"""Runs pykka actors in virtual time: when a message arrives, the scheduler runs the actor."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .scheduler import Scheduler
 
 
 class SimFuture(Future[Any]):
-    """The future of an `ask`. Nothing blocks in a simulation: before `get`, the scheduler must have run far enough."""
+    """The future returned by `ask`. It never blocks, so run the scheduler until it is set before calling `get`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -40,7 +40,7 @@ class SimFuture(Future[Any]):
 
 
 class SimInbox:
-    """An inbox that wakes its actor, unless a message may wait for the next one."""
+    """An inbox that wakes its actor for each message, unless the message can wait for the next batch."""
 
     def __init__(self) -> None:
         self.waiting: deque[Any] = deque()
@@ -99,21 +99,21 @@ class SimActor(Actor):
         return SimFuture()
 
     def launch(self) -> None:
-        """Start like `start`, but for an actor that its creator keeps a reference to."""
+        """Like `start`, but for an existing actor instance."""
         ActorRegistry.register(self.actor_ref)
         self._start_actor_loop()
 
     def _start_actor_loop(self) -> None:
         try:
             self.behaviour.on_start()
-        except Exception as error:  # such as a snapshot that needs a newer release
+        except Exception as error:  # for example, a snapshot that needs a newer release
             self._stop_with(error)
             return
         self._ended()
 
     @property
     def last_message(self) -> Any:
-        """The newest message that waits in the inbox; None if there is none."""
+        """The newest message in the inbox, or None if the inbox is empty."""
         waiting = self.actor_inbox.waiting  # type: ignore[attr-defined]
         return waiting[-1] if waiting else None
 

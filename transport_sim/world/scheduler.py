@@ -9,7 +9,7 @@ from typing import Any
 
 
 class Scheduler:
-    """Runs actions in the order of their virtual times; actions with the same time run in the order of scheduling.
+    """Runs actions in virtual time order; actions due at the same time run in the order they were scheduled.
 
     Attributes:
         now_us: the virtual time in microseconds, starting at 0.
@@ -33,13 +33,13 @@ class Scheduler:
         self.at(self.now_us + delay_us, action, *args)
 
     def next(self, action: Callable[[], None]) -> None:
-        """Run `action()` at the end of the current event, before any other."""
+        """Run `action()` at the end of the current event, before any other event."""
         self._sequels.append(action)
 
     def run_until(self, time_us: int, done: Callable[[], bool] | None = None) -> bool:
-        """Run all events up to and including a time, then set the clock to it.
+        """Run all events up to and including `time_us`, then advance the clock to that time.
 
-        `done` is called after every event, and stops the run by returning True. Return whether it did.
+        `done` is called after every event, and stops the run by returning True. Returns whether `done` stopped the run.
         """
         heap = self._heap
         sequels = self._sequels

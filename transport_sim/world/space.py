@@ -1,7 +1,7 @@
 """The free space on a simulated disk (contract D2).
 
-The disk reserves log space in advance and reports it to the node. A node must not accept more commands than it has
-reserved space for; this is checked here. A full disk reserves nothing more until space is freed.
+The disk reserves log space in advance and reports it to the node. This module checks that the node accepts no more
+commands than fit in the reserved space. A full disk reserves nothing more until space is freed.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ KEPT_BACK_BYTES = 1_000
 
 
 class Space:
-    """The space of one disk.
+    """Tracks the reserved and used space on one disk.
 
     Args:
         tell: posts to the node's mailbox.
-        reserve_bytes: space to preallocate, in bytes of entries; more than the largest entry.
+        reserve_bytes: space to preallocate, in bytes of entries; must exceed the largest entry.
     """
 
     def __init__(self, tell: Callable[[object], None], reserve_bytes: int) -> None:
@@ -33,18 +33,18 @@ class Space:
         self._taken = self._written = self._promised = 0
 
     def begin(self) -> None:
-        """Report the reserved space to a node that starts."""
+        """Report the reserved space to a starting node."""
         self._taken = self._written = self._promised = 0
         self._offer()
 
     def _offer(self) -> None:
-        """Reserve as much as possible and report it."""
+        """Reserve as much space as possible and report it to the node."""
         if not self.is_full:
             self._promised = max(self._promised, self._written + self.reserve_bytes)
         self._tell(SpaceLeft(self._promised, self.is_full))
 
     def take(self, write: Write) -> bool:
-        """Count the space for a write; return whether it can start, or must wait for space.
+        """Account for a write's size; return True if the write can start, or False if it must wait for space.
 
         Raises:
             InvariantError: the write has a command for which no space was reserved.
@@ -69,7 +69,7 @@ class Space:
             self._offer()
 
     def make(self) -> None:
-        """Free space."""
+        """Free up space on a full disk."""
         if self.is_full:
             self.is_full = False
             self._offer()

@@ -13,9 +13,10 @@ SIMULATOR = "simulator"
 
 
 class Stopwatch:
-    """Sums the duration of calls in `seconds`, by part. Time in a nested part counts only for the inner one.
+    """Sums call durations in `seconds`, by part. Time spent in a nested part counts only towards that part.
 
-    It uses the wall clock, which is the cheapest to read: on a busy machine the ratios are right, but not the totals.
+    It uses the wall clock, which is the cheapest to read. On a busy machine the totals are inflated, but the ratios
+    still hold.
     """
 
     def __init__(self) -> None:

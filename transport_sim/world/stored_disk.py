@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class StoredDisk(ByteDisk):
-    """The storage port over the real storage code; see `ByteDisk` for the arguments."""
+    """Implements the storage port with the real storage code; see `ByteDisk` for the arguments."""
 
     def __init__(self, *arguments: Any, **more: Any) -> None:
         self._contents: dict[int, bytes] = {}  # received content of each snapshot, by fingerprint
@@ -57,7 +57,7 @@ class StoredDisk(ByteDisk):
         self._batches = Batches(opened, self.policy, self._do, self._alarms, self._tell, self._space.keep)
         self._space.fill_reserve()
         self._take_over_download()
-        self.entries = list(opened.restored.entries)  # equal, but new objects; the checker compares by identity
+        self.entries = list(opened.restored.entries)  # the checker compares entries by identity, so share them
         return opened.restored
 
     def _take_over_download(self) -> None:
@@ -106,7 +106,7 @@ class StoredDisk(ByteDisk):
             return False
 
     def _carry_out_at_once(self, operations: Operations, write: Write) -> Operations:
-        """Execute the operations of a write while the node waits; return those for which there is no space."""
+        """Execute a write's operations synchronously; return the operations that did not fit on the disk."""
         left = operations
 
         def over(number: int) -> None:
@@ -123,7 +123,7 @@ class StoredDisk(ByteDisk):
         return left
 
     def finish(self) -> None:
-        """Finish the pending writes now, as for a clean shutdown; a failing disk does not."""
+        """Finish the pending writes now, as in a clean shutdown, unless the disk is failing."""
         self._worker.finish()
         if self._batches is not None:
             self._batches.flush()
@@ -169,7 +169,7 @@ class StoredDisk(ByteDisk):
     def _keep_trying(
         self, operations: Operations, done: Callable[[], None], saved: tuple[Snapshot, bytes] | None
     ) -> None:
-        """Execute operations; retry those without space while everything else continues."""
+        """Execute operations; if space runs out, retry the remainder later without blocking other jobs."""
         power_cycle = self._power_cycles
 
         def over(number: int) -> None:
@@ -208,7 +208,7 @@ class StoredDisk(ByteDisk):
         done: Callable[[int], object],
         saved: tuple[Snapshot, bytes] | None = None,
     ) -> None:
-        """Execute operations as far as there is space; then call `done` with the number executed."""
+        """Execute operations until space runs out; then call `done` with the number executed."""
         self._worker.do(Job(operations, lambda: done(len(operations)), saved=saved, give_up=done))
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class StoredSpace(Space):
-    """The space of one disk; `tell` posts to the node's mailbox."""
+    """Tracks the reserved space on one `StoredDisk`; `tell` posts to the node's mailbox."""
 
     def __init__(self, disk: StoredDisk, tell: Callable[[object], None], alarms: SimAlarms) -> None:
         super().__init__(tell, 0)
@@ -38,7 +38,7 @@ class StoredSpace(Space):
         self.is_full = number < len(wanted)
 
     def begin(self) -> None:
-        """Report the reserved space to a node that starts."""
+        """Report the reserved space to a starting node."""
         self._taken = self._promised = 0
         self._reserve = Reserve(self._disk.opened, self._disk.attempt, self._pass_on, self._alarms)
         self._reserve.begin(self.is_full)
@@ -63,10 +63,10 @@ class StoredSpace(Space):
         """Do nothing: the storage itself tracks its space."""
 
     def fill(self) -> None:
-        """Fill the disk: existing files cannot grow. A new disk still has space for a directory."""
+        """Fill the disk, so that files cannot grow. A new disk keeps enough space to create its data directory."""
         if exists(self._disk.files):
             self._disk.files.capacity = self._disk.files.used
 
     def make(self) -> None:
-        """Free space; the node notices by itself."""
+        """Free up space; the node detects this on its own."""
         self._disk.files.capacity = None

@@ -1,4 +1,4 @@
-"""Rules by which a script holds or drops messages, and a count of all messages."""
+"""Rules that let a script hold or drop messages, and counters of sent messages."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .network import Network
 
 
 class Rule:
-    """Intercepts matching messages until it ends.
+    """Intercepts matching messages until the rule is ended.
 
     Args:
         kinds: the types of messages; all types if empty.
@@ -39,7 +39,7 @@ class Rule:
         self._matches = matches
 
     def takes(self, sender: str, receiver: str, message: Message) -> bool:
-        """Intercept a message if it matches; return whether it does."""
+        """Intercept a message if it matches; return whether it was intercepted."""
         if (
             (self._kinds and not isinstance(message, self._kinds))
             or self._sender not in (None, sender)
@@ -52,7 +52,7 @@ class Rule:
 
 
 class Traffic:
-    """A cluster's messages, subject to rules. `sent` counts them by type name."""
+    """Applies rules to a cluster's messages. `sent` counts the messages by type name."""
 
     def __init__(self, network: Network) -> None:
         self.sent: Counter[str] = Counter()
@@ -67,7 +67,7 @@ class Traffic:
         return rule
 
     def end(self, rule: Rule) -> None:
-        """End a rule, and send the messages that it holds, in their order."""
+        """End a rule, and send its held messages in order."""
         self._rules.remove(rule)
         self._network.is_tapped = bool(self._rules)
         if rule.holds:
@@ -75,7 +75,6 @@ class Traffic:
                 self._network.carry((sender, receiver), message)
 
     def end_all(self) -> None:
-        """End every rule."""
         for rule in list(self._rules):
             self.end(rule)
 

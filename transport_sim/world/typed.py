@@ -8,14 +8,14 @@ from typing import Any
 from raft.features import FEATURE_LEVEL
 
 ALWAYS_RESTORED = 100
-"""The state is restored after each of the first changes, and then after every further tenth of all so far."""
+"""Restores are checked after every change up to this count, and then whenever the count has grown by 10%."""
 
 
 class TypedHooks:
     """Implements `raft.machines.protocols.Hooks` for the machine of a simulated node.
 
     Args:
-        inner: the hooks of the typed machine inside it.
+        inner: the hooks of the wrapped typed machine.
         comparable: returns the state of the outer machine for comparison.
         follows_levels: returns whether the typed machine follows the cluster's feature level, or stays at the newest.
     """
@@ -36,11 +36,11 @@ class TypedHooks:
         return int(self.inner.failures)
 
     def use_level(self, level: int) -> bool:
-        """Follow the feature level of the next entry."""
+        """Set the feature level for the next entry."""
         return bool(self.inner.use_level(level if self._follows_levels() else FEATURE_LEVEL))
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return the state for comparison. All versions count as one layout, so that they must agree."""
+        """Return the state for comparison. All versions report the same layout, so their states must match."""
         return 0, self._comparable()
 
     def lost_by_restore(self) -> str:
