@@ -50,12 +50,12 @@ class Setting:
         ids: all hosts, both members and spares.
         configuration: the initial configuration.
         witnesses: the hosts that start as witnesses.
-        limits: the session limits, until the log sets others.
+        limits: the session limits, until a log entry changes them.
         wanted_limits: the limits that some hosts propose when they lead; the rest keep `limits`.
         policy: when the disks sync entries.
         storage: one of `STORAGES`.
         busy, slow_restores, failing_snapshots, long_snapshots, compare_ms, boards: see `World`.
-        drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this.
+        drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this amount.
         drifts_ppm: clock drift by host; positive runs fast. Used if `drift_ppm` is 0.
         programs: the feature level of each host's initial release, see `Programs`.
         application: the state machine under test.
@@ -88,15 +88,15 @@ class Setting:
 
     @property
     def storage_option(self) -> str:
-        """The value of `--storage` that reproduces this run: with "real", the disks would always sync."""
+        """The `--storage` value that reproduces this run; "real" would also force the disks to always sync."""
         return "mixed" if self.storage == REAL and self.policy is not ALWAYS else self.storage
 
 
 class Cluster:
-    """The hosts and the network of a setting. No host runs until `start`.
+    """The hosts and the network, built from a `Setting`. No host runs until `start`.
 
     Args:
-        scheduler: given if the cluster shares virtual time with another one.
+        scheduler: an existing scheduler, to share virtual time with another cluster.
         heritage: the initial state, if the cluster was created from another one.
 
     Attributes:
@@ -243,7 +243,7 @@ class Cluster:
         return self._digest.hexdigest()
 
     def forget_history(self, stopped: Callable[[str, Exception], None]) -> None:
-        """Disable the checks that assume a single committed log, and disconnect the clients, which assume it too.
+        """Disable the checks that assume a single committed log, and disconnect the clients, which assume one too.
 
         `stopped` replaces `report_failure` for nodes that stop with an error.
         """
@@ -255,7 +255,7 @@ class Cluster:
         self.setting.application.stop_comparing()
 
     def report_failure(self, id: str, error: Exception) -> NoReturn:
-        """Report a node that stopped with an error; no simulated fault may cause that."""
+        """Report a node that stopped with an error; no simulated fault should crash a node this way."""
         if isinstance(error, (InvariantError, AssertionError)):
             raise error
         raise InvariantError("failure", f"{id} stopped with {described(error)}", place_of(error))
@@ -270,7 +270,7 @@ class Cluster:
         return self._host[receiver].receive(message)
 
     def _turn_ended(self, host: Host) -> None:
-        """Check the host, and add its state and the time to the digest."""
+        """Run the checks on the host, and add its state and the current time to the digest."""
         try:
             self.checker.turn_ended(host)
             self.levels.turn_ended(host)
@@ -304,7 +304,7 @@ class Cluster:
 
 
 class _Unchecked:
-    """Stands in for a checker, and accepts everything."""
+    """A no-op checker."""
 
     def __getattr__(self, name: str) -> Callable[..., None]:
         return lambda *_: None

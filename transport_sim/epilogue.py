@@ -20,7 +20,7 @@ SHARE = 0.15  # share of runs for each membership procedure; address changes hap
 
 
 class Epilogue:
-    """Runs some procedures in random order. Each leaves all members running and all links healed."""
+    """Runs a selection of procedures in random order. Each leaves all members running and all links healed."""
 
     def __init__(self, cluster: Cluster, recovery: Recovery) -> None:
         self._cluster = cluster
@@ -29,7 +29,7 @@ class Epilogue:
         self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
 
     def run(self) -> None:
-        """Run the procedures; raise `InvariantError` if the logs do not converge before each."""
+        """Run the procedures; raise `InvariantError` if the logs do not converge before each one."""
         procedures = [each for each in (self._replace_member, self._retire_new_leader) if self._rng.happens(SHARE)]
         if self._cluster.network.places is not None:
             procedures += [self._move_and_return, self._move_past_new_leader]
@@ -60,7 +60,7 @@ class Epilogue:
             return
         self._cluster.situations.reach("member-replaced")
         self._wait(1)
-        replaced.crash()  # it forgets what is committed
+        replaced.crash()  # resets its commit index
         network = self._cluster.network
         others = [host.id for host in self._cluster.hosts if host not in away]
         network.cut = partitions.between([host.id for host in away], others)
@@ -70,12 +70,12 @@ class Epilogue:
         network.heal()
 
     def _retire_new_leader(self, leader: Host, followers: list[Host]) -> None:
-        """Make a new member the leader, have it remove itself, and restart it once that entry is on its disk."""
+        """Make a new member the leader, have it remove itself, and restart it once the removal is on its disk."""
         successor = self._hand_over_to_spare(leader, followers)
         if successor is None:
             return
         self._recovery.converge()
-        # Its leadership transfer must fail, so that it writes the last entry of the change itself.
+        # The leadership transfer must fail, so that the new leader writes the last entry of the change itself.
         network, others = self._cluster.network, [host.id for host in self._cluster.hosts if host is not successor]
         network.cut = {(a, b) for a in others for b in others}
         known, disk = successor.node.log.configurations, successor.disk
@@ -86,7 +86,7 @@ class Epilogue:
         network.heal()
 
     def _move_and_return(self, leader: Host, followers: list[Host]) -> None:
-        """Move a few members while the others are at temporary addresses, so that they learn stale ones."""
+        """Move a few members while the others are at temporary addresses, leaving the few with stale peer addresses."""
         members = self._rng.shuffle([leader, *followers])
         few = self._rng.pick((1, 1, 1, 2))
         self._move(members[few:])
@@ -103,7 +103,7 @@ class Epilogue:
     # Steps
 
     def _can_spare(self, hosts: Sequence[Host]) -> bool:
-        """Whether the other members can run the cluster (assumption 1 of docs/contract.md)."""
+        """Whether the cluster can run without these hosts (assumption 1 of docs/contract.md)."""
         others = [host for host in self._recovery.settled if host not in hosts]
         return suffices(self._cluster.checker.configurations(), others)
 

@@ -10,7 +10,7 @@ _OF_GLOBALS = ("LOAD_GLOBAL", "STORE_GLOBAL", "DELETE_GLOBAL", "LOAD_NAME", "LOA
 
 
 def global_names(code: CodeType) -> Iterator[str]:
-    """Yield the global names in the code of a function and of those inside it; some of them several times."""
+    """Yield the global names used by a function and its nested functions, possibly with duplicates."""
     for instruction in dis.get_instructions(code):
         if instruction.opname in _OF_GLOBALS:
             yield str(instruction.argval)

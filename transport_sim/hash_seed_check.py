@@ -1,6 +1,7 @@
 """Checks that a user's machine does not depend on the hash seed, and reports where it does.
 
-All replicas of a run share one process, in which equal sets iterate in the same order. In a real cluster they do not.
+All replicas of a run share one process, in which equal sets iterate in the same order. In a real cluster, the order may
+differ between replicas.
 """
 
 from __future__ import annotations

@@ -5,9 +5,9 @@ messages must not affect a node that knows its cluster id (contract M9). The che
 up as a violation.
 
 The second cluster is either unrelated, or derived from the first mid-run by `raft.members.recovery`: recovered from one
-member's disk, or restored from a backup. It must continue from that state without affecting the first. The checker
-takes that state from what it observed in the first cluster, not from disks or snapshots. Finally an older backup is
-restored too, which must not reissue any number that either cluster has issued (M14).
+member's disk, or restored from a backup. The new cluster must continue from that state without affecting the first. The
+checker takes that state from what it observed in the first cluster, not from disks or snapshots. Finally an older
+backup is restored too, which must not reissue any number that either cluster has issued (M14).
 """
 
 from __future__ import annotations
@@ -52,9 +52,9 @@ SHARES = {BOOTSTRAPPED: 0.05, RECOVERED: 0.05, RESTORED: 0.05}
 
 MEMBERS = 3
 ASTRAY = 0.05  # share of messages that also reach the other cluster
-PAUSE_US = 200_000  # typical time between two commands
-RESTART_US = 1_500_000  # typical time between two crashes of its leader, which raise its term
-OWN = (b"beside-", b"old-", b"fresh-")  # prefixes of the commands of its own clients
+PAUSE_US = 200_000  # typical time between commands
+RESTART_US = 1_500_000  # typical time between leader crashes in the second cluster, which raise its term
+OWN = (b"beside-", b"old-", b"fresh-")  # command prefixes of the second cluster's clients
 AGAIN_US = 300_000  # retry interval
 
 MAX_ID = (1 << 53) - 1
@@ -106,7 +106,7 @@ class Neighbour:
         second.overheard = lambda receiver, message: self._stray(self._first, receiver, message)
 
     def start(self) -> None:
-        """Start its members, or schedule its creation from the first cluster."""
+        """Start the second cluster, or schedule its creation from the first cluster."""
         if self.cluster is not None:
             self.cluster.start()
             self._crash_later()
@@ -118,7 +118,7 @@ class Neighbour:
             self._scheduler.after(int(share * self._seconds * 500_000), self._request_backup, False)
 
     def stop(self) -> None:
-        """Stop its clients; an unrelated cluster is also switched off."""
+        """Stop the second cluster's clients; an unrelated cluster is also shut down."""
         self._stopped = True
         if self.cluster is None:
             return
@@ -134,7 +134,7 @@ class Neighbour:
     # Messages
 
     def _stray(self, other: Cluster, receiver: str, message: Message) -> None:
-        """Deliver a message also to the member of that name in the other cluster, if both know their cluster."""
+        """Also deliver a message to the same-named member of the other cluster, if both nodes know their cluster id."""
         if not message.cluster or not self._astray.happens(ASTRAY):
             return
         for host in other.hosts:
@@ -159,7 +159,7 @@ class Neighbour:
     # Creation from the first cluster
 
     def _recover(self) -> None:
-        """Create it from the disk of one member; once that leads, the others are added."""
+        """Create the second cluster from one member's disk; once that member leads, add the others."""
         if self._stopped:
             return
         survivors = [host for host in self._first.hosts if may_survive(self._first, host)]
@@ -184,7 +184,7 @@ class Neighbour:
         self._scheduler.after(AGAIN_US, self._add)
 
     def _back_up(self) -> None:
-        """Request a backup from some member and create the cluster from it."""
+        """Request a backup from some member and create the second cluster from the backup."""
         if self._stopped or self.cluster is not None:
             return
         self._request_backup(True)
@@ -198,7 +198,7 @@ class Neighbour:
     def _backed_up(self, restores: bool, error: Exception | None, result: Any) -> None:
         if error is None:
             backup, chunks = result
-            with suppress(SnapshotError):  # another one is requested soon
+            with suppress(SnapshotError):  # another backup is requested soon
                 content = b"".join(chunks)
                 self._oldest_backup = self._oldest_backup or content
                 if restores:
@@ -242,7 +242,7 @@ class Neighbour:
             self._check_second_restore(self._oldest_backup, [*self._first.hosts, *self.cluster.hosts])
 
     def _check_second_restore(self, backup: bytes, hosts: Sequence[Host]) -> None:
-        """Restore an older backup, or the same one again: it must reissue none of these hosts' numbers (M14)."""
+        """Restore an older or the same backup, and check that it reissues no number that these hosts issued (M14)."""
         machine = self._first.setting.application.machine(agrees=False)
         skipped_by(machine, lambda: [backup], SKIPPED, _floor(self._first))
         for host in hosts:
@@ -286,7 +286,7 @@ def _heir(first: Cluster, ids: Sequence[str]) -> Setting:
 
 
 def _floor(cluster: Cluster) -> int:
-    """Return the floor for issued numbers that a restore would derive from the wall clock now."""
+    """Return the lower bound for newly issued numbers that a restore would derive from the current wall clock."""
     return floor_at(WALL_CLOCK_S + cluster.scheduler.now_us / 1_000_000)
 
 
@@ -298,7 +298,7 @@ def _install_newest(cluster: Cluster, first: Cluster) -> None:
 
 
 def may_survive(first: Cluster, host: Host) -> bool:
-    """Whether a new cluster can be made from this host's disk: it must be undamaged and that of a full member."""
+    """Whether a cluster can be recovered from this host's disk, which must be undamaged and belong to a full member."""
     if not host.starts or host.disk.is_damaged:
         return False
     _, membership = first.checker.on_disk(host)

@@ -120,7 +120,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Say where the time of slow tests went, and what could not be checked."""
+    """Report where slow tests spent their time, and which checks could not run."""
     reports = [report for group in terminalreporter.stats.values() for report in group]
     called = [report for report in reports if getattr(report, "when", "") == "call"]
     lines = [line for report in called for name, line in report.user_properties if name == SECTION]
@@ -186,7 +186,7 @@ def _run(
     result.replay = _command(item, seed)
     try:
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore", NotVaried)  # the summary says so
+            warnings.simplefilter("ignore", NotVaried)  # the terminal summary reports it instead
             result.check()
     except SimulationFailed as failure:
         text = [_describe(failure, path)]

@@ -1,4 +1,4 @@
-"""Checks after all faults are healed: the cluster must recover and have kept its promises (contract E4, R5, S5)."""
+"""Checks after all faults are healed: the cluster must recover and meet its guarantees (contract E4, R5, S5)."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Told(Protocol):
 
 
 class Recovery:
-    """Checks a healed cluster; every method raises `InvariantError` if a promise is broken.
+    """Checks a healed cluster; every method raises `InvariantError` on a violation.
 
     Hosts in `gone` are permanently lost and need not recover. After `converge`, `settled` lists the hosts that have
     every entry.
@@ -85,7 +85,7 @@ class Recovery:
             return
         self.run_while_alive(self._level_has_risen, "the feature level does not rise", "M10")
         if self._cluster.setting.boards:
-            return  # boards never raise their state machine's version
+            return  # boards never upgrade their state machine version
         # The leader needs all members to respond to the same query, and backs off between queries.
         messages = 2 * len(self._members())
         self.run_while_alive(
@@ -112,7 +112,7 @@ class Recovery:
         return leader.machine.in_force == min(getattr(host.machine, "version", 0) for host in full)
 
     def answer(self) -> None:
-        """Run until every membership change and transfer has a reply; fail if one never gets it.
+        """Run until every membership change and leadership transfer has a reply; fail if one never does.
 
         A new voter may have a long log to catch up on, so the wait lasts as long as there is progress.
         """
@@ -138,7 +138,7 @@ class Recovery:
     def converge(self) -> None:
         """Run until all members have applied the same log and have the same feature level.
 
-        After half of the time, no more messages are lost: otherwise leaders might lose their quorum so often that a
+        Message loss stops halfway through the time limit: otherwise leaders might lose their quorum so often that a
         snapshot of many small chunks never completes.
         """
         self._cluster.scheduler.after(MAX_RECOVERY_S * 1_000_000 // 2, self._lose_nothing)
@@ -162,9 +162,9 @@ class Recovery:
         self._cluster.network.network_conditions.drop = 0.0
 
     def check_told(self, told: Iterable[Told], at_most_once: Iterable[bytes] = ()) -> None:
-        """Check that every acknowledged command was applied exactly once, and no refused one.
+        """Check that every acknowledged command was applied exactly once, and that no refused command was applied.
 
-        `told` are the clients. Commands in `at_most_once` may have been proposed repeatedly, but must not be applied
+        `told` lists the clients. Commands in `at_most_once` may have been proposed repeatedly, but must not be applied
         twice.
         """
         everybody = list(told)
@@ -174,7 +174,7 @@ class Recovery:
                 _check_told(host, everybody, once)
 
     def _tries(self, messages: int) -> int:
-        """Return how many attempts almost certainly include a success, if each needs `messages` deliveries."""
+        """Return how many attempts make a success almost certain, if each attempt needs `messages` deliveries."""
         in_vain = 1 - (1 - self._cluster.network.network_conditions.drop) ** messages
         return ceil(log(UNLIKELY, in_vain)) if 0 < in_vain < 1 else 0
 

@@ -22,7 +22,7 @@ class Counters:
         membership_changes: completed membership changes.
         transfers: successful leadership transfers.
         reads: reads answered with a result.
-        lease_reads: those of them that were served by a lease.
+        lease_reads: the subset of `reads` served under a lease.
         witness_degraded: how often a leader entered degraded mode, in which a witness gets the whole log.
         operations: client operations in the history that is checked for linearizability.
         undecided_keys: keys whose history has too many possible orders to decide.
@@ -56,7 +56,7 @@ class Violation:
         message: what was observed, and when.
         node: the node on which it was observed, or None.
         place: for an error in the code, its type and where it was raised.
-        cause: the exception in the user's code behind it, or None.
+        cause: the underlying exception in the user's code, or None.
     """
 
     seed: int
@@ -95,14 +95,14 @@ class Result(Counters):
         model: the model of the history, one of `histories.MODELS`; empty if there is no history.
         faults: number of injected faults, by kind.
         situations: how often the run reached each rare situation, see `checks/situations.py`.
-        cost: seconds of real time by part of the run. With a user's machine or clients: the machine's "apply",
+        cost: wall-clock seconds spent in each part of the run. With a user's machine or clients: the machine's "apply",
             "time" (`pass_time` and `due_ms`) and "snapshot", the "comparison" of replicas, "clients", "conditions", and
-            the "simulator" itself. Otherwise the checks, if a `cost.Meter` measures them.
+            the "simulator" itself. Otherwise the parts are the checks, if a `cost.Meter` measures them.
         digest: digest of all events, 32 hexadecimal digits.
         violation: the violation that ended the run, or None.
         lost: the committed entries that were lost, as the sync policy of the run allows (contract D6). This stops the
             clients, but is not a violation. None if nothing was lost.
-        unchecked: why the machine was not replayed with another hash seed, if that was not possible; else empty.
+        unchecked: why the machine could not be replayed with another hash seed; empty if there was no such problem.
         replay: the command or the Python expression that repeats the run.
     """
 
@@ -121,7 +121,7 @@ class Result(Counters):
         """Return this result if the run found no violation. Warn if the machine could not be checked completely.
 
         Raises:
-            SimulationFailed: the run found one; the cause is the exception in the user's code, if any.
+            SimulationFailed: the run found a violation; the cause is the exception in the user's code, if any.
         """
         if self.violation is not None:
             raise SimulationFailed(self) from self.violation.cause

@@ -55,7 +55,7 @@ class ScenarioError(AssertionError):
 
 
 class PendingRequest:
-    """A request made by the script. `what` describes it; once it is `settled`, it has an `error` or a `result`."""
+    """A request made by the script, described by `what`. Once `settled`, it has an `error` or a `result`."""
 
     def __init__(self, what: str) -> None:
         self.what = what
@@ -84,8 +84,8 @@ class Scenario:
         nodes: the number of initial members: n1, n2, …
         spares: the number of spare hosts, numbered after the members.
         witnesses: the hosts that start as witnesses.
-        seed: determines what the script leaves open: timeouts and latencies.
-        priorities: priorities of the initial members, where not 0.
+        seed: determines everything that the script does not: timeouts and latencies.
+        priorities: priorities of the initial members, for those whose priority is not 0.
         drifts_ppm: clock drift by host, in parts per million; positive runs fast.
         reserve_bytes: log space that every disk preallocates.
         programs: the feature level of each host's initial release; None to run the current release everywhere.
@@ -317,7 +317,7 @@ class Scenario:
             self.host(id).start()
 
     def move(self, *ids: str, swap: bool = False) -> None:
-        """Restart hosts with their disks at new addresses, or with `swap`, each at the address of the next.
+        """Restart hosts with their disks at new addresses; with `swap`, each takes the next host's address.
 
         The moved hosts learn all current addresses. The others are not informed.
         """
@@ -330,7 +330,7 @@ class Scenario:
         self.restart(*ids)
 
     def upgrade(self, *ids: str, level: int | None = None) -> None:
-        """Restart nodes with the next release, or with one that supports the feature level."""
+        """Restart nodes with the next release, or with one that supports the given feature level."""
         for id in ids:
             self._cluster.programs.upgrade(id, level)
             self._tell(f"{id} gets a newer program")
@@ -354,7 +354,7 @@ class Scenario:
         self.host(id).pause(milliseconds * 1000)
 
     def stall_disk(self, id: str, milliseconds: int) -> None:
-        """Stall a disk: it completes no operation that begins during this time."""
+        """Stall a disk: it completes no operation that is started during the stall."""
         self._tell(f"the disk of {id} stalls for {milliseconds} ms")
         self.host(id).disk.stall(milliseconds * 1000)
 
@@ -431,7 +431,7 @@ class Scenario:
 
         Args:
             id: the required leader.
-            without: running members that need not follow.
+            without: running members that need not follow the leader.
         """
         self.run_until(lambda: self._leads_all(without), what="a leader that all members follow")
         elected = self._leading().id
@@ -501,7 +501,7 @@ class Scenario:
         return self._asked(outcome, host.change(list(changes), outcome.settle))
 
     def joining(self, id: str, part: str = VOTER) -> Change:
-        """Return the change that adds a host, with the incarnation on its disk."""
+        """Return the change that adds a host, with the incarnation stored on the host's disk."""
         host = self.host(id)
         return Change(id, part, host.address, host.disk.incarnation, host.is_witness)
 
@@ -558,7 +558,7 @@ class Scenario:
         return outcome.error
 
     def expect_leader(self, *ids: str) -> str:
-        """Run until one of these is the leader and all running members follow it; return its id."""
+        """Run until one of these members is the leader and all running members follow it; return its id."""
         self.run_until(lambda: self.leader() in ids and self._leads_all(), what=f"the leadership of {' or '.join(ids)}")
         return self._leading().id
 

@@ -58,18 +58,18 @@ def draw_setting(
     sync: str | None = None,
     storage: str | None = None,
 ) -> Setting:
-    """Draw a setting.
+    """Draw a random `Setting`.
 
     Args:
         nodes: number of members, 1 to 9.
         kinds: the kinds of faults that may happen.
         application: the state machine under test.
-        of_users: whether a user wrote it.
+        of_users: whether the state machine is a user's.
         sync: when disks sync entries, see `SyncPolicy`; None to draw it. The default for a user's machine is `always`:
             the test is about the machine, not about the disks.
-        storage: the storage on the disks, one of `host.STORAGES`; None to draw it. The real one supports neither disks
-            that never sync nor users' machines, whose commands may be larger than its segments. With it, the policy is
-            `always` unless `sync` sets another or both are drawn.
+        storage: the storage on the disks, one of `host.STORAGES`; None to draw it. The real storage supports neither
+            disks that never sync nor users' machines, whose commands may be larger than its segments. With the real
+            storage, the policy is `always`, unless `sync` sets another or both storage and policy are drawn.
 
     Raises:
         InvalidConfig: the real storage was requested where it is not supported.
@@ -120,20 +120,20 @@ def draw_setting(
     few = rng.pick((sessions, 10_000))
     limits = SessionLimits(
         timeout_ms=timeout_ms,
-        # Registrations with an unknown outcome fill the table. If sessions never expired, no client would get another
-        # one.
+        # Registrations with an unknown outcome fill the session table. If sessions never expired, a small table would
+        # lock out new clients.
         sessions=few if timeout_ms < 3_600_000 else 10_000,
         window=rng.pick((2, 16, 1024)),
         session_reply_bytes=rng.pick((500, 1 << 22)),
-        # If sessions never expire, the last reply of each is kept, and these alone would reach the limit.
+        # If sessions never expire, each keeps its last reply, and those replies alone would reach a small limit.
         reply_bytes=rng.fork("all replies").pick(ALL_REPLIES) if timeout_ms < 3_600_000 else 1 << 26,
     )
     wanted = _draw_wanted_limits(rng.fork("wanted limits"), ids, limits)
     moving = rng.fork("places")
     may_move = policy is ALWAYS and not of_users and "crash" in profile.struck and moving.happens(MOVING)
-    has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have none
+    has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have no addresses
     addresses = {id: first_place(id) for id in first if has_addresses}
-    # A node whose release is too old stops, and with this policy its next start would lose its data.
+    # A node stops if its release is too old, and under the `never` policy it would lose its data on restart.
     programs = {} if policy is NEVER else _draw_programs(rng.fork("programs"), ids, nodes, profile)
     if has_addresses and moving.happens(MOVING_AT_BASE_LEVEL):
         programs = dict.fromkeys(ids, BASE_LEVEL)
@@ -171,7 +171,7 @@ def draw_setting(
 
 
 def _draw_wanted_limits(rng: RandomSource, ids: Sequence[str], first: SessionLimits) -> dict[str, SessionLimits]:
-    """Draw the session limits that each host sets as leader: the initial ones, common ones, or one set per host."""
+    """Draw the session limits that hosts set as leader: the initial limits, one shared new set, or one set per host."""
     kind = rng.pick(("first", "others", "own"))
 
     def draw() -> SessionLimits:
@@ -189,7 +189,7 @@ def _draw_wanted_limits(rng: RandomSource, ids: Sequence[str], first: SessionLim
 
 
 def _draw_programs(rng: RandomSource, ids: Sequence[str], nodes: int, profile: FaultProfile) -> dict[str, int]:
-    """Draw the initial feature level of each machine, in some of the runs with rolling restarts."""
+    """Draw the initial feature level of each host, in some of the runs with rolling restarts."""
     if "rolling-restart" not in profile.struck or not rng.happens(0.2):
         return {}
     oldest = rng.pick((1, 2))
@@ -198,7 +198,7 @@ def _draw_programs(rng: RandomSource, ids: Sequence[str], nodes: int, profile: F
 
 
 def set_power_loss(rng: RandomSource, hosts: Sequence[Host]) -> None:
-    """Draw whether crashes hit machines, which loses unsynced data, or only processes, or both."""
+    """Draw whether crashes are power losses, which lose unsynced data, or process crashes, or a mix of both."""
     power_loss = rng.pick((0.0, 0.5, 1.0))
     for host in hosts:
         host.disk.power_loss = power_loss
@@ -214,7 +214,7 @@ def _draw_policy(rng: RandomSource) -> SyncPolicy:
 
 
 def _draw_witnesses(rng: RandomSource, ids: list[str], nodes: int, kinds: Sequence[str]) -> set[str]:
-    """Draw the hosts whose first disk is for a witness: an initial member, a standby machine, or none."""
+    """Draw the hosts that start as witnesses: an initial member, a standby host, or none."""
     witnesses = set()
     if "membership" in kinds and nodes > 2 and rng.happens(0.3):
         witnesses.add(ids[1])

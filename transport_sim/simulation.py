@@ -61,7 +61,7 @@ _PROMISE = re.compile("[A-Z][0-9]+")
 
 USURPER_PAUSE_US = 20_000
 PRODUCT_CLIENT_SHARE = (
-    0.3  # share of the store's runs in which a `ProductClient` replaces one of the hostile session clients
+    0.3  # share of key-value runs in which a `ProductClient` replaces one of the hostile session clients
 )
 
 
@@ -91,9 +91,9 @@ class Simulation:
             violation.
         at_end: like `invariant`, but called for every member at the end, when all faults are healed and all logs are
             equal.
-        sync: when the disks sync entries, see `actors.storage.policy.SyncPolicy`. None to draw it from the seed, or for
-            `always` with a machine or clients of your own. If committed entries are lost, as the policy allows, the
-            clients stop, see `Result.lost`.
+        sync: when the disks sync entries, see `actors.storage.policy.SyncPolicy`. None draws the policy from the seed,
+            or means `always` if you pass your own machine or clients. If committed entries are lost, as the policy
+            allows, the clients stop, see `Result.lost`.
         second_process: whether to replay the commands for `machine` in a process with another hash seed, and compare
             results and snapshots. This finds code that depends on set iteration order.
 
@@ -261,7 +261,7 @@ class Simulation:
 
     @property
     def _replay(self) -> str:
-        """The command that repeats the run, or a Python expression if it has a machine or a policy of its own."""
+        """The command that repeats the run, or a Python expression if the run has a custom machine or sync policy."""
         nodes = len(self.cluster.setting.configuration.voters)
         kinds = ",".join(self._kinds) or "none"
         if not self._user_test and self._sync is None:
@@ -280,7 +280,7 @@ class Simulation:
         return self.cluster.rng.decision_log.keys
 
     def start(self) -> None:
-        """Start every node. `run` does this itself."""
+        """Start every node. `run` calls this for you."""
         self.cluster.start()
         if self.neighbour is not None:
             self.neighbour.start()
@@ -294,7 +294,7 @@ class Simulation:
         self.scheduler.run_until(self.scheduler.now_us + int(seconds * 1_000_000))
 
     def recover(self) -> None:
-        """Heal all faults and check that the cluster recovers and has kept its promises.
+        """Heal all faults and check that the cluster recovers and meets its guarantees.
 
         Raises:
             InvariantError: a check failed.
@@ -329,7 +329,7 @@ class Simulation:
         except InvariantError as broken:
             violation = self._violation(broken.invariant, broken.message, broken.node, broken.place, broken.__cause__)
         except Exception as error:
-            # Assertions of the core begin with the number of the promise that they check.
+            # The core's assertion messages begin with the contract id that they check.
             promise, _, message = str(error).partition(": ")
             if isinstance(error, AssertionError) and _PROMISE.fullmatch(promise):
                 violation = self._violation(promise, message)
@@ -444,9 +444,10 @@ class Simulation:
     # The end of a run
 
     def _upgrade_all(self) -> None:
-        """Upgrade every machine to the latest release, always or in half of the runs.
+        """Upgrade every host to the latest release, in some runs.
 
-        Always if a user's machine has versions, and otherwise in half of the runs with mixed releases.
+        This always happens if a user's machine has several versions, and otherwise in half of the runs with mixed
+        releases.
         """
         cluster = self.cluster
         rng = cluster.rng.fork("upgrade")
@@ -492,7 +493,7 @@ class Simulation:
     def _heal(self, recovery: Recovery) -> None:
         """Heal all faults; the cluster must recover.
 
-        At first, perhaps only a bare majority runs; members with a longer log but a lower term must still elect a
+        At first, only a bare majority may be running; members with a longer log but a lower term must still elect a
         leader. Later, messages are lost again while nobody proposes anything, so retransmission alone must make all
         logs converge.
         """
@@ -520,5 +521,5 @@ class Simulation:
                 Epilogue(self.cluster, recovery).run()
         self._upgrade_all()
         recovery.raise_level(has_versions=self._versions > 1)
-        # Last, because members that are still catching up may become voters, which must have every entry.
+        # Converge last: members that are still catching up may become voters, and voters must have every entry.
         recovery.converge()

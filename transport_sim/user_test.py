@@ -47,7 +47,7 @@ class UserTest:
         return application
 
     def _check_versions(self, examples: Sequence[object]) -> None:
-        """Check that each version of a machine has a higher number than the one before, if they have any."""
+        """Check that each machine version has a higher number than its predecessor, if the versions are numbered."""
         if not any(callable(getattr(example, "use_version", None)) for example in examples):
             return
         for before, after in pairwise(examples):
@@ -96,7 +96,7 @@ def checked_kinds(faults: Sequence[str] | str) -> tuple[str, ...]:
     """Return the kinds of faults that the argument names.
 
     Raises:
-        InvalidConfig: it names an unknown kind.
+        InvalidConfig: `faults` names an unknown kind.
     """
     try:
         return parse_kinds(faults if isinstance(faults, str) else ",".join(faults) or "none")

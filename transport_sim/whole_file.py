@@ -1,4 +1,4 @@
-"""Atomic file replacement: a path holds either the old file or the complete new one, never a part."""
+"""Atomic file replacement: a path holds either the old file or the complete new one, never a partial one."""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ class NoAnswer:
 
 
 class Worker(Generic[Task, Answer]):
-    """A process that calls `function` with each task. An exception ends the process.
+    """A process that calls `function` with each task. An exception terminates the process.
 
     Args:
         function: must be picklable, unless `fork` is set.
@@ -150,7 +150,7 @@ class Workers(Generic[Task, Answer]):
         self._jobs = jobs
         self._fork = fork
         self._idle: list[Worker[Any, Any]] = []
-        self._busy: dict[Worker[Any, Any], int | None] = {}  # the index of each one's task; None if it was abandoned
+        self._busy: dict[Worker[Any, Any], int | None] = {}  # worker -> its task index, or None if abandoned
 
     def __enter__(self) -> Self:
         return self
@@ -218,7 +218,8 @@ class _Fork:
 
     def __init__(self, main: Callable[[], NoReturn]) -> None:
         self._code: int | None = None
-        # Python warns that locks of other threads stay held in a fork. A simulation takes none of them.
+        # Python warns that locks held by other threads stay locked in a fork. A simulation acquires none of those
+        # locks.
         with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
             self._pid = os.fork()
         if not self._pid:
@@ -257,7 +258,7 @@ def _catching(function: Callable[[Task], Answer], task: Task) -> Answer | NoAnsw
 
 
 def _serve(tasks_fd: int, answers_fd: int, parent: int, quiet: bool, function: Any = None) -> NoReturn:
-    """Run a worker. It leaves by `os._exit`, so that a fork never runs the cleanup of its parent."""
+    """Run a worker. It exits with `os._exit`, so that a fork never runs its parent's cleanup handlers."""
     try:
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         tasks, answers = Connection(os.dup(tasks_fd)), Connection(answers_fd)
@@ -282,7 +283,7 @@ def _serve(tasks_fd: int, answers_fd: int, parent: int, quiet: bool, function: A
 
 
 def _exit_with(parent: int) -> None:
-    """Exit once the parent is gone: if it was killed, nobody else would stop a task that hangs."""
+    """Exit once the parent is gone: if the parent was killed, nothing else would stop a hung task."""
     while os.getppid() == parent:
         sleep(0.2)
     os._exit(1)

@@ -1,5 +1,5 @@
-"""Exhaustive exploration: every order of events of the real core within small bounds (see docs/adr/0016).
+"""Exhaustive exploration: runs the real core through every event ordering within small bounds (see docs/adr/0016).
 
-Start reading at `member.py` (what one member can do), then `world.py` (what all of them and the network can do) and
-`walk.py` (every world, once).
+Start reading at `member.py` (the steps of one member), then `world.py` (a *world* is a global state: all members plus
+the network) and `walk.py` (the search, which visits every world once).
 """

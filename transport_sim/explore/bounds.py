@@ -9,11 +9,11 @@ from raft.config import Config
 from raft.errors import PortableError
 from raft.features import BASE_LEVEL
 
-# Small numbers, because only their order matters.
+# The timeouts are small because only their relative order matters.
 ELECTION_TIMEOUT_MS = 12
 HEARTBEAT_INTERVAL_MS = 4
 
-# name, smallest, largest
+# (name, minimum, maximum)
 _LIMITS = {
     "nodes": (1, 4),
     "max_terms": (1, 8),
@@ -27,7 +27,7 @@ _LIMITS = {
     "append_entries": (1, 8),
 }
 
-# What is counted in a world, in this order; each has a bound `max_…`.
+# The event counters of a world, in this order; each has a `max_…` bound.
 COUNTED = ("timeouts", "heartbeats", "commands", "crashes", "drops", "duplicates")
 
 
@@ -37,7 +37,7 @@ class InvalidBounds(PortableError, ValueError):
     Attributes:
         field: the name of the bound.
         value: the invalid value.
-        bound: the valid values, in words.
+        bound: a description of the valid values.
     """
 
     def __init__(self, field: str, value: object, bound: str) -> None:
@@ -60,9 +60,10 @@ class Bounds:
         max_crashes: number of crashes. A crashed member may restart.
         max_drops: number of lost messages. A message that never arrives is equivalent to a lost one, so 0 still covers
             every loss.
-        max_duplicates: number of messages that are delivered and stay in the network.
-        past_terms: 0 to start only with empty disks. Otherwise the exploration also starts with every disk content that
-            this many terms can leave (see `initial_states.py`), and these terms do not count for `max_terms`.
+        max_duplicates: number of messages that are delivered but stay in the network, to be delivered again.
+        past_terms: 0 to start only with empty disks. Otherwise the exploration also starts with every disk state that
+            this many earlier terms can produce (see `initial_states.py`), and these terms do not count towards
+            `max_terms`.
         append_entries: maximum number of entries in an append. With 1, a follower needs one step for each missing
             entry.
 
@@ -89,7 +90,7 @@ class Bounds:
 
     @property
     def limits(self) -> tuple[int, ...]:
-        """The limits of what is `COUNTED`."""
+        """The upper bound of each `COUNTED` counter."""
         return tuple(getattr(self, f"max_{name}") for name in COUNTED)
 
     @property
@@ -101,7 +102,7 @@ class Bounds:
     def config(self) -> Config:
         """The config of every node: no leases, no quiescence, and never a snapshot."""
         return Config(
-            feature_level=BASE_LEVEL,  # higher levels would only add the entry that raises the level
+            feature_level=BASE_LEVEL,  # a higher level would only add the entry that raises the feature level
             election_timeout_ms=ELECTION_TIMEOUT_MS,
             heartbeat_interval_ms=HEARTBEAT_INTERVAL_MS,
             commit_delay_ms=0,
@@ -119,7 +120,7 @@ class Bounds:
 
     @classmethod
     def of_object(cls, given: object) -> Bounds:
-        """Return the bounds from the result of `as_object`.
+        """Build the bounds from the output of `as_object`.
 
         Raises:
             InvalidBounds: a field is missing, unknown or invalid.

@@ -1,12 +1,12 @@
-"""Reduces a member to the state that affects its future, so that equivalent members are recognized as equal.
+"""Canonical form of a member: only the state that affects its future, so that equivalent members compare equal.
 
 All fields of a node matter, with the exceptions below. Each exception makes more states equal, and each needs a reason
 why the node's behaviour cannot depend on the difference:
 
-- *Times* are relative to the node's current time: the core only compares them with it and with each other.
-- *Numbers of writes* are relative to the last finished one, and all finished ones are equal: the core only asks
-  whether a write is finished, and which one is next.
-- *Omitted* fields are either never used in an exploration, or follow from the others.
+- *Times* are relative to the node's current time: the core only compares them with that time and with each other.
+- *Write numbers* are relative to the last finished write, and all finished writes are treated as equal: the core only
+  asks whether a write is finished, and which one is next.
+- *Omitted* fields are either never used in an exploration, or can be derived from other fields.
 
 A new field of the core is included unchanged until it is listed here. This may distinguish equivalent states, but never
 equates different ones.
@@ -31,26 +31,26 @@ from raft.writes import Writes
 
 from .clone import field_names
 
-Names: TypeAlias = Mapping[str, str]  # the new name of each member
+Names: TypeAlias = Mapping[str, str]  # maps each member to its new name
 Item: TypeAlias = tuple[int, int, bytes]  # term, kind and data of an entry
 Log: TypeAlias = tuple[Item, ...]
 
 DIGEST_BYTES = 8
 
-# Constant here: no membership changes are requested, and without incarnations none are bound.
+# Constant during an exploration: there are no membership changes, and no incarnations to bind.
 _SETTINGS = {"config", "configuration", "configurations"}
-# References back to an owner, and fields that exist twice.
+# Back-references to an owner, and duplicated fields.
 _TWICE = {"node", "_node", "_leader", "leading"}
 
 LEFT_OUT: dict[type, frozenset[str]] = {
     Node: frozenset(
         {
-            "now",  # times are relative to it
+            "now",  # other times are stored relative to it
             "tracer",  # has no listener
             "dropped",  # only a statistic
-            "extensions",  # there are none
+            "extensions",  # there are no extensions
             "reads",  # there are no reads
-            "eligibility",  # leases are off, so there are no promises
+            "eligibility",  # leases are off, so there are no lease promises
             "identity",  # there are no incarnations
             "features",  # all members run the same version
             "back_off",  # all priorities are equal
@@ -62,7 +62,8 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "taken_bytes",  # disks are never full
         }
     ),
-    # The round matters only for quiescent leaders, which do not occur, and for proving losses. There are no transfers.
+    # The round matters only for quiescent leaders and for proving data loss; neither occurs here, and nor do leadership
+    # transfers.
     Follower: frozenset({"_round", "pre_vote", "_deadline_ms"}),
     Leader: frozenset(
         {
@@ -74,7 +75,7 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "_read_rounds",  # there are no reads
         }
     ),
-    Candidate: frozenset({"_incarnations"}),  # there are none
+    Candidate: frozenset({"_incarnations"}),  # there are no incarnations
     Progress: frozenset(
         {
             "advanced_ms",  # only for diagnostics and witnesses
@@ -84,7 +85,7 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "_echoes_since",
             "promised_until_ms",  # leases are off
             "feature_level",  # all members run the same version
-            "matched_round",  # proves losses, but no disk loses anything
+            "matched_round",  # only proves data loss, and no disk loses data here
             "trusted_round",
             "has_lost",
         }
@@ -117,15 +118,15 @@ def item_of(entry: Entry) -> Item:
 
 
 def message_value(receiver: str, message: Message, names: Names) -> object:
-    """Return a message in the network as a value."""
-    # The round in the reply to an append matters only after a loss, and no disk loses anything.
+    """Return the canonical value of an in-flight message."""
+    # The round in an append response matters only after data loss, and no disk loses data here.
     without = "round" if isinstance(message, (AppendAccepted, AppendRejected)) else ""
     fields = [_plain(getattr(message, name), names) for name in message.FIELDS if name != without]
     return names[receiver], type(message).__name__, tuple(fields)
 
 
 def node_value(node: Node, names: Names) -> object:
-    """Return a running node as a value, with its members renamed. The node must be between turns."""
+    """Return the canonical value of a running node, with members renamed. Call it only between loop iterations."""
     return _Encoder(node, names).encode(node)
 
 
@@ -140,7 +141,7 @@ def _plain(value: Any, names: Names) -> object:
 
 
 class _Encoder:
-    """Converts the state of one node to a value."""
+    """Converts one node's state to its canonical value."""
 
     def __init__(self, node: Node, names: Names) -> None:
         self._now = node.now
@@ -203,7 +204,7 @@ def _plan(value: Any, kind: type) -> list[tuple[str, Callable[[_Encoder, Any], o
 
 
 def _held(encoder: _Encoder, held: dict[tuple[int, str, str], Message]) -> object:
-    """Encode the messages that wait for a write, sorted by the number of the write."""
+    """Encode the messages that are held until a write is durable, sorted by write number."""
     names = encoder._names
     return tuple(
         sorted(

@@ -1,7 +1,7 @@
 """Saves an exploration to a file, so that it can be resumed.
 
-The file holds the digests of the visited worlds, and the worlds that are still queued. For the parts of worlds it
-stores only how they were reached: the core recomputes them on load.
+The file holds the digests of the visited worlds, and the worlds that are still queued. For the parts that make up
+worlds (see `space.py`), it stores only how they were reached: the core recomputes them on load.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ class Checkpoint:
 
     Attributes:
         bounds, jobs, symmetric: the settings of the exploration.
-        depth, seconds: its progress.
-        shares: the result of `Partition.saved` for each share.
+        depth, seconds: the progress so far.
+        shares: the result of `Partition.saved` for each partition.
         file: the file from which it was read.
     """
 
@@ -76,7 +76,7 @@ def read(file: Path) -> Checkpoint:
     """Read a saved exploration.
 
     Raises:
-        Unusable: the file holds none, or is damaged.
+        Unusable: the file is not a checkpoint, or is corrupt.
     """
     try:
         data = file.read_bytes()

@@ -29,7 +29,7 @@ def clone(original: T) -> T:
 
 
 def field_names(kind: type) -> list[str] | None:
-    """Return the names of the slots of a class, or None if its instances have a `__dict__`."""
+    """Return a class's slot names, or None if its instances have a `__dict__`."""
     names: list[str] = []
     for base in kind.__mro__[:-1]:
         if "__slots__" not in base.__dict__:
@@ -102,5 +102,5 @@ def _tuple(value: tuple[Any, ...], copies: _Copies) -> tuple[Any, ...]:
     return tuple([_clone(item, copies) for item in value])
 
 
-# Keys of dicts and members of sets are immutable, so copying their containers is enough.
+# Dict keys and set elements are immutable, so they need no copying.
 _WAYS: dict[type, Callable[[Any, _Copies], Any]] = {tuple: _tuple, list: _list, dict: _dict, set: _set}

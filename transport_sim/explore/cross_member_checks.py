@@ -11,7 +11,7 @@ from .member import Member
 
 
 def check_logs(members: Sequence[Member]) -> None:
-    """Check that logs with an entry of the same index and term are equal up to that entry (S3)."""
+    """Check log matching: logs that share an entry's index and term are identical up to that entry (S3)."""
     logs = [(member.id, log) for member in members for log in (member.log, member.stored)]
     for position, (id, log) in enumerate(logs):
         for other_id, other in logs[:position]:

@@ -20,7 +20,7 @@ class EventWriter:
     def __init__(self, space: Space) -> None:
         self._space = space
         self._sent = 0
-        self._in_flight: dict[int, list[int]] = {}  # by message: its ids in the trace while it is in the network
+        self._in_flight: dict[int, list[int]] = {}  # message number -> the trace ids of its in-flight copies
 
     def beginning(self, world: World) -> list[dict[str, Any]]:
         """Return the start events of the members in a world."""
@@ -132,7 +132,7 @@ def _changes(before: Member, after: Member) -> dict[str, Any]:
 
 
 def _durable(id: str, member: Member, count: int) -> dict[str, Any]:
-    """Return the event for the pending write number `count`, counted from 1, which has become durable."""
+    """Return the `durable` event for the `count`-th pending write, counting from 1."""
     disk = member.disk
     for _ in range(count):
         disk = disk.after_oldest()

@@ -1,7 +1,7 @@
-"""The history of a world, and the promises about it.
+"""The history of a world, and the invariants over it.
 
 Elections and commits must be recorded outside the members, because every member that knows of them may crash. The
-history also counts the events that are bounded.
+history also counts the events that `Bounds` limits.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ class History:
     """The elections, the commits and the counters of a world.
 
     Attributes:
-        spent: how often each of `COUNTED` has happened.
+        spent: the value of each `COUNTED` counter.
         elected: all leaders, by term.
         committed: the committed log.
-        committed_in: for each of its entries, the term of the leader that committed it first.
+        committed_in: for each committed entry, the term of the leader that committed it first.
     """
 
     spent: tuple[int, ...] = (0,) * len(COUNTED)
@@ -42,18 +42,18 @@ class History:
     committed_in: tuple[int, ...] = ()
 
     def value(self, names: Names) -> object:
-        """Return it as a value, with renamed members."""
+        """Return the canonical value, with members renamed."""
         elected = [(one.term, names[one.leader], one.log) for one in self.elected]
         return self.spent, elected, self.committed, self.committed_in
 
     def as_object(self) -> list[Any]:
-        """Return it as a JSON value."""
+        """Return the history as a JSON value."""
         elected = [[one.term, one.leader, _as_object(one.log)] for one in self.elected]
         return [list(self.spent), elected, _as_object(self.committed), list(self.committed_in)]
 
     @classmethod
     def of_object(cls, given: list[Any]) -> History:
-        """Return the history from the result of `as_object`."""
+        """Build a history from the output of `as_object`."""
         spent, elected, committed, committed_in = given
         leaders = [Elected(term, leader, _of_object(log)) for term, leader, log in elected]
         return cls(tuple(spent), tuple(leaders), _of_object(committed), tuple(committed_in))
@@ -65,10 +65,10 @@ class History:
         return replace(self, spent=tuple(spent))
 
     def after(self, turn: Turn) -> History:
-        """Return the history after a turn.
+        """Return the history updated with the outcome of a `Turn`.
 
         Raises:
-            InvariantError: an election (S1, S4) or a commit (S4, S5) breaks a promise.
+            InvariantError: an election (S1, S4) or a commit (S4, S5) violates an invariant.
         """
         history, won, committed = self, turn.won, turn.committed
         if won is not None:

@@ -1,7 +1,7 @@
-"""The disk contents that earlier terms can leave in a restarted cluster.
+"""Initial states: the disk contents that a restarted cluster may have after some earlier terms.
 
-Most bugs need diverged logs, which a new cluster reaches only after many steps. Starting with every content that the
-rules of Raft allow (paper sections 5.2 to 5.4) makes them reachable within small bounds.
+Most bugs need diverged logs, which a new cluster reaches only after many steps. Starting from every state that the
+rules of Raft allow (paper sections 5.2 to 5.4) makes those bugs reachable within small bounds.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class InitialState:
 
 
 def initial_states(ids: tuple[str, ...], terms: int) -> Iterator[InitialState]:
-    """Yield the possible states after a number of terms, each without a leader or with one that appended one entry."""
+    """Yield the possible states after `terms` terms; each term has no leader, or a leader that appended one entry."""
     found = [InitialState(tuple([Disk() for _ in ids]))]
     for term in range(1, terms + 1):
         found = [after for before in found for after in (before, *_after_term(ids, before, term))]
@@ -67,7 +67,7 @@ def _after_election(
 
 
 def _after_append(disk: Disk, term: int, log: tuple[Entry, ...]) -> Disk:
-    """Return a follower's disk after a leader has sent it the first entries of its log."""
+    """Return a follower's disk after it has received a prefix of the leader's log."""
     vote = disk.vote if disk.term == term else None
     if items(disk.entries[: len(log)]) == items(log):
         log = disk.entries

@@ -1,6 +1,6 @@
 """A member of an explored cluster: the real node, and a disk on which writes become durable one by one.
 
-A member is immutable. Its turns (see `turn.py`) create new ones.
+A member is immutable: each input produces a new `Member` (see `turn.py`).
 """
 
 from __future__ import annotations
@@ -21,13 +21,14 @@ from .canonical import Log, Names, item_of, node_value
 
 
 class Draws(Prng):
-    """Replaces the random numbers: all timeouts are equal, and every campaign gets a unique number.
+    """A deterministic stand-in for the random number generator: all timeouts are equal, and campaign numbers unique.
 
-    A node depends only on the order of times, and on distinguishing answers to different campaigns. So nothing is lost,
-    and equivalent states become equal.
+    A node depends only on the order of times, and on distinguishing responses to different campaigns. So no behaviour
+    is lost, and equivalent states become equal.
 
     Args:
-        drawn: how many numbers were drawn before, including earlier runs: a restarted node draws new ones.
+        drawn: how many numbers were drawn before, including before restarts, so that a restarted node never repeats
+            one.
     """
 
     __slots__ = ()
@@ -81,7 +82,7 @@ class Disk:
         return Disk(disk.term, disk.vote, disk.entries)
 
     def value(self, names: Names) -> object:
-        """Return it as a value; numbers of writes are omitted, because they follow from their order."""
+        """Return the canonical value. Write numbers are omitted, because the order of the writes implies them."""
         pending = [
             (write.term, names.get(write.vote or ""), [(entry.index, *item_of(entry)) for entry in write.entries])
             for write in self.pending
@@ -106,7 +107,7 @@ class Member:
     Attributes:
         log: the relevant parts of its log; while it is down, of the log on disk.
         stored: the relevant parts of the log on its disk.
-        moments: the next times that make a difference, see `_moments`.
+        moments: the next times at which a timer changes its behaviour, see `_moments`.
     """
 
     __slots__ = ("disk", "drawn", "id", "log", "moments", "node", "stored")
@@ -117,18 +118,17 @@ class Member:
         self.disk = disk
         self.drawn = drawn
         if node is not None:
-            node.log.writes.slowest_ms = 0  # never defer to rivals, which allows more worlds
+            node.log.writes.slowest_ms = 0  # never defer to rival candidates, so that more worlds are reachable
         self.stored = items(disk.entries)
         self.log = self.stored if node is None else items(node.log._entries)
         self.moments = [] if node is None else _moments(node)
 
     @property
     def leads(self) -> bool:
-        """Whether it is a leader."""
         return self.node is not None and self.node.leading is not None
 
     def value(self, names: Names) -> object:
-        """Return it as a value, with renamed members."""
+        """Return the canonical value, with members renamed."""
         node = None if self.node is None else node_value(self.node, names)
         return names[self.id], node, self.disk.value(names), self.drawn
 
@@ -143,17 +143,17 @@ def started(id: str, members: tuple[str, ...], config: Config, disk: Disk, drawn
     node = Node(id, Configuration(members), config, restored)
     draws = Draws(drawn)
     node.prng = draws
-    node.role = Follower(node, None, node.now, node.eligibility.draw_timeout())  # with the same timeout as all others
+    node.role = Follower(node, None, node.now, node.eligibility.draw_timeout())  # same timeout on every node
     return Member(id, node, disk, draws.drawn)
 
 
 def _moments(node: Node) -> list[tuple[str, int]]:
     """Return the next times at which a timer changes the node's behaviour, each with its counter, if any.
 
-    Clocks may run at any speed between turns: a node only sees which of its timers have expired. Every node has its
-    deadline. A follower also has the end of leader stickiness. A leader also has the time from which it votes for
-    others, because it has not heard from a quorum for an election timeout, and the time at which it steps down. The
-    timer for a stalled local disk is omitted: see docs/adr/0016.
+    Clocks may run at any speed between inputs: a node only sees which of its timers have expired. Every node has its
+    deadline. A follower also has the end of leader stickiness. A leader has two more times: when it starts granting
+    votes, because it has not heard from a quorum for an election timeout, and when it steps down. The timer for a
+    stalled local disk is omitted: see docs/adr/0016.
     """
     now, role, timeout_ms = node.now, node.role, node.config.election_timeout_ms
     deadline = role.deadline

@@ -1,4 +1,4 @@
-"""One process's share of an exploration: it visits the worlds whose digests belong to it, each once.
+"""One process's partition of an exploration: visits each world whose digest is assigned to the partition, once.
 
 The search is breadth-first: a level holds the worlds with the same shortest distance from the start. So the path to the
 first violation is a shortest one.
@@ -16,13 +16,13 @@ from .wire import packed, unpacked
 from .world import World, Worlds
 
 NOWHERE = (1 << 32) - 1  # the parent of initial worlds
-_CACHE = 1 << 18  # slots for digests that were recently sent to others, which avoids sending most worlds twice
+_CACHE = 1 << 18  # size of the cache of digests recently sent to other partitions; it avoids most duplicate sends
 
 
 class Partition:
-    """The share of one process.
+    """The partition, or *share*, of the search that one process owns.
 
-    Worlds are stored one after another in arrays of numbers, each behind its length. Of visited worlds, only the
+    Worlds are stored one after another in integer arrays, each prefixed with its length. For visited worlds, only the
     digests are kept; their paths form a tree with two small numbers per world.
 
     Args:
@@ -40,16 +40,16 @@ class Partition:
         self._index = index
         self._shares = shares
         self._visited = Visited()
-        self._parents = array("I")  # the parent of each world: its number times the number of shares, plus its share
+        self._parents = array("I")  # each world's parent, encoded as parent number * shares + parent's share
         self._actions = array("H")  # the action that led to each world
         self._level = array("Q")  # worlds of this level that are still in the queue
-        self._next = 0  # the number of the first of them
+        self._next = 0  # the number of the first queued world
         self._found = array("Q")  # worlds of the next level
-        self._waiting = array("Q")  # worlds found after the limit was reached, not checked yet
+        self._waiting = array("Q")  # unchecked worlds, found after the limit was reached
         self._sent = array("Q", bytes(8 * _CACHE))
         self._outboxes = [array("Q") for _ in range(shares)]
         self._broken: list[dict[str, Any]] = []
-        self._published = [0, 0]  # how many of the space's transitions and histories the others know
+        self._published = [0, 0]  # how many transitions and histories the other partitions already know
         self.transitions = 0
 
     def begin(self) -> None:
@@ -76,12 +76,12 @@ class Partition:
     # Rounds
 
     def round(self, request: bytes) -> bytes:
-        """Take the worlds that others have found, and expand some worlds of this level.
+        """Accept the worlds that other partitions have found, and expand some worlds of this level.
 
         The request contains the number of worlds to expand (`count`), the number of worlds that may be visited
-        (`quota`; others wait), and whether the level is complete (`advance`). It also contains the transitions computed
-        by other processes, and the worlds that they found for this share. The reply contains the progress, and the same
-        data for the others.
+        (`quota`; the rest are deferred), and whether the level is complete (`advance`). It also contains the
+        transitions computed by other processes, and the worlds that they found for this share. The reply contains the
+        progress, and the corresponding transitions and worlds for the other partitions.
         """
         header, arrays = unpacked(request)
         self._learn(arrays["worked_out"], header["remembered"])
@@ -118,7 +118,7 @@ class Partition:
         self._published = [len(space.worked_out), len(space.remembered)]
 
     def _unpublished(self) -> tuple[array[int], list[Any]]:
-        """Return the transitions and histories of this space that the others do not know yet."""
+        """Return the transitions and histories that the other partitions do not know yet."""
         space = self._space
         pairs = space.worked_out[self._published[0] :]
         histories = space.remembered[self._published[1] :]

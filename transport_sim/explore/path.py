@@ -1,4 +1,4 @@
-"""The path from an initial world to a broken promise, in a form that other processes and versions can follow."""
+"""The path from an initial world to a violation, in a form that other processes and versions can replay."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ class Step:
     """One step of a path.
 
     Attributes:
-        before, after: the worlds; `after` is None if the step breaks a promise.
+        before, after: the worlds; `after` is None if the step causes a violation.
         action: the action, as numbered in `world.py`.
         said: the action as a JSON object.
         position, code: the member and its input; the input is None if a message is lost.
         message: the message that is delivered, duplicated or lost, or None.
-        broken: the promise that it breaks, or None.
+        broken: the violation that the step causes, or None.
     """
 
     before: World
@@ -71,7 +71,7 @@ class Paths:
             world = step.after
 
     def follow(self, path: Sequence[Any]) -> Iterator[Step]:
-        """Yield the steps of a path in JSON form, until one breaks a promise.
+        """Yield the steps of a path in JSON form, up to the first violation.
 
         Raises:
             InvalidPath: a step is not possible.

@@ -1,4 +1,4 @@
-"""Checks of single members: the promises that one turn can break."""
+"""Single-member checks: the invariants that one `Turn` can violate."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from .turn import Turn
 
 
 def check(turn: Turn) -> None:
-    """Check everything that one turn shows.
+    """Run every single-member check on a `Turn`.
 
     Raises:
-        InvariantError: a promise is broken.
-        AssertionError: the core itself has detected a broken promise.
+        InvariantError: an invariant is violated.
+        AssertionError: the core itself has detected a violation.
     """
     _check_disk(turn.before, turn.after)
     node = turn.after.node
@@ -36,7 +36,7 @@ def check(turn: Turn) -> None:
 
 
 def _check_disk(before: Member, after: Member) -> None:
-    """Check that term and vote on a disk never go back (S6), and that its log is truncated only at conflicts (R1)."""
+    """Check that the durable term and vote never regress (S6), and the log is truncated only at conflicts (R1)."""
     id, old, new = after.id, before.disk, after.disk
     if new.term < old.term:
         raise InvariantError("S6", f"the term on the disk of {id} decreased from {old.term} to {new.term}")
@@ -51,7 +51,7 @@ def _check_disk(before: Member, after: Member) -> None:
 
 
 def _first_lost(before: Log, after: Log) -> int:
-    """Return the index of the first entry that is missing without being replaced by one of another term; else 0."""
+    """Return the index of the first entry that was removed, not overwritten by another term's entry; 0 if none."""
     same = _in_common(before, after)
     if same == len(before) or (same < len(after) and after[same][0] != before[same][0]):
         return 0
@@ -66,13 +66,13 @@ def _in_common(log: Log, other: Log) -> int:
 
 
 def _check_restart(node: Node, disk: Disk) -> None:
-    """Check that a started node has the term and the vote of its disk (S6)."""
+    """Check that a restarted node has the term and vote stored on its disk (S6)."""
     if node.term != disk.term or node.vote != disk.vote:
         raise InvariantError("S6", f"{node.id} restarts with term {node.term} and vote {node.vote}, unlike on its disk")
 
 
 def _check_progress(before: Member, old: Node, after: Member, new: Node) -> None:
-    """Check that nothing decreased that must not (S6), and that the log was truncated only where allowed (S2, R1)."""
+    """Check that monotonic values never decrease (S6), and that the log is truncated only where allowed (S2, R1)."""
     id = after.id
     if new.term < old.term:
         raise InvariantError("S6", f"{id} went back from term {old.term} to {new.term}")
@@ -97,7 +97,7 @@ def _check_progress(before: Member, old: Node, after: Member, new: Node) -> None
 
 
 def _check_applied(turn: Turn, node: Node) -> None:
-    """Check that entries are applied once and in the order of the log (S5)."""
+    """Check that entries are applied once, in log order (S5)."""
     applied = 0 if turn.before.node is None else turn.before.node.log.applied_index
     for entry in turn.applied:
         applied += 1
@@ -106,7 +106,7 @@ def _check_applied(turn: Turn, node: Node) -> None:
 
 
 def _check_bounds(member: Member, node: Node) -> None:
-    """Check that applied entries are committed and on the node's disk (S7), and that the node knows its disk."""
+    """Check that applied entries are committed and durable (S7), and that the node's durable index matches its disk."""
     id, log = member.id, node.log
     if not 0 <= log.applied_index <= min(log.commit_index, log.durable_index) or log.commit_index > log.last_index:
         raise InvariantError(
@@ -122,7 +122,7 @@ def _check_bounds(member: Member, node: Node) -> None:
 
 
 def _check_sent(id: str, disk: Disk, receiver: str, message: Message) -> None:
-    """Check that everything a message promises is on the sender's disk (E1, E2, R2, S7)."""
+    """Check that the state a message vouches for is durable on the sender's disk (E1, E2, R2, S7)."""
     if message.binds_term and message.term > disk.term:
         raise InvariantError("E1", f"{id} sends {message!r} while its durable term is {disk.term}")
     voted = disk.vote if disk.term == message.term else None

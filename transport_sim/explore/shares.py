@@ -1,4 +1,4 @@
-"""Runs each share of an exploration in a worker process of its own."""
+"""Runs each partition of an exploration in its own worker process."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class _Share:
 
 
 class Shares:
-    """Calls methods of `count` partitions; a single one runs in this process. Use it as a context manager."""
+    """Calls methods of `count` partitions; a lone partition runs in this process. Use it as a context manager."""
 
     def __init__(self, bounds: Bounds, symmetric: bool, count: int) -> None:
         self._shares = [_Share(bounds, symmetric, index, count) for index in range(count)]
@@ -56,7 +56,7 @@ class Shares:
         return self._run({index: (method, arguments)})[0]
 
     def call_all(self, method: str, arguments: Sequence[object] = ()) -> list[Any]:
-        """Call a method of all shares in parallel, with one argument for each share or with none."""
+        """Call a method on all partitions in parallel, with either one argument per partition or no argument."""
         return self._run({index: (method, tuple(arguments[index : index + 1])) for index in range(len(self._shares))})
 
     def _run(self, calls: dict[int, _Call]) -> list[Any]:

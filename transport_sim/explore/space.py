@@ -1,10 +1,10 @@
-"""The parts of worlds, each stored once and identified by a 64-bit number.
+"""Interns the parts of worlds (members, messages, histories): each is stored once, under a 64-bit number.
 
 The real core computes the transition for a member and an input only once; all other worlds with the same member and
 input reuse it.
 
-Renaming the members changes nothing but the names. Therefore every part has one hash for each way to rename the
-members, its *symmetry hash*; the first one, with the original names, is its number.
+Renaming the members changes nothing but the names. Therefore every part has one hash per permutation of the member
+names. Together these form its *symmetry hash*; the first, for the original names, is the part's number.
 """
 
 from __future__ import annotations
@@ -31,16 +31,16 @@ _CRASHES = COUNTED.index("crashes")
 
 @dataclass(slots=True)
 class Transition:
-    """What one input does to one member.
+    """The effect of one input on one member.
 
     Attributes:
         member: the number of the resulting member.
         sent: the numbers of the sent messages.
-        change: the change of the world's symmetry hash.
+        change: the change in the world's symmetry hash.
         changes_world: False if nothing changed, or if the new world is out of bounds.
         turn: the turn, if it has an election or a commit to record, or None.
-        compare: whether its log or its disk has changed, and must be compared with the others.
-        broken: the broken promise, or None.
+        compare: whether the member's log or disk has changed, and must be compared with the other members'.
+        broken: the violation, or None.
     """
 
     member: int = 0
@@ -60,7 +60,7 @@ class MemberPart:
         is_up: whether its node is running.
         inputs: its possible inputs except messages, each with its counter.
         transitions: the transitions computed so far, by input.
-        logs: identifiers of its log and of the log on its disk; equal logs have equal ones.
+        logs: identifiers of its log and of the log on its disk; equal logs have equal identifiers.
     """
 
     member: Member
@@ -76,8 +76,8 @@ class HistoryPart:
 
     Attributes:
         committed: the identifier of its committed log.
-        counted: for each of `COUNTED`, the history with an increased counter, and the change of the world's symmetry
-            hash; None if that is out of bounds.
+        counted: for each of `COUNTED`, the history with an increased counter, and the change in the world's symmetry
+            hash; None if the counter would exceed its bound.
         after: the history after a turn of a member, by member and input, in the same form.
     """
 
@@ -98,8 +98,8 @@ class Space:
         hashes: the symmetry hash of every part, by its number.
         members, histories: the parts, by number.
         messages: by number, the position of the receiver and the message.
-        worked_out: the members and inputs whose transitions have new parts, in order; another process needs them to
-            have the same parts.
+        worked_out: the members and inputs whose transitions created new parts, in order; another process replays them
+            to obtain the same parts.
         remembered: the numbers of all histories, in order.
         elections: the highest number of elections in one world.
         committed: the length of the longest committed log.
@@ -209,7 +209,7 @@ class Space:
         )
 
     def counted(self, number: int) -> list[tuple[int, int] | None]:
-        """Return a history with each of the `COUNTED` counters increased by one."""
+        """Return the successors of a history, one for each `COUNTED` counter increased by one."""
         part = self.histories[number]
         if part.counted is None:
             part.counted = []
@@ -254,13 +254,13 @@ def _inputs(member: Member) -> list[tuple[int, int]]:
 
 
 def as_broken(id: str, error: Exception) -> InvariantError:
-    """Return the broken promise for an error that stopped a member."""
+    """Convert an error that stopped a member to a violation."""
     if isinstance(error, InvariantError):
         return error
     if isinstance(error, CommittedEntryConflict):
         return InvariantError("R1", f"{id} stops: {error}")
     if isinstance(error, AssertionError):
-        # Assertions of the core begin with the number of the promise that they check.
+        # The core's assertion messages begin with the contract id that they check.
         promise, colon, message = str(error).partition(": ")
         if colon and len(promise) <= 3:
             return InvariantError(promise, f"{id}: {message}")

@@ -18,15 +18,15 @@ _MASK = (1 << 64) - 1
 
 
 class SymmetryHash:
-    """The ways to rename the members of a cluster.
+    """The permutations of a cluster's member names.
 
     Args:
         ids: the members.
-        symmetric: whether they may be renamed; if not, there is only one way and one hash.
+        symmetric: whether they may be renamed; if not, there is only one permutation and one hash.
 
     Attributes:
         own: the original names.
-        others: the names in each other way.
+        others: the names in each other permutation.
     """
 
     def __init__(self, ids: tuple[str, ...], symmetric: bool) -> None:
@@ -40,7 +40,7 @@ class SymmetryHash:
         return int.from_bytes(self._struct.pack(*numbers), "little")
 
     def each(self, hashes: int) -> tuple[int, ...]:
-        """Return the single hashes, each modulo 2**64."""
+        """Unpack the individual hashes, each modulo 2**64."""
         return self._struct.unpack(hashes.to_bytes(self._struct.size, "little"))
 
     def least(self, hashes: int) -> int:
@@ -49,6 +49,6 @@ class SymmetryHash:
         return least
 
     def difference(self, given: int, taken: int) -> int:
-        """Return the number to add to a sum in order to replace the part `taken` by the part `given`."""
+        """Return the number to add to a sum to replace the part `taken` with the part `given`."""
         pairs = zip(self.each(given), self.each(taken), strict=True)
         return self.of([(plus - minus) & _MASK for plus, minus in pairs])

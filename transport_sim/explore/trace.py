@@ -1,4 +1,4 @@
-"""The trace of a broken promise: all events on the path, and in the header the path itself, for a replay."""
+"""The trace of a violation: all events on its path, with the path itself in the header for replay."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class Replay:
     """The result of replaying a trace.
 
     Attributes:
-        promise, message: the broken promise, or None.
+        promise, message: the violation, or None.
         steps: number of steps taken.
     """
 
@@ -34,7 +34,7 @@ class Replay:
 
 
 def header_of(bounds: Bounds, violation: Violation) -> dict[str, Any]:
-    """Return the first line of a violation's trace, which determines all others."""
+    """Return the header line of a violation's trace, which determines all other lines."""
     return {
         "trace": "quorate",
         "version": 1,
@@ -76,7 +76,7 @@ def replay(header: Mapping[str, Any]) -> Replay:
 
 
 def events(header: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """Yield the events on the path of a trace; the last one is its end.
+    """Yield the events on the path of a trace; the last one is the end event.
 
     Raises:
         InvalidBounds, InvalidPath: as for `replay`.

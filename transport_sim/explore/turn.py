@@ -1,4 +1,4 @@
-"""A turn: one iteration of a member's actor loop (`raft/driver/actor.py`) with one input, on a copy of its node.
+"""A `Turn` is one iteration of a member's actor loop (`raft/driver/actor.py`): one input, on a copy of its node.
 
 The outcome depends only on the member and the input. So it is computed once for all worlds with this member and input.
 """
@@ -18,8 +18,8 @@ from .clone import clone
 from .member import Disk, Draws, Member, started
 
 # Inputs that are not messages. Messages have larger numbers.
-MOMENT = 0  # + the position of one of the member's moments
-DURABLE = 16  # its oldest pending write becomes durable
+MOMENT = 0  # + an index into `Member.moments`
+DURABLE = 16  # the oldest pending write becomes durable
 START = 17
 CRASH = 32  # + the number of pending writes that are kept
 COMMAND = 64  # + the number of the proposed command
@@ -31,7 +31,7 @@ class Turn:
     """The outcome of an input.
 
     Attributes:
-        before, after: the member.
+        before, after: the member before and after the input.
         sent: the sent messages, each with its receiver.
         applied: the applied entries, in order.
     """
@@ -43,7 +43,7 @@ class Turn:
 
     @property
     def won(self) -> tuple[int, Log] | None:
-        """If the member was elected: its term, and its log at the election; otherwise None."""
+        """Return the term and the log at election time if the member was elected, otherwise None."""
         before, after = self.before.node, self.after.node
         if after is None or after.leading is None or (before is not None and before.leads(after.term)):
             return None
@@ -55,7 +55,7 @@ class Turn:
 
     @property
     def committed(self) -> tuple[Log, int | None] | None:
-        """If the member's commit index has risen: the log up to there, and the term that it leads; otherwise None.
+        """Return the committed log and the term that the member leads if its commit index advanced, otherwise None.
 
         The term is None for a follower.
         """
@@ -70,7 +70,7 @@ def take_turn(
 ) -> Turn:
     """Apply one input to a member: `code` is one of the inputs above, or the number of `message`.
 
-    Any exception of the core, which would stop the node, is passed on.
+    Exceptions from the core, which would stop a real node, propagate.
     """
     if code == START:
         first = started(member.id, members, config, member.disk, member.drawn)

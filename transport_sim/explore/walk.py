@@ -1,4 +1,4 @@
-"""Visits every world within the bounds once, with any number of processes, and stops at the first broken promise."""
+"""Visits every world within the bounds once, with any number of processes, and stops at the first violation."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from .partition import NOWHERE
 from .shares import Shares
 from .wire import packed, unpacked
 
-ROUND = 3000  # number of worlds that each process expands before all exchange their results
+ROUND = 3000  # number of worlds that each process expands before the processes exchange results
 SAVE_EVERY_S = 60.0
 _UNLIMITED = 1 << 40
 
 
 @dataclass(frozen=True)
 class Violation:
-    """A broken promise.
+    """A violated invariant.
 
     Attributes:
-        promise: the number of the promise in the contract, or "failure" if a node stopped.
+        promise: its id in the contract, or "failure" if a node stopped.
         path: a shortest path: the number of the initial world, then the actions, as numbered in `world.py`.
     """
 
@@ -49,7 +49,7 @@ class Progress:
         committed: the length of the longest committed log.
         seconds: total duration, including earlier sessions.
         complete: whether every world within the bounds was visited.
-        violations: the broken promises; the exploration ends with the first round that finds any.
+        violations: the violations found; the exploration ends with the first round that finds any.
     """
 
     states: int = 0
@@ -96,11 +96,11 @@ class Walk:
         self.progress = Progress()
         self._file = file
         self._replies: list[dict[str, Any]] = []
-        self._for_all: list[tuple[array[int], list[Any]]] = []  # the new transitions of each share, for the others
+        self._for_all: list[tuple[array[int], list[Any]]] = []  # new transitions of each partition, to distribute
         self._for_share = [array("Q") for _ in range(jobs)]
 
     def run(self, limits: Limits = Limits(), show: Callable[[Progress], None] = lambda progress: None) -> Progress:
-        """Explore until everything is visited, a promise is broken or a limit is reached; call `show` after each round.
+        """Explore until done, or until a violation or a limit is reached; call `show` after each round.
 
         Raises:
             checkpoint.Unusable: the file cannot be resumed.
@@ -199,7 +199,7 @@ class Walk:
         return [left if share == neediest else 0 for share in range(self.jobs)]
 
     def _violations(self, pool: Shares, broken: list[dict[str, Any]]) -> list[Violation]:
-        """Return the first violation of each promise, sorted by number."""
+        """Return the first violation of each invariant, sorted by contract id."""
         first: dict[str, dict[str, Any]] = {}
         for one in broken:
             first.setdefault(one["promise"], one)
@@ -228,7 +228,7 @@ class Walk:
 
 @contextmanager
 def _gc_disabled() -> Iterator[None]:
-    """Disable garbage collection: the search creates no cycles, and scanning its data would take long."""
+    """Disable garbage collection: the search creates no cycles, and scanning its data would be slow."""
     collecting = gc.isenabled()
     gc.disable()
     try:

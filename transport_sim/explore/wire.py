@@ -12,7 +12,7 @@ _LENGTH_BYTES = 4
 
 
 def packed(header: Mapping[str, Any], **arrays: array[int]) -> bytes:
-    """Return a header, which can be any JSON object, and named arrays as bytes."""
+    """Serialize a header, which can be any JSON object, and named arrays."""
     sections = [(name, numbers.typecode, len(numbers)) for name, numbers in arrays.items()]
     head = json.dumps({"header": header, "sections": sections}).encode()
     parts = [len(head).to_bytes(_LENGTH_BYTES, "little"), head]

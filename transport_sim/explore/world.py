@@ -1,7 +1,7 @@
 """Worlds: the global states of an explored cluster, and the steps between them.
 
 A world is a tuple with the numbers of its parts (see `space.py`): the members in order, the history, and the messages
-in the network, sorted by number, with repetitions.
+in the network, sorted by number, including duplicates.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from .turn import COMMAND
 
 World: TypeAlias = tuple[int, ...]
 
-# An action is a 16-bit number: one of these plus the position of the message in the network, or the position of the
-# member times 128 plus the input.
+# An action is a 16-bit number: either one of these constants plus the message's position in the network, or the
+# member's position times 128 plus the input.
 DELIVER = 1 << 14
 DUPLICATE = 2 << 14
 LOSE = 3 << 14
@@ -31,7 +31,7 @@ _DUPLICATES = COUNTED.index("duplicates")
 
 @dataclass(frozen=True)
 class Broken:
-    """A possible step that breaks a promise."""
+    """A possible step that violates an invariant."""
 
     action: int
     error: InvariantError
@@ -54,10 +54,10 @@ class Worlds:
         return sum([hashes[part] for part in world])
 
     def next_of(self, world: World) -> tuple[list[tuple[int, int, World]], list[Broken]]:
-        """Return all steps from a world, each as action, digest of the next world, and that world; and all violations.
+        """Return the steps from a world, each as (action, next world's digest, next world), and the violations.
 
-        Steps that change nothing are omitted: a message without effect leads to a world with fewer possibilities than
-        this one.
+        Steps that change nothing are omitted: delivering a message that has no effect only leads to a world with fewer
+        possible steps.
         """
         space, nodes = self.space, self._nodes
         members, history = world[:nodes], world[nodes]
@@ -94,8 +94,8 @@ class Worlds:
     def _moves(self, world: World) -> list[tuple[int, int, int, int, int, World]]:
         """Return every possible input of a member.
 
-        Each has the form: action, position of the member, input, history after it, additional change of the symmetry
-        hash, and the messages that remain in the network.
+        Each is a tuple of the action, the member's position, the input, the resulting history, an additional change in
+        the symmetry hash, and the messages that remain in the network.
         """
         space, nodes = self.space, self._nodes
         history, net = world[nodes], world[nodes + 1 :]
@@ -127,8 +127,7 @@ class Worlds:
     def _note(self, after: World, past: int, number: int, code: int, transition: Transition) -> tuple[int, int]:
         """Record elections and commits, and perform the checks that compare members.
 
-        Returns:
-            The history after the step, and the change of the symmetry hash.
+        Returns: The history after the step, and the change in the symmetry hash.
         """
         space = self.space
         if transition.broken is not None:

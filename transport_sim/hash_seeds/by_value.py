@@ -1,6 +1,6 @@
-"""Pickles a machine for a process that cannot import it: one from `__main__`, a test module or a function.
+"""Pickles a machine that another process cannot import: one defined in `__main__`, a test module or a function.
 
-cloudpickle does the work. `_Pickler` restores the details that it drops and that a machine can observe.
+cloudpickle does the work. `_Pickler` restores the details that cloudpickle drops and that a machine can observe.
 """
 
 from __future__ import annotations
@@ -45,18 +45,18 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         if id(value) in _SENTINELS:  # dataclasses compare them by identity
             return getattr, (dataclasses, _SENTINELS[id(value)])
         if isinstance(value, ModuleType) and value.__name__ in sys.modules:
-            is_slow = value.__name__ == "_pytest.assertion.rewrite"  # and only a failing assert needs it
+            is_slow = value.__name__ == "_pytest.assertion.rewrite"  # only a failing assert needs this module
             return _LazyModule if is_slow else importlib.import_module, (value.__name__,)
         if isinstance(value, FunctionType):
             return self._reduce_function(value)
         reduced = super().reducer_override(value)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) > 2:
             _, arguments, (attributes, _), *_ = reduced
-            with suppress(NameError):  # since Python 3.14 they are evaluated lazily, and are not in `vars`
+            with suppress(NameError):  # since Python 3.14, annotations are lazy and not in `vars`
                 attributes["__annotations__"] = value.__annotations__
             if not isinstance(value, enum.EnumType):
                 arguments[3]["__qualname__"] = value.__qualname__
-                if "__slots__" in vars(value) and not issubclass(value, tuple):  # `NamedTuple` rejects them
+                if "__slots__" in vars(value) and not issubclass(value, tuple):  # `NamedTuple` rejects `__slots__`
                     arguments[3]["__slots__"] = vars(value)["__slots__"]
         return reduced
 

@@ -1,8 +1,8 @@
 """Compares a machine across processes that differ only in their hash seeds.
 
-A run is first compared with one other process. If they differ, fresh processes show why. If those differ from each
-other, the hash seed is the cause. If they all agree, the machine depends on state that only this process has, such as a
-name that a test has patched.
+A run is first compared with one other process. If the two differ, fresh processes are started to find out why. If the
+fresh processes differ from each other, the hash seed is the cause. If they all agree, the machine depends on state that
+only this process has, such as a name that a test has patched.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Difference:
 
 
 class Comparison:
-    """Compares one run of the machine that `make` creates. `problem` says why it cannot, and is otherwise empty."""
+    """Compares one run of the machine that `make` creates. `problem` is empty, or says why it cannot be compared."""
 
     def __init__(self, make: Callable[[], Any]) -> None:
         from .by_value import dumps  # only runs with a user's machine need cloudpickle
@@ -44,7 +44,7 @@ class Comparison:
         self._machine = b""
         try:
             self._machine = dumps(make)
-        except Exception as error:  # whatever the objects in it raise
+        except Exception as error:  # pickling a user's objects can raise anything
             self.problem = (
                 f"the machine cannot be sent to a second process ({type(error).__name__}: {error}); define it in "
                 "an importable module, or pass second_process=False"
@@ -60,7 +60,7 @@ class Comparison:
 
         Args:
             journal: the steps of the run.
-            states: digests of the snapshots that were taken in it, by the machine's position.
+            states: digests of the snapshots taken during the run, by the machine's position.
         """
         if self.problem:
             return None
@@ -77,7 +77,7 @@ class Comparison:
     def _explained(
         self, one: SecondProcess, expected: list[bytes], journal: Journal, probes: list[int]
     ) -> Difference | None:
-        """Look for two fresh processes that disagree, unless `one` gives the expected digests."""
+        """Look for a fresh process that disagrees with `one`, unless `one` produces the expected digests."""
         found = one.digests(self._machine, journal.steps, probes)
         if found == expected:
             return None
@@ -95,7 +95,7 @@ class Comparison:
     def _first(
         self, one: SecondProcess, other: SecondProcess, journal: Journal, probes: list[int], mismatch: int
     ) -> Difference:
-        """Find the first step after which two processes differ, given the index of the first output that does."""
+        """Find the first step after which two processes differ, given the index of the first differing output."""
         step, is_state = origins(journal.steps, probes)[mismatch]
         steps = journal.steps[: step + 1]
         if is_state:

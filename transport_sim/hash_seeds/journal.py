@@ -13,8 +13,8 @@ class Journal:
 
     def __init__(self) -> None:
         self.steps: list[Step] = []
-        self._results: dict[int, bytes] = {}  # the encoded result, by the number of the step
-        self._positions: list[int] = []  # of the machine after each step, see `Machine`
+        self._results: dict[int, bytes] = {}  # step number -> encoded result
+        self._positions: list[int] = []  # the machine's position after each step, see `Machine`
 
     def add(self, method: str, argument: object, position: int, result: bytes = b"") -> None:
         """Add a step: a method of the machine, its argument, and for a command the encoded result."""
@@ -24,7 +24,7 @@ class Journal:
         self._positions.append(position)
 
     def probes(self, states: Mapping[int, bytes]) -> dict[int, bytes]:
-        """Map snapshot digests that are keyed by the machine's position to the indexes of their steps."""
+        """Re-key snapshot digests from the machine's position to the index of the step."""
         found = {bisect_right(self._positions, position) - 1: state for position, state in sorted(states.items())}
         found.pop(-1, None)  # before the first step
         return found

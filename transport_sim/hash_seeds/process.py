@@ -1,6 +1,7 @@
 """Worker processes with other hash seeds, which replay the steps of state machines.
 
-Starting one takes as long as a short run, so each serves several runs, and loads the machine while the run is going.
+Starting a process takes as long as a short run, so each process serves several runs, and loads the machine while the
+run is in progress.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from transport_sim.workers import NoAnswer, Worker
 from .replay import Replayer, Request, Step
 
 TIMEOUT_S = 60  # for the replay of one run
-HASH_SEEDS = range(1, 9)  # a set of two strings has the same order under all of them in 1 of 128 cases
+HASH_SEEDS = range(1, 9)  # a set of two strings has the same order under all these seeds in 1 of 128 cases
 
-# A process that took this much CPU time to start serves this many times more runs.
+# A process that took SLOW_START_S of CPU time to start serves SLOW_START_FACTOR times as many runs.
 SLOW_START_S = 0.4
 SLOW_START_FACTOR = 10
 
@@ -74,7 +75,7 @@ class SecondProcess:
 class Rotation(threading.local):
     """Provides the process for each thread's next run, rotating through the hash seeds.
 
-    For each machine, the first process serves one run, the second two, and so on. So even a few runs meet several hash
+    For each machine, the first process serves one run, the second two, and so on. So even a few runs cover several hash
     seeds, and many runs start few processes.
     """
 

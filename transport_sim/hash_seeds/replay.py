@@ -1,4 +1,4 @@
-"""Applies the recorded steps of a state machine to a new one. Runs in the second process, so it imports little."""
+"""Replays recorded steps on a fresh state machine. Runs in the second process, so it keeps its imports minimal."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Replayer:
         self._start_s = 0.0
 
     def __call__(self, request: Request) -> tuple[Any, str, float]:
-        """Return the result, the reason if the machine could not be loaded, and the CPU time of start-up."""
+        """Return the result, the load error if the machine could not be loaded, and the start-up CPU time."""
         method, arguments = request
         return getattr(self, f"_{method}")(*arguments), self._problem, self._start_s
 

@@ -1,4 +1,4 @@
-"""Histories of client operations, and the check whether they are linearizable.
+"""Client operation histories, and a linearizability checker.
 
 A `Recorder` records a history, `write_history` and `read_history` store it in a file, and `check` checks it. Start
 reading at `checker.py`.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 
-CLOCK_EVERY = 256  # configurations between clock checks: a few milliseconds
+CLOCK_EVERY = 256  # search configurations between deadline checks: a few milliseconds
 
 
 class OutOfBudget(Exception):
@@ -13,7 +13,7 @@ class OutOfBudget(Exception):
 
 
 class Budget:
-    """Limits the number of configurations and the time; `deadline` is a value of `time.monotonic`."""
+    """Limits the search configurations visited and the time spent; `deadline` is a value of `time.monotonic`."""
 
     def __init__(self, configurations: float = math.inf, deadline: float = math.inf) -> None:
         self.spent = 0

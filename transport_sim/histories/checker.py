@@ -1,6 +1,7 @@
 """Checks whether a history is linearizable: each operation takes effect at one moment between its start and its end.
 
-Each key is checked separately: a history is linearizable if that of every key is (Herlihy and Wing 1990, locality).
+Each key is checked separately: a history is linearizable if every key's subhistory is (Herlihy and Wing 1990,
+locality).
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from .operation import Operation
 from .search import Search
 from .validation import validate
 
-FIRST_TRY = 20_000  # configurations for each of several keys before any key gets more: about a second
-LOCATING = 50_000  # configurations for locating the first non-linearizable response: about two more searches
+FIRST_TRY = 20_000  # initial budget per key, in search configurations (about a second); larger budgets come later
+LOCATING = 50_000  # budget for locating the first non-linearizable response: about two more searches
 LOCATING_TIMES = 3  # that budget also grows by this multiple of the configurations that the verdict took
 
 
@@ -32,7 +33,7 @@ class KeyVerdict:
         linearizable: whether they are linearizable; None if undecided.
         configurations: number of configurations in the last search.
         order: an order that explains all results, if there is one.
-        stuck_at: otherwise, the operation at which every order fails.
+        stuck_at: if there is no such order, the operation at which every order fails.
     """
 
     key: str
@@ -71,7 +72,7 @@ class Verdict:
 
     @property
     def configurations(self) -> int:
-        """Number of configurations in the last search for each key, without those for the explanation."""
+        """Total configurations in each key's last search, excluding the search for an explanation."""
         return sum(key.configurations for key in self.keys)
 
     @property
@@ -85,7 +86,7 @@ class Verdict:
         return [key.key for key in self.keys if key.linearizable is None]
 
     def as_object(self) -> dict[str, Any]:
-        """Return it as a JSON object."""
+        """Return the verdict as a JSON object."""
         return {
             "linearizable": self.linearizable,
             "operations": self.operations,
@@ -102,14 +103,14 @@ class Verdict:
 def check(operations: Sequence[Operation], model: str, seconds: float = 60.0, allowance_s: float = 0.0) -> Verdict:
     """Check whether a history is linearizable, and explain why not.
 
-    Lease reads must be linearizable like all others. A stale read must return the value at some moment no earlier than
-    its age before its start, in the same order of writes that all others see.
+    Lease reads must be linearizable like all others. A stale read may return a value from as early as its start time
+    minus its reported age, but must see the same write order as all other operations.
 
     Args:
         operations: the history.
         model: one of `MODELS`, see `validation`.
-        seconds: time limit, above 0. It does not affect verdicts that take less, but explanations may be worse on a
-            slow machine.
+        seconds: time limit, above 0. It does not affect verdicts that are reached in time, but explanations may be
+            worse on a slow machine.
         allowance_s: seconds by which a stale read may exceed its age: the travel time of a heartbeat.
 
     Raises:

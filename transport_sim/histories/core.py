@@ -1,8 +1,8 @@
 """Finds a few operations that contradict each other.
 
 An operation can be *weakened*: a read is removed, a write is treated as unanswered. A linearizable history stays
-linearizable. So if a history with weakened operations is still not linearizable, the others contradict each other,
-regardless of the weakened ones. (Removing writes instead could create false contradictions.)
+linearizable. So if a history with weakened operations is still not linearizable, the remaining operations contradict
+each other, regardless of the weakened ones. (Removing writes instead could create false contradictions.)
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from .operation import GET, Operation
 from .search import Search
 
 FEW = 8  # number of operations to try first: most contradictions are local
-TRY = 20_000  # configurations after which operations are assumed not to contradict each other
+TRY = 20_000  # budget per attempt, in configurations; if it runs out, assume no contradiction
 ALL_TRIES = 100_000  # total configurations for one core
-ALL_TRIES_S = 5.0  # total time for one core in seconds: the verdict matters more
+ALL_TRIES_S = 5.0  # total time for one core in seconds, kept short because the verdict matters more
 
 
 class Core:
@@ -29,7 +29,7 @@ class Core:
         operations: valid operations of one key that are not linearizable.
         model: one of `MODELS`.
         allowance_s: as for `problem_of`.
-        deadline: when to stop, on the clock of `time.monotonic`.
+        deadline: when to stop, as a `time.monotonic` value.
 
     Attributes:
         is_minimal: after `find`, whether no further operation can be weakened; False also if an attempt timed out.
@@ -49,22 +49,23 @@ class Core:
         If there is no time left to search, all answered operations are returned.
 
         Args:
-            answers: the answered operations in the order of their ends. The last one is part of every contradiction:
-                the history without it is linearizable.
+            answers: the answered operations sorted by end time. The last one is part of every contradiction: the
+                history without it is linearizable.
         """
         culprit = answers[-1]
         reads = [each for each in answers[:-1] if each.op == GET]
         writes = [each for each in answers[:-1] if each.op != GET]
-        # Reads first: without most of them little needs explaining, and a search with weakened writes is cheaper.
+        # Shrink the reads first: with few reads there is little to explain, so a search with weakened writes is
+        # cheaper.
         reads = self._shrunk(reads, [*writes, culprit])
         writes = self._shrunk(writes, [*reads, culprit])
         return sorted([*reads, *writes, culprit], key=lambda each: (each.start, each.line))
 
     def _shrunk(self, part: list[Operation], rest: list[Operation]) -> list[Operation]:
-        """Return the operations of a part that are needed for a contradiction with the rest.
+        """Return the operations in `part` that are needed to contradict `rest`.
 
-        It first tries the last few, then twice as many, and so on. From these it removes halves, then quarters, and so
-        on.
+        Tries the last few operations first, then twice as many, and so on. From these it then removes halves, then
+        quarters, and so on.
         """
         size = FEW
         while size < len(part) and not self._is_contradiction([*part[-size:], *rest]):
@@ -91,7 +92,7 @@ class Core:
         history = [each if id(each) in kept else weakened(each) for each in self._operations]
         budget = Budget(min(TRY, self._left), self._deadline)
         try:
-            # The depth-first search is short: it finds valid orders, and a contradiction has none.
+            # Keep the depth-first phase short: it is good at finding valid orders, and a contradiction has none.
             return Search(problem_of(history, self._model, self._allowance_s), budget, dive=1).run().order is None
         except OutOfBudget:
             self.is_minimal = False
@@ -101,5 +102,5 @@ class Core:
 
 
 def weakened(operation: Operation) -> Operation:
-    """Return an operation as if it were unanswered; a get then has no information."""
+    """Return an operation as if it were unanswered; an unanswered get constrains nothing."""
     return operation if operation.end is None else replace(operation, end=None, result=None)

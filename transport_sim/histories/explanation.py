@@ -1,7 +1,7 @@
 """Explains why a history is not linearizable: the part that is consistent, and a few contradicting operations.
 
 Every prefix of a linearizable history is linearizable, if operations without an answer by then count as unknown. So
-there is a first answer with which the history is not linearizable. Bisection finds it.
+there is a first response that makes the history non-linearizable, and bisection finds it.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class Explanation:
 
     Attributes:
         operation: the first operation, in response order, that cannot be linearized.
-        prefix: a valid order of the operations that were answered before.
+        prefix: a valid order of the operations that were answered before `operation`.
         core: operations that contradict each other regardless of all others, sorted by start time.
         is_minimal: whether the core is known to be minimal; False if the search took too long. If even the search for
             `operation` took too long, the core is empty, `operation` is close to the contradiction, and `prefix` covers
@@ -36,7 +36,7 @@ class Explanation:
     is_minimal: bool
 
     def as_object(self) -> dict[str, Any]:
-        """Return it as a JSON object; line numbers identify the operations of the prefix."""
+        """Return the explanation as a JSON object; line numbers identify the operations of the prefix."""
         return {
             "operation": _with_line(self.operation),
             "prefix": [operation.line for operation in self.prefix],
@@ -56,7 +56,7 @@ class Explainer:
         operations: valid operations of one key that are not linearizable.
         model: one of `MODELS`.
         allowance_s: as for `problem_of`.
-        stuck_at: an answered operation near which the contradiction is thought to be.
+        stuck_at: an answered operation that is probably close to the contradiction.
     """
 
     def __init__(self, operations: Sequence[Operation], model: str, allowance_s: float, stuck_at: Operation) -> None:
@@ -72,11 +72,11 @@ class Explainer:
         """Return the best explanation within the limits.
 
         Args:
-            budget: limit of the search for the first response that cannot be linearized.
-            deadline: when to stop the search for a core, on the clock of `time.monotonic`.
+            budget: the budget for finding the first response that cannot be linearized.
+            deadline: when to stop the search for a core, as a `time.monotonic` value.
         """
         hint = self._answers.index(self._stuck_at) + 1
-        good, bad = 0, len(self._answers)  # numbers of answers with which the history is linearizable, and is not
+        good, bad = 0, len(self._answers)  # prefix lengths, in responses: `good` is linearizable, `bad` is not
         prefix: list[Operation] = []
         try:
             while bad - good > 1:

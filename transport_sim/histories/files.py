@@ -15,7 +15,7 @@ from raft.driver.requests import LINEARIZABLE
 from .operation import CAS, GET, Operation
 from .validation import MAX_OPERATIONS, InvalidHistory, check_model, validate
 
-MAX_LINE_BYTES = 16 * 1024 * 1024  # a list of a million short values; tests have no longer ones
+MAX_LINE_BYTES = 16 * 1024 * 1024  # fits a list of a million short values, which is enough for tests
 
 _NEEDED = ("process", "op", "key", "start", "end")
 _FIELDS = (*_NEEDED, "value", "expected", "result", "consistency", "age")
@@ -95,7 +95,7 @@ def _parse(line: bytes, number: int) -> Operation:
             raise InvalidHistory(number, name, "unknown field", f"the fields are {', '.join(_FIELDS)}")
     for name in ("op", "key"):
         if isinstance(fields[name], str):
-            fields[name] = sys.intern(fields[name])  # a quarter of the memory of a long history
+            fields[name] = sys.intern(fields[name])  # these strings take a quarter of a long history's memory
     return Operation(**{"consistency": LINEARIZABLE, **fields, "line": number})
 
 

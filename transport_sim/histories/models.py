@@ -1,4 +1,4 @@
-"""Translates the operations of one key into a problem for the search, depending on the model."""
+"""Translates one key's operations into a search problem, according to the model."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from .validation import COUNTER, KV, LIST, REGISTER, in_order
 from .values import frozen
 from .words import Words
 
-NOWHERE: frozenset[State] = frozenset()  # the states of a read that can never succeed
-_NEVER_APPENDED = 0  # the letter of all list elements that were never appended
+NOWHERE: frozenset[State] = frozenset()  # the accepted states of a read that can never succeed
+_NEVER_APPENDED = 0  # the letter that stands for any list element that was never appended
 
 
 def problem_of(operations: Iterable[Operation], model: str, allowance_s: float = 0.0) -> Problem:
     """Return the problem whose solutions are the orders in which the operations can have taken effect.
 
-    A stale read returns the value at some moment that is at most its age before its start (plus the allowance), or at
-    any earlier moment if its age is unknown. It is therefore treated like a read that started that early. It must fit
-    into the same order of writes that all other operations see.
+    A stale read may return a value from as early as its start time minus its age and the allowance, or from any earlier
+    time if its age is unknown. It is therefore treated like a read that started that early. It must fit into the same
+    order of writes that all other operations see.
 
     Args:
         operations: valid operations of one key.
@@ -42,9 +42,9 @@ def problem_of(operations: Iterable[Operation], model: str, allowance_s: float =
 
 
 def _tie(known: Sequence[Step]) -> None:
-    """Keep the order of operations of one process that touch, where the times alone do not define it.
+    """Preserve the order of a process's operations when one starts at the exact time the previous one ends.
 
-    Touching operations of different processes are concurrent: a coarse clock must not look like a bug.
+    Between different processes, such operations count as concurrent: a coarse clock must not look like a bug.
     """
     steps = {id(step.operation): step for step in known}
     latest: dict[int, Step] = {}
@@ -62,8 +62,9 @@ def _split(
     """Return the known and the unknown steps that matter.
 
     Unknown steps that lead to `UNSEEN` can be removed from every solution; for those that extend, `shows` decides. No
-    read finds their state, so the later steps work just as well without them: they are blind, or extend the state
-    further. This does not hold if some step requires any state except a possible one.
+    read observes the state they produce, so the later steps work just as well without them: they are blind, or extend
+    the state further. This does not hold if some step accepts every state except one that can occur, as a failed cas
+    does.
     """
     known = [step for step in steps if step.operation.end is not None]
     unknown = [step for step in steps if step.operation.end is None]
@@ -126,7 +127,7 @@ def _register(operations: Sequence[Operation]) -> Problem:
 
 
 def _by_cas(unknown: Sequence[Step]) -> Callable[[State, frozenset[State]], bool]:
-    """Return a function: whether unknown cas steps, used any number of times, lead from a state to one of the goals."""
+    """Return a predicate: whether unknown cas steps, each usable any number of times, can take a state to a goal."""
     leading_to: dict[State, set[State]] = {}
     for step in unknown:
         leading_to.setdefault(step.argument, set()).update(step.finds or ())
@@ -185,7 +186,7 @@ def _list(operations: Sequence[Operation]) -> Problem:
 
 
 def _growing(operations: Sequence[Operation], read: Callable[[Any], str | None], part: Callable[[Any], str]) -> Problem:
-    """Return the problem of a value that only grows: every read returns a prefix of the longest one."""
+    """Return the search problem for an append-only value: every read returns a prefix of the longest read."""
     reads = {id(each): read(each.result) for each in operations if each.op == GET}
     longest = max((word for word in reads.values() if word is not None), key=lambda word: (len(word), word), default="")
     words = Words([longest])

@@ -1,22 +1,24 @@
 """The configurations of a search, and the moves between them.
 
 A configuration is the set of steps taken so far, and the resulting state. The next step must have begun before the
-first answer among all steps that are not taken (Wing and Gong 1993). There are many such orders, and most need not be
-tried. Each shortcut removes only solutions that imply another one that remains:
+earliest response among the remaining steps (Wing and Gong 1993). There are many such orders, and most need not be
+tried. Each of these shortcuts discards a solution only if another solution remains:
 
-1. *Reads at once.* A step that keeps the state and accepts it is taken as soon as possible: nothing later depends
-   on it, and everything that must precede it has been taken.
-2. *Equal steps in order.* Of steps that find and do the same, the one with the earliest end goes first: two of them in
-   the other order could be swapped.
-3. *Unknown steps only where needed.* An unknown step has no end, so it can be moved later, up to the first step that
-   depends on it; if none does, it can be removed. So unknown steps are taken only in a chain right before a known step
-   that would otherwise be impossible or leave another state. Among equal ones, the one that began first goes first. A
-   count for each kind then identifies which of them were taken.
+1. *Reads at once.* A step that accepts the current state and leaves it unchanged is taken as soon as possible: nothing
+   later depends on it, and everything that must precede it has been taken.
+2. *Equal steps in order.* Among steps with the same precondition and effect, the one that ends first goes first: any
+   other order could be swapped into this one.
+3. *Unknown steps only where needed.* An unknown (unanswered) step has no end time, so it can be moved later, up to the
+   first step that depends on it; if none does, it can be removed. So unknown steps are taken only in a chain right
+   before a known step that would otherwise be impossible or produce a different state. Among equal ones, the one that
+   began first goes first. A count for each kind then identifies which of them were taken.
 4. *Fewer are better.* Of two configurations with the same steps and the same state, the one that has used at least
    as many unknown steps of each kind is dropped.
-5. *Unseen writes together.* If no step requires any state except one, a write that nobody sees can be taken right
-   before the write that replaces it. So all such writes that are possible are taken together with the next blind write.
-6. *Last chances.* A state that some step still needs is not left if nothing can restore it (`pruning`).
+5. *Unseen writes together.* Unless some step excludes a particular state, a write that is never observed can be taken
+   right before the write that replaces it. So all such writes that are possible are taken together with the next blind
+   write.
+6. *Last chances.* The search never leaves a state that some step still needs, unless another step can restore it
+   (`pruning`).
 """
 
 from __future__ import annotations
@@ -36,13 +38,13 @@ class Configuration:
 
     Attributes:
         first: all known steps below this index are taken.
-        mask: bit set of the taken steps from there on; bit 0, for `first`, is never set.
+        mask: bit set of the taken steps from `first` on; bit 0, for `first`, is never set.
         state: the resulting state.
         used: number of unknown steps taken, by kind.
         before: the previous configuration.
-        taken: the steps taken since then.
+        taken: the steps taken since `before`.
         possible: the known steps that can be taken next.
-        until: the earliest end among the known steps that are not taken.
+        until: the earliest end time among the remaining known steps.
     """
 
     __slots__ = ("before", "first", "mask", "possible", "state", "taken", "until", "used")
@@ -59,7 +61,7 @@ class Configuration:
 
     @property
     def key(self) -> tuple[int, int, State]:
-        """Identifies the configuration, except for the unknown steps that it has used."""
+        """Identifies the configuration, ignoring which unknown steps it has used."""
         return self.first, self.mask, self.state
 
     @property
@@ -99,10 +101,10 @@ class Moves:
         excluding = [step for step in self.steps if step.excluded]
         self._excludes = bool(excluding)
         self._excludes_seen = any(step.finds != frozenset((ABSENT,)) for step in excluding)
-        self._chaining: dict[State, bool] = {}  # by state: whether some unknown step can follow one that leads to it
+        self._chaining: dict[State, bool] = {}  # state -> whether an unknown step can follow one that produced it
 
     def hopeless(self) -> Step | None:
-        """Return the first step, in the order of answers, that can certainly never be taken, or None."""
+        """Return the first step, in response order, that provably can never be taken, or None."""
         return self._pruning.never_met()
 
     def beginning(self) -> Configuration:
@@ -112,7 +114,7 @@ class Moves:
         return configuration
 
     def after(self, configuration: Configuration) -> Iterator[Configuration]:
-        """Yield the next configurations: first those that help a waiting read, then in the order of the steps' ends."""
+        """Yield the next configurations: first those that enable a waiting read, then by the steps' end times."""
         state, used, first, mask = configuration.state, configuration.used, configuration.first, configuration.mask
         able: list[tuple[int, State]] = []  # the steps that can come next, and their resulting states
         wanting: list[int] = []
@@ -154,7 +156,7 @@ class Moves:
                 return
 
     def _look_ahead(self, configuration: Configuration) -> None:
-        """Find the known steps that can be taken next: they began before any other step that is not taken ended."""
+        """Find the known steps that can be taken next: those that began before any other remaining step ended."""
         calls, ends, follows, count = self._calls, self._ends, self._follows, len(self.steps)
         first, mask = configuration.first, configuration.mask
         possible = []
@@ -173,7 +175,7 @@ class Moves:
     def _moved(
         self, before: Configuration, chain: tuple[Step, ...], index: int, state: State, used: Used
     ) -> Configuration:
-        """Return the configuration after some unknown steps and a known one, which lead to a state."""
+        """Return the configuration after a chain of unknown steps and one known step, which produce `state`."""
         configuration = Configuration(before, state, used)
         configuration.taken.extend(chain)
         steps = [index]
@@ -221,7 +223,7 @@ class Moves:
                         yield self._moved(configuration, longer, index, self._left_by(last, state), used)
 
     def _is_wanted(self, state: State, goals: frozenset[State], wanting: list[Step]) -> bool:
-        """Whether a waiting step needs the state that unknown steps led to."""
+        """Whether a waiting step needs this state, which a chain of unknown steps produced."""
         return state in goals or any(
             step.accepts(state)
             if step.excluded
@@ -230,7 +232,7 @@ class Moves:
         )
 
     def _chains_on(self, state: State) -> bool:
-        """Whether some unknown step can follow another one that led to a state."""
+        """Whether an unknown step can follow another unknown step that produced `state`."""
         does = self._chaining.get(state)
         if does is None:
             does = self._chaining[state] = any(
@@ -240,11 +242,11 @@ class Moves:
         return does
 
     def _is_vain(self, configuration: Configuration, found: State, index: int, used: Used) -> bool:
-        """Whether a known step is useless right after the unknown ones that led to the state it finds."""
+        """Whether it is useless to take a known step right after the unknown steps that produced `found`."""
         step = self.steps[index]
         left = self._left_by(step, found)
         if step.effect == EXTEND and left == UNSEEN and not self._excludes_seen:
-            return True  # it leads to the same or an equivalent state without them
+            return True  # the step reaches the same or an equivalent state without the unknown steps
         first, mask = configuration.first, configuration.mask
         return any(
             self._pruning.lose(before, index, left, used, first, mask) for before in (configuration.state, found)
@@ -252,12 +254,12 @@ class Moves:
 
 
 def is_no_more(one: Used, other: Used) -> bool:
-    """Whether no kind of unknown steps was used more often than in the other case."""
+    """Whether `one` uses no more unknown steps of any kind than `other`."""
     return all(map(le, one, other))
 
 
 def _kinds(steps: list[Step]) -> list[object]:
-    """Return the kind of each step; steps that cannot be exchanged with others get a kind of their own.
+    """Return the kind of each step; steps that are not interchangeable get a kind of their own.
 
     This applies if the same process started another operation at the very moment when the step ended.
     """

@@ -1,4 +1,4 @@
-"""One operation of a client in a history, and the names in its fields."""
+"""A client operation in a history, and the constants for its fields."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ class Operation:
         key: the key. Keys are independent of each other.
         value: the value that a put, append, add or cas writes; otherwise None.
         expected: the value that a cas expects, None for an absent key; otherwise None.
-        result: the answer; `validation` explains None.
+        result: the response; see `validation` for the meaning of None.
         start: start time in seconds, on any clock that all clients share.
-        end: time of the answer; None if there was none: the operation may take effect at any time after `start`, or
-            never.
+        end: response time, or None if there was no response; then the operation may take effect at any time after
+            `start`, or never.
         consistency: the guarantee for a get: "linearizable", "lease" (equivalent) or "stale".
         age: maximum age of the result of a stale get in seconds; None if unknown.
         line: line number in the file or the record, starting with 1; 0 if there is none.
@@ -50,11 +50,10 @@ class Operation:
 
     @property
     def is_stale(self) -> bool:
-        """Whether it is a stale read."""
         return self.consistency == STALE
 
     def as_object(self) -> dict[str, Any]:
-        """Return it as the JSON object for a file."""
+        """Return the operation as a JSON object, for a history file."""
         fields: dict[str, Any] = {
             "process": self.process,
             "op": self.op,

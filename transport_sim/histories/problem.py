@@ -17,10 +17,11 @@ class Problem:
     Attributes:
         known: the answered steps: each must take effect between its call and its end.
         unknown: the unanswered steps: each may take effect at any time after its call.
-        extended: the function of `EXTEND`: maps a state and an argument to a state.
+        extended: implements `EXTEND`: maps a state and an argument to a state.
         commutes: whether steps that extend can be reordered.
-        within: whether unknown steps can extend a state to one of some others; "no" must be right.
-        leads: whether a state is one of some others or leads to it; a heuristic for what to try first.
+        within: whether unknown steps can extend a state to one of the goal states; false positives are allowed, false
+            negatives are not.
+        leads: whether a state is a goal state or leads to one; a heuristic for what to try first.
         pruning: detects early that no solution is left.
     """
 

@@ -1,10 +1,11 @@
-"""Detects that no solution is possible: compares the states that are still needed with those that can still occur.
+"""Detects dead ends by comparing the states that are still needed with those that can still occur.
 
 Otherwise the search often notices a wrong move only much later, when some read turns out to be impossible. A check at
-each move costs little. The answer "possible" may be wrong, "impossible" must be right.
+each move costs little. It may miss a dead end, but must never report a false one.
 
 The taken steps are given by two numbers, as in `search`: all steps below `first`, and those whose bits are set in
-`mask`, which starts at `first`. So a set of steps is a number, and two operations on numbers find those that remain.
+`mask`, which starts at `first`. A set of steps is therefore an integer, and two bitwise operations find the remaining
+steps.
 """
 
 from __future__ import annotations
@@ -28,10 +29,10 @@ class Pruning:
         self._known = known
         self._calls = [step.call for step in known]
         self._unknown = unknown
-        self._needing: defaultdict[State, int] = defaultdict(int)  # by state: the steps that need it
+        self._needing: defaultdict[State, int] = defaultdict(int)  # state -> bit set of the steps that need it
         self._doing: defaultdict[tuple[int, State], int] = defaultdict(
             int
-        )  # by effect and argument: the steps that have it
+        )  # (effect, argument) -> bit set of the steps with that effect
         for index, step in enumerate(known):
             if step.finds is not None and not step.excluded:
                 self._needing[self._need(step.finds)] |= 1 << index
@@ -42,7 +43,7 @@ class Pruning:
         return next(iter(finds)) if len(finds) == 1 else finds
 
     def never_met(self) -> Step | None:
-        """Return the first step, in the order of answers, that can never be taken, or None."""
+        """Return the first step, in response order, that can never be taken, or None."""
         impossible = [
             step
             for step in self._known
@@ -54,15 +55,15 @@ class Pruning:
         return bool(finds)
 
     def lose(self, before: State, index: int, after: State, used: Used, first: int, mask: int) -> bool:
-        """Whether a needed state becomes impossible when the current one is left.
+        """Whether leaving the current state makes a needed state unreachable.
 
         Args:
             before: the current state.
-            index: the known step that leaves it, possibly after unknown ones; it does not count as taken.
+            index: the known step that changes the state, possibly after unknown ones; it does not count as taken.
             after: the resulting state.
             used: number of unknown steps taken by then, by kind.
-            first: the known steps that are taken, see above.
-            mask: likewise.
+            first: the known steps taken so far; see the module docstring.
+            mask: see `first`.
         """
         return False
 
@@ -72,14 +73,14 @@ class Pruning:
         return self._known[first + (needing & -needing).bit_length() - 1].end if needing else NEVER
 
     def _can_come(self, effect: int, argument: State, used: Used, first: int, mask: int, by: float) -> bool:
-        """Whether a step with this effect remains that begins in time."""
+        """Whether a remaining step with this effect begins no later than `by`."""
         in_time = (1 << max(0, bisect_right(self._calls, by) - first)) - 1
         is_known = self._doing.get((effect, argument), 0) >> first & ~mask & in_time != 0
         return is_known or self._unknown.have(effect, argument, used, by)
 
 
 class RegisterPruning(Pruning):
-    """For values that are only set: a state returns only if it is set again."""
+    """Pruning for registers: a state recurs only if a step sets it again."""
 
     def _can_begin(self, finds: frozenset[State]) -> bool:
         return ABSENT in finds or any(
@@ -87,25 +88,23 @@ class RegisterPruning(Pruning):
         )
 
     def lose(self, before: State, index: int, after: State, used: Used, first: int, mask: int) -> bool:
-        """See `Pruning.lose`."""
         by = self._needed_by(before, index, first, mask)
         return before != after and by != NEVER and not self._can_come(SET, before, used, first, mask, by)
 
 
 class GrowingPruning(Pruning):
-    """For values that only grow: after the first unseen value, every read is impossible."""
+    """Pruning for append-only values: once the value is `UNSEEN`, no further read can succeed."""
 
     def __init__(self, known: Sequence[Step], unknown: UnknownSteps) -> None:
         super().__init__(known, unknown)
         self._readers = sum(1 << index for index, step in enumerate(known) if step.finds is not None)
 
     def lose(self, before: State, index: int, after: State, used: Used, first: int, mask: int) -> bool:
-        """See `Pruning.lose`."""
         return after == UNSEEN and self._readers >> first & ~mask != 0
 
 
 class CounterPruning(Pruning):
-    """For numbers that never decrease: a total that was skipped never returns."""
+    """Pruning for monotonic counters: a skipped value can never be reached later."""
 
     def __init__(self, known: Sequence[Step], unknown: UnknownSteps) -> None:
         super().__init__(known, unknown)
@@ -115,27 +114,26 @@ class CounterPruning(Pruning):
         return max(_total(state) for state in finds)
 
     def lose(self, before: State, index: int, after: State, used: Used, first: int, mask: int) -> bool:
-        """See `Pruning.lose`."""
         place = bisect_left(self._totals, _total(before))
         end = bisect_left(self._totals, _total(after), place)
         return any(self._needed_by(total, index, first, mask) != NEVER for total in self._totals[place:end])
 
 
 def _total(state: State) -> int:
-    return state if isinstance(state, int) else -1  # absent comes before a total of 0
+    return state if isinstance(state, int) else -1  # an absent counter sorts before a total of 0
 
 
 class WordPruning(Pruning):
-    """For strings that are set and extended: a word returns if a prefix of it is set, or appended to an absent key."""
+    """Pruning for strings: a word can recur only if one of its prefixes is set, or appended to an absent key."""
 
-    LOOKED_AT = 8  # number of words to check at each move; the first to become impossible are among them
+    LOOKED_AT = 8  # words checked per move; the first to become unreachable are among them
 
     def __init__(self, known: Sequence[Step], unknown: UnknownSteps, words: Words) -> None:
         super().__init__(known, unknown)
         self._words = words
         self._beginnings: defaultdict[int, list[tuple[int, State]]] = defaultdict(
             list
-        )  # by word: effects that start it
+        )  # word -> the effects that produce a prefix of it
         for effect, argument in dict.fromkeys((step.effect, step.argument) for step in [*known, *unknown.all]):
             prefix = argument if effect == EXTEND else words.value(argument)
             for word in words.beginning_with(prefix) if isinstance(prefix, str) else ():
@@ -154,7 +152,6 @@ class WordPruning(Pruning):
         )
 
     def lose(self, before: State, index: int, after: State, used: Used, first: int, mask: int) -> bool:
-        """See `Pruning.lose`."""
         if before in (after, UNSEEN):
             return False
         if before is ABSENT:

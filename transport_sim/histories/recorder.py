@@ -93,7 +93,7 @@ class Recorder:
         expected: Any = None,
         consistency: str = LINEARIZABLE,
     ) -> Pending:
-        """Record the start of an operation, and return the object that takes its answer.
+        """Record the start of an operation, and return the object on which to record its response.
 
         Raises:
             InvalidHistory: the operation is not valid in the model.

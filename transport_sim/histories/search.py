@@ -1,7 +1,7 @@
 """Searches for an order in which the operations of one key can have taken effect.
 
 The algorithm is the just-in-time linearization of Lowe (2017, "Testing for linearizability"): no configuration is
-visited twice. It searches depth first, and if that takes long, breadth first.
+visited twice. It searches depth first, and if that takes too long, breadth first.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class SearchResult:
 
     Attributes:
         order: a valid order of all known steps and the unknown steps that it needs; None if there is none.
-        stuck_at: if there is none, the step at which every order fails, by the latest answer.
+        stuck_at: if there is no valid order, the step by whose response every order has failed.
     """
 
     order: list[Step] | None
@@ -69,9 +69,9 @@ class Search:
         return self._dive() or self._sweep()
 
     def _dive(self) -> SearchResult | None:
-        """Always take the most urgent step, and backtrack if that fails; return None if it takes long.
+        """Always take the most urgent step, and backtrack if that fails; return None if it takes too long.
 
-        Most histories are linearizable in many ways, so this finds one without visiting most others.
+        Most histories are linearizable in many ways, so this finds a valid order while visiting few configurations.
         """
         limit = self._budget.spent + self._dive_for * self._count
         seen = _Seen()
@@ -91,8 +91,8 @@ class Search:
     def _sweep(self) -> SearchResult:
         """Visit all configurations, those with fewer steps first.
 
-        So all paths to a configuration are known when it is visited, and only those with the fewest unknown steps
-        count. A depth-first search would visit it again and again, each time with slightly fewer.
+        This way, all paths to a configuration are known when it is visited, and only those with the fewest unknown
+        steps count. A depth-first search would visit it again and again, each time with slightly fewer unknown steps.
         """
         waiting: defaultdict[int, _Seen] = defaultdict(_Seen)
         beginning = self._moves.beginning()

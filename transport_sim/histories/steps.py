@@ -1,4 +1,4 @@
-"""The search's view of an operation: the state that it must find, and the state that it leaves.
+"""The search's view of an operation: the state that it requires, and the state that it produces.
 
 All models are reduced to this, so the search and its shortcuts are implemented, and justified, only once.
 """
@@ -14,12 +14,12 @@ from .operation import Operation
 State: TypeAlias = Hashable
 
 ABSENT: State = None
-UNSEEN: State = ("unseen",)  # any value that nothing in the history distinguishes from others
+UNSEEN: State = ("unseen",)  # any value that no operation in the history can distinguish from others
 
 # Effects
-KEEP = 0  # leaves what it finds
-SET = 1  # leaves its argument, whatever it finds
-EXTEND = 2  # leaves what it finds, extended by its argument
+KEEP = 0  # leaves the state unchanged
+SET = 1  # replaces the state with its argument
+EXTEND = 2  # extends the state with its argument
 
 
 class Step:
@@ -27,17 +27,17 @@ class Step:
 
     Args:
         operation: the operation.
-        finds: the states of which it must find one; None for any state.
+        finds: the states in which it can take effect; None for any state.
         effect: `KEEP`, `SET` or `EXTEND`.
         argument: the argument of the effect.
-        excluded: whether `finds` contains the states that it must *not* find.
+        excluded: whether `finds` contains the states in which it *cannot* take effect instead.
 
     Attributes:
         call: the earliest time at which it may take effect.
-        end: the latest one; infinite for an unknown outcome.
+        end: the latest such time; infinite for an unknown outcome.
         follows: the step of the same process that ended at the very moment when this one began, if any.
-        is_blind: whether it accepts every state and always leaves the same one.
-        kind: equal for steps that find and do the same.
+        is_blind: whether it accepts every state and always produces the same state.
+        kind: equal for steps with the same precondition and effect.
     """
 
     __slots__ = (
@@ -73,5 +73,5 @@ class Step:
         self.kind = (finds, excluded, effect, argument)
 
     def accepts(self, state: State) -> bool:
-        """Whether it can take effect on a state, with its recorded result."""
+        """Whether the step can take effect in this state and return its recorded result."""
         return self.finds is None or (state in self.finds) is not self.excluded

@@ -1,4 +1,4 @@
-"""The steps with an unknown outcome, by kind; equal ones are used in the order in which they began."""
+"""The steps with an unknown outcome, by kind; steps of one kind are used in the order in which they began."""
 
 from __future__ import annotations
 
@@ -35,13 +35,13 @@ class UnknownSteps:
         self.none_used: Used = (0,) * len(self._kinds)
 
     def possible(self, used: Used, until: float, is_first: bool) -> Iterator[tuple[Step, int]]:
-        """Yield the next step of each kind that began in time, with the number of its kind.
+        """For each kind, yield its next unused step and the kind's number, if the step began no later than `until`.
 
         Args:
             used: number of steps taken, by kind.
             until: a time in seconds; steps that began later cannot come next.
-            is_first: whether it is the first of a chain; blind writes come only first, because they would undo earlier
-                steps.
+            is_first: whether the step would start a chain; blind writes come only first, because they would undo
+                earlier steps.
         """
         for number in self._all if is_first else self._dependent:
             count = used[number]
@@ -50,7 +50,7 @@ class UnknownSteps:
                 yield steps[count], number
 
     def have(self, effect: int, argument: State, used: Used, by: float) -> bool:
-        """Whether a step with this effect remains that began in time."""
+        """Whether an unused step with this effect began no later than `by`."""
         return any(
             used[number] < len(self._kinds[number]) and self._kinds[number][used[number]].call <= by
             for number in self._doing.get((effect, argument), ())

@@ -12,7 +12,7 @@ counter 0. A cas returns true or false. A put and an append return null. A delet
 and an add the new sum; null means that this is unknown. An operation without an answer (`"end": null`) has no result.
 
 A process executes one operation at a time: its answered operations must not overlap, but one may begin at the moment
-when the previous one ends. After an operation without an answer, a process may continue, because it represents a
+when the previous one ends. After an operation without an answer, a process may continue, because a process represents a
 client. (Jepsen's processes end there, and the client continues with a new number; both conventions are supported.)
 """
 
@@ -40,9 +40,9 @@ MODELS = {
     COUNTER: (GET, ADD),
 }
 
-MAX_OPERATIONS = 1_000_000  # they are held in memory, at about 300 bytes each
+MAX_OPERATIONS = 1_000_000  # operations are held in memory, at about 300 bytes each
 MAX_KEY_CHARACTERS = 1024  # as in the key-value store
-MAX_SHOWN = 500  # characters of a problem in an error
+MAX_SHOWN = 500  # characters of the problem description shown in an error
 MAX_PROCESS = 2**63 - 1
 MAX_TIME_S = 1e18  # large enough for nanoseconds since 1970, which are accepted, too
 
@@ -97,7 +97,7 @@ def validate(operations: Sequence[Operation], model: str) -> None:
 
 
 def validate_operation(operation: Operation, model: str) -> None:
-    """Raise `InvalidHistory` if an operation is not valid in the model by itself."""
+    """Raise `InvalidHistory` if an operation, taken alone, is not valid in the model."""
     line = operation.line
 
     def refuse(field: str, problem: str, bound: str) -> None:
@@ -198,7 +198,7 @@ def _must_be_null(operation: Operation, field: str) -> None:
 
 
 def _check_processes(operations: Iterable[Operation]) -> None:
-    latest: dict[int, Operation] = {}  # by process: the answered operation that ended last
+    latest: dict[int, Operation] = {}  # process -> its answered operation that ended last
     for operation in in_order(operations):
         before = latest.get(operation.process)
         if before is not None and before.end is not None and before.end > operation.start:

@@ -1,8 +1,8 @@
 """Equality of JSON values.
 
-Numbers are equal if they have the same value, however they are written: JSON has one kind of numbers, so 1, 1.0 and 1e0
-are equal. `true` is not a number, so it differs from 1. Arrays are compared element by element, objects member by
-member in any order.
+Numbers are equal if they have the same value, however they are written: JSON has one number type, so 1, 1.0 and 1e0 are
+equal. `true` is not a number, so it differs from 1. Arrays are compared element by element, objects member by member in
+any order.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import math
 from collections.abc import Hashable
 from typing import Any
 
-MAX_DEPTH = 64  # nested arrays and objects in a value; tests need no more
+MAX_DEPTH = 64  # maximum nesting of arrays and objects; enough for tests
 
 
 class NotJson(ValueError):
@@ -19,7 +19,7 @@ class NotJson(ValueError):
 
 
 def frozen(value: Any, depth: int = 0) -> Hashable:
-    """Return a hashable representation of a JSON value; equal for equal values only.
+    """Return a hashable representation of a JSON value; two are equal only if the values are.
 
     Raises:
         NotJson: it is not a JSON value, or has more than `MAX_DEPTH` levels.

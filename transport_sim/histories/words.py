@@ -1,10 +1,10 @@
 """States of growing values: strings, and lists as words over an alphabet of their elements.
 
 A history of one key with 5,000 appends passes through 5,000 long values, in many possible orders. Building and
-comparing them all would cost more than the search. But only values that some read returned can be distinguished, and on
-the way to them only their prefixes. So a state is a position in the sorted list of returned words, namely the first one
-that begins with the value, and the length of the value. If no word begins with the value, the state is `UNSEEN`:
-however the value grows, no read will ever have returned it.
+comparing them all would cost more than the search. But only values that some read returned can be distinguished, and
+only their prefixes matter along the way. So a state is a pair: the position of the first word that begins with the
+value, in the sorted list of returned words, and the value's length. If no word begins with the value, the state is
+`UNSEEN`: however the value grows, it can never match a read.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Words:
         return then
 
     def hold(self, part: State) -> bool:
-        """Whether any returned word contains this part."""
+        """Whether any returned word contains `part` as a substring."""
         assert isinstance(part, str)
         return any(part in word for word in self._seen)
 
@@ -60,7 +60,7 @@ class Words:
         return range(first, last)
 
     def from_prefix(self, state: State, limit: int) -> Iterator[State]:
-        """Yield the states of the first words that begin with the value of a state, which must have one."""
+        """Yield the states of the first `limit` words that begin with a state's value; the state must have a value."""
         assert isinstance(state, tuple)
         prefix = self.value(state) or ""
         for index in range(state[0], min(state[0] + limit, len(self._seen))):
@@ -69,7 +69,7 @@ class Words:
             yield (index, len(self._seen[index]))
 
     def begins(self, word: State, state: State) -> bool:
-        """Whether a word begins with the value of a state; False if that has no value."""
+        """Whether a word begins with the value of a state; False if the state has no value."""
         assert isinstance(word, tuple)
         value = self.value(state)
         return value is not None and self._seen[word[0]].startswith(value)

@@ -1,4 +1,4 @@
-"""Replay: repeats a recorded run and compares it line by line."""
+"""Replays a recorded run and compares it with the trace, line by line."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Recipe:
         """
         fields = header.fields
         only = fields.get("only")
-        storage = fields.get("storage", MODEL)  # older traces do not name it
+        storage = fields.get("storage", MODEL)  # older traces lack this field
         if header.kind != "run":
             raise MalformedTrace(file, 1, f"a trace of kind {header.kind!r} has no seed to repeat")
         if "machine" in fields:
@@ -118,9 +118,9 @@ class Replay:
 
     Attributes:
         digest: the digest of the run, as far as it went.
-        broken: the number of the promise that it broke, and the message; or None.
+        broken: the contract id and message of the run's violation, or None.
         recorded_digest: the digest at the end of the trace.
-        lines: number of equal lines.
+        lines: number of matching lines.
         divergence: the first difference, or None.
     """
 
@@ -142,7 +142,7 @@ class _Comparison:
         self.divergence: Divergence | None = None
 
     def take(self, line: Line) -> None:
-        """Compare the next line. It raises nothing, because an error would be attributed to the run."""
+        """Compare the next line. Never raises, because an error would be attributed to the run."""
         if self._has_diverged:
             return
         recorded = self._next()
@@ -156,7 +156,7 @@ class _Comparison:
     def finish(self) -> None:
         """Read the rest of the trace, which contains its digest.
 
-        If all lines were equal, nothing is left: both end with the same line.
+        If all lines were equal, nothing is left to read: the run and the trace end with the same line.
 
         Raises:
             TraceError: the trace cannot be read.
@@ -175,7 +175,7 @@ class _Comparison:
 
 
 def replay(path: Path) -> Replay:
-    """Repeat a recorded run and compare the two.
+    """Replay a recorded run and compare it with the trace.
 
     Raises:
         TraceError: the trace cannot be read, or lacks the settings of the run.
@@ -193,7 +193,7 @@ def replay(path: Path) -> Replay:
 
 
 def replay_recipe(recipe: Recipe) -> Replay:
-    """Run the same settings twice and compare the two."""
+    """Run the same settings twice and compare the runs."""
     lines: list[Line] = []
     first = recipe.simulation(lines.append).run()
     comparison = _Comparison(iter(lines))
@@ -208,7 +208,7 @@ def _broken(result: Result) -> tuple[str, str] | None:
 
 
 def _explore(header: Header, file: str, comparison: _Comparison) -> tuple[str, tuple[str, str] | None]:
-    """Repeat the path of an exploration's trace; return the digest and the broken promise."""
+    """Replay the path in an exploration's trace; return the digest and the violation."""
     broken = None
     last: Line = {}
     comparison.take(header.fields)

@@ -1,8 +1,8 @@
-"""Shrinking: finds the fewest members, kinds of faults and single decisions with which a run still breaks its promise.
+"""Shrinking: finds the fewest members, fault kinds and individual decisions that still reproduce a violation.
 
 Every fault and every command of a run is a decision with a key (`decision_log.py`), and a run can be restricted to some
 of them. Delta debugging finds the necessary ones (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
-Input", IEEE TSE 2002): it removes smaller and smaller parts, as long as the same promise is still broken.
+Input", IEEE TSE 2002): it removes smaller and smaller parts, as long as the same violation still occurs.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ RUN_TIMEOUT_FACTOR = 20
 
 
 class NothingToShrink(Exception):
-    """The run breaks no promise, or does not end."""
+    """The run has no violation, or does not terminate."""
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ class Trial:
     """The result of running one candidate.
 
     Attributes:
-        broken: the broken promise, and for an error in the code its type and source location; or None.
+        broken: the violated contract id, and for an error in the code its type and source location; or None.
         keys: the decisions that took effect before the cluster was healed.
     """
 
@@ -101,13 +101,14 @@ class _Search:
             self._minimize()
 
     def _take_first(self, candidates: Sequence[Recipe], may_diverge: bool = False) -> int | None:
-        """Continue with the first candidate that breaks the same promise; return its position, or None.
+        """Adopt the first candidate that reproduces the violation; return its index, or None.
 
-        Candidates without an answer are skipped: they may show another bug.
+        Candidates that hang or crash are skipped: they may show another bug.
 
         Args:
             candidates: the candidates, smallest first.
-            may_diverge: whether they may diverge from the current run; then larger ones are skipped, too.
+            may_diverge: whether candidates may diverge from the current run; if so, those that turn out larger are
+                skipped too.
         """
         for index, trial in enumerate(self._workers.answers(candidates, self._until)):
             self.runs += 1
@@ -123,14 +124,14 @@ class _Search:
         return None
 
     def _takes(self, **changes: Any) -> bool:
-        """Adopt the changed settings if the run breaks the same promise and is no larger; return whether it did."""
+        """Adopt the changed settings if the run reproduces the violation and is no larger; return True if so."""
         return self._take_first([replace(self.recipe, **changes)], may_diverge=True) is not None
 
     def _shrink_setting(self) -> bool:
         """Reduce the members, the duration and the kinds of faults; return whether anything was reduced.
 
-        Most of these candidates diverge from the current run, with other faults. They are still worth trying,
-        because one that fails, too, saves testing many single decisions.
+        Most of these candidates diverge from the current run, and inject different faults. They are still worth trying,
+        because one that also fails saves testing many individual decisions.
         """
         before = self.recipe
         seeds = (before.seed, *range(OTHER_SEEDS)) if before.only is None else (before.seed,)
@@ -143,7 +144,7 @@ class _Search:
         return self.recipe != before
 
     def _remove_kinds(self) -> None:
-        """Try removing all decisions of each kind. Unlike disabling that fault, this keeps the other decisions."""
+        """Try removing all decisions of each kind. Unlike disabling that fault kind, this keeps the other decisions."""
         for kind in sorted({_kind(key) for key in self.trial.keys}):
             self._takes(only=tuple(key for key in self.trial.keys if _kind(key) != kind))
 
@@ -172,7 +173,7 @@ class _Search:
 
 
 def shrink(recipe: Recipe, jobs: int, seconds: float, progress: Callable[[int, int], None]) -> Shrunk:
-    """Find a smaller run that breaks the same promise, or fails with the same error at the same source location.
+    """Find a smaller run with the same violation, or with the same error at the same source location.
 
     Args:
         recipe: the failing run.
@@ -181,7 +182,7 @@ def shrink(recipe: Recipe, jobs: int, seconds: float, progress: Callable[[int, i
         progress: called with the number of runs so far and of remaining decisions.
 
     Raises:
-        NothingToShrink: the run breaks no promise.
+        NothingToShrink: the run has no violation.
     """
     with Workers(_run, jobs, FIRST_RUN_TIMEOUT_S) as workers:
         return search(recipe, workers, seconds, progress)

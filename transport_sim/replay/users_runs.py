@@ -1,4 +1,4 @@
-"""Shrinks failing runs of users' state machines, and describes what remains."""
+"""Shrinks failing runs of users' state machines, and describes the minimal run."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
     with Workers(_run, jobs or os.cpu_count() or 1, FIRST_RUN_TIMEOUT_S, fork=True) as forks:
         first = next(forks.answers([recipe]))
         if not isinstance(first, NoAnswer) and first.broken is not None:
-            # Otherwise each of the many runs would start a second process for nothing.
+            # Unless the failure came from the hash seed check, skip the second process in the many candidate runs.
             recipe = replace(recipe, second_process=first.broken[1] == PLACE)
         found = search(recipe, forks, seconds, lambda runs, left: None)
     with Workers(_describe, 1, fork=True) as fork:

@@ -1,7 +1,7 @@
-"""The directory of a soak, with its progress and its failures; it stays consistent if the soak is killed.
+"""The directory that holds a soak's progress and failures; it stays consistent if the soak is killed.
 
-`state.json` is replaced atomically, after the files of a failure that it mentions. So a killed soak loses only runs
-that were not counted yet.
+`state.json` is replaced atomically, and only after the failure files that it refers to are written. So a killed soak
+loses only runs that were not counted yet.
 """
 
 from __future__ import annotations
@@ -40,16 +40,16 @@ class UnusableDirectory(SoakError):
 
 
 class UnreadableState(SoakError):
-    """The file in the directory is not the state of a soak."""
+    """The state file in the directory is not a valid soak state."""
 
 
 class OtherSettings(SoakError):
-    """The directory belongs to a soak with other settings, whose totals cannot be combined."""
+    """The directory belongs to a soak with different settings, so the totals cannot be combined."""
 
 
 @dataclass(frozen=True)
 class Failure:
-    """A run that broke a promise, or hung.
+    """A run that found a violation, or hung.
 
     Attributes:
         command: the command that repeats the run.
@@ -63,7 +63,6 @@ class Failure:
     note: str | None = None
 
     def as_json(self) -> dict[str, object]:
-        """Return it as a JSON object."""
         violation = self.violation
         return {
             "seed": violation.seed,
@@ -78,12 +77,12 @@ class Failure:
 
 @dataclass(frozen=True)
 class Progress:
-    """The progress of a soak. It is immutable, so that an interrupt sees either the old or the new one.
+    """The progress of a soak. It is immutable, so that an interrupt never sees a partial update.
 
     Attributes:
-        first_seed, next_seed: the seeds from the first up to, but not including, the next are done.
-        summary: their totals; its digest combines the digests of the runs in the order of the seeds.
-        failures: the failures in the order of the seeds.
+        first_seed, next_seed: the seeds in `range(first_seed, next_seed)` are done.
+        summary: their totals; its digest combines the runs' digests in seed order.
+        failures: the failures, in seed order.
         elapsed_s: duration so far, in seconds of real time.
     """
 
@@ -95,7 +94,7 @@ class Progress:
     elapsed_s: float = 0.0
 
     def after(self, result: Result, busy_seconds: float, failure: Failure | None) -> Progress:
-        """Return the progress after the run of the next seed."""
+        """Return the progress updated with the next seed's result."""
         summary = copy.deepcopy(self.summary)
         summary.add(result, busy_seconds)
         summary.digest = hashlib.blake2b(f"{summary.digest}{result.digest}".encode(), digest_size=16).hexdigest()
@@ -103,7 +102,6 @@ class Progress:
         return replace(self, next_seed=self.next_seed + 1, summary=summary, failures=failures)
 
     def as_json(self) -> dict[str, object]:
-        """Return it as a JSON object."""
         summary = self.summary
         return {
             "soak": "quorate",
@@ -153,7 +151,7 @@ class Journal:
         self._lock.close()
 
     def load(self, plan: Plan, first_seed: int | None) -> Progress:
-        """Return the saved progress, or that of a new soak. `first_seed` defaults to the saved one, or to 0.
+        """Return the saved progress, or empty progress for a new soak. `first_seed` defaults to the saved value or 0.
 
         Raises:
             UnreadableState: the file is not the state of a soak.
@@ -187,7 +185,6 @@ class Journal:
             raise _unreadable(path, f"{type(error).__name__}: {error}") from error
 
     def save(self, progress: Progress) -> None:
-        """Save the progress."""
         self._replace(STATE, progress.as_json())
 
     def save_failure(self, failure: Failure) -> None:

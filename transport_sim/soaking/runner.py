@@ -1,4 +1,4 @@
-"""Runs many seeds in parallel; the results are combined in the order of the seeds."""
+"""Runs many seeds in parallel; the results are combined in seed order."""
 
 from __future__ import annotations
 
@@ -63,12 +63,12 @@ class Summary(Counters):
     """The totals of a series of runs, including the sums of their counters.
 
     Attributes:
-        violations: the broken promises, in the order of the seeds.
+        violations: the violations, in seed order.
         faults, situations, cost: totals over all runs; see `Result`.
         models: the models of the runs' histories, see `histories.MODELS`.
         busy_seconds: CPU time of the runs, over all processes.
-        digest: the digest of a single run; of several, a digest of theirs in the order of the seeds. It does not depend
-            on the number of processes.
+        digest: for a single run, its digest; for several runs, a digest of their digests in seed order. It does not
+            depend on the number of processes.
     """
 
     runs: int = 0
@@ -157,7 +157,7 @@ def result_of(seed: int, answer: tuple[Result, float] | NoAnswer) -> tuple[Resul
 
 
 def run_seed(task: tuple[int, Plan, Path | None, Path | None]) -> tuple[Result, float]:
-    """Run one simulation. The task is a seed, the settings, and the files for its trace and its history, or None.
+    """Run one simulation. The task is a seed, the settings, and optional trace and history files.
 
     Returns:
         The result, and the CPU time in seconds.

@@ -49,7 +49,7 @@ def soak(
         directory: the directory for progress and failures.
         plan: the common settings of the runs.
         jobs: number of processes, 1 or more.
-        first_seed: the first seed; None for that of the directory, or 0.
+        first_seed: the first seed; None for the one saved in the directory, or 0.
         minutes: time limit of the soak, in real time.
         run_timeout_s: time limit of a run, in seconds of real time.
         progress: called at the start, after each run, and at the end with the saved progress, even after an interrupt.
@@ -58,8 +58,8 @@ def soak(
         The progress.
 
     Raises:
-        SoakError: the directory is unusable, holds something else, or a soak with other settings.
-        KeyboardInterrupt: passed on after saving.
+        SoakError: the directory is unusable, or holds something other than a soak with these settings.
+        KeyboardInterrupt: re-raised after saving the progress.
     """
     begin = monotonic()
     with Journal(directory) as journal:
@@ -89,7 +89,7 @@ def soak(
 
 
 def _save_failure(result: Result, plan: Plan, journal: Journal, run_timeout_s: float) -> Failure:
-    """Record the run that broke a promise, and save its description."""
+    """Record a trace of the failing run, and save the failure's description."""
     assert result.violation is not None
     path = journal.trace(result.seed)
     if result.digest:

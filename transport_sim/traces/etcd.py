@@ -1,4 +1,4 @@
-"""Translates traces for the trace validation of etcd's raft library.
+"""Translates traces into the format that etcd's raft library uses for trace validation.
 
 Source of names and fields: etcd-io/raft, `state_trace.go` (which the library writes if built with the tag `with_tla`)
 and `tla/Traceetcdraft.tla` (which the specification reads). docs/trace.md contains the mapping and what is left out.
@@ -69,10 +69,10 @@ class _Member:
         self.last_index = 0
         self.conf: tuple[list[str], list[str]] = ([], [])
         self.learners: list[str] = []
-        self.starting = False  # it has started, and its configuration may still be unknown
+        self.starting = False  # just started, so its configuration may still be unknown
         self.configured: set[int] = set()  # indexes of its own configuration entries
-        self.appended: list[int] = []  # indexes that it has appended as leader in this batch
-        self.is_dirty = False  # it has done something in this batch
+        self.appended: list[int] = []  # indexes appended as leader in this batch
+        self.is_dirty = False  # whether the node has acted in this batch
 
 
 def translate(trace: Trace) -> Iterator[str]:
@@ -108,7 +108,7 @@ class _Translation:
         for event in self._trace.events():
             self._take(event)
             for line in self._out:
-                # Further digits preserve the order of lines in the same microsecond.
+                # Extra digits preserve the order of lines within one microsecond.
                 sequence = sequence + 1 if event["at"] == at else 0
                 at = event["at"]
                 yield _written(at, sequence, line)
@@ -209,7 +209,7 @@ class _Translation:
         member.conf = conf
 
     def _on_durable(self, member: _Member, event: Event) -> None:
-        """Translate a durable vote or acknowledgement of the member itself into a message to itself."""
+        """Translate a member's own durable vote or append into the self-addressed response that etcd uses."""
         if member.role == "candidate" and event.get("vote") == member.id and event.get("term") == member.term:
             self._emit("ReceiveRequestVoteResponse", member, msg=self._to_itself(member, "MsgVoteResp"))
         elif member.role == "leader" and event.get("last_index"):

@@ -1,7 +1,7 @@
 """Draws a trace as one self-contained HTML file.
 
 The sources are in `page/`: a template, a style sheet and JavaScript modules. The content security policy forbids
-network access, and allows only the script and the style written here, whatever a trace contains.
+network access, and allows only the page's own script and style, whatever a trace contains.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .reading import Header, opened
 MAX_EVENTS_DRAWN = 300_000
 """Maximum number of events in a page; browsers can still handle this many."""
 
-MOST_EVENTS_DRAWN = MAX_EVENTS_DRAWN  # its name in the manual of 0.1.0
+MOST_EVENTS_DRAWN = MAX_EVENTS_DRAWN  # the name documented in 0.1.0
 
 _FIRST_MODULE = "main.js"
 _IMPORT = re.compile(r'^import [^;]*? from "\./(?P<module>[a-z]+\.js)";\n', re.MULTILINE)
@@ -75,7 +75,7 @@ def _template() -> tuple[str, str]:
 
 
 def bundle() -> str:
-    """Return all modules of the page in one script, each after those that it imports, without imports and exports.
+    """Concatenate the page's modules into one script, in dependency order, with imports and exports stripped.
 
     Top-level names must therefore be unique across all modules; a browser rejects the page otherwise.
     """
@@ -101,7 +101,7 @@ def _hash(text: str) -> str:
 
 
 def _embedded(value: Any) -> str:
-    """Return JSON for a script element; without "<", it cannot end the element."""
+    """Return JSON to embed in a script element; "<" is escaped so that the data cannot close the element."""
     text = json.dumps(value, separators=(",", ":"), ensure_ascii=True)
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 

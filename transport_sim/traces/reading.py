@@ -25,7 +25,7 @@ MAX_LINE_BYTES = 4 << 20
 MAX_EVENTS = 2_000_000
 """Maximum number of events in a trace: about ten minutes of a busy cluster."""
 
-LONGEST_LINE_BYTES, MOST_EVENTS = MAX_LINE_BYTES, MAX_EVENTS  # their names in the manual of 0.1.0
+LONGEST_LINE_BYTES, MOST_EVENTS = MAX_LINE_BYTES, MAX_EVENTS  # the names documented in 0.1.0
 
 MAX_MEMBERS = 100
 """Maximum number of members in a trace, including spares."""
@@ -69,7 +69,7 @@ class MalformedTrace(TraceError):
 
 
 class TruncatedTrace(TraceError):
-    """The trace has no end: the process that wrote it did not finish."""
+    """The trace has no end line: the process that wrote it did not finish."""
 
 
 class TraceTooLarge(TraceError):

@@ -59,7 +59,7 @@ STATE = (
 
 
 class Host(Protocol):
-    """What the recorder needs of a simulated host."""
+    """The part of a simulated host that the recorder uses."""
 
     id: str
     node: Node
@@ -151,7 +151,7 @@ class Recorder:
     def asked(
         self, host: Host, what: str, subject: object, reply: Callable[[Exception | None, object], None]
     ) -> Callable[[Exception | None, object], None]:
-        """Record a request to a node; return the callback that records the answer and passes it on."""
+        """Record a request to a node; return the callback that records the response and forwards it."""
         self._asked += 1
         number = self._asked
         command: Line = {"command": _text(subject)} if what == "propose" else {}

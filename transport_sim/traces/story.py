@@ -23,7 +23,7 @@ _HAVE_OWN_EVENTS = (
 def story(lines: Iterable[Line]) -> list[str]:
     """Describe the trace of a user's test up to the violation, one line per event."""
     rows: list[str] = []
-    asked: dict[str, tuple[str, str]] = {}  # by client, its pending request and its start time
+    asked: dict[str, tuple[str, str]] = {}  # client -> its pending request and the request's start time
     healed = is_cut = False
     for line in lines:
         event = line.get("event")
@@ -61,7 +61,7 @@ def _request(line: Line) -> str:
 
 
 def _in_words(line: Line, healed: bool) -> str:
-    """Describe an event; return "" if it is only a consequence of others."""
+    """Describe an event; return "" if it is only a consequence of other events."""
     event = line.get("event")
     node = line.get("node")
     if event == "state" and line.get("role") == "leader":

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from transport_sim.cluster import Cluster
 
 NO_TIMEOUT_S = 1e6  # longer than any run
-FAST_PATH = 0.5  # share of the callers that try the known leader before they use the `Requester`
-FOLLOWER_READS = 0.6  # share of the reads that go to the leader last
+FAST_PATH = 0.5  # share of callers that try the known leader before using the `Requester`
+FOLLOWER_READS = 0.6  # share of reads that try the leader last
 
 
 class Caller:
@@ -90,7 +90,7 @@ class Caller:
         self._cancel_unsent = lambda: None
 
     def stop(self) -> None:
-        """Cancel a command that was never sent, as it may never get a session. Any other request will be answered."""
+        """Cancel an unsent command, which might wait forever for a session. Other requests will still be answered."""
         if self.waits:
             self._cancel_unsent()
 

@@ -23,10 +23,10 @@ from transport_sim.world.rng import RandomSource
 if TYPE_CHECKING:
     from transport_sim.cluster import Cluster
 
-LATE = 0.03  # share of the commands that arrive late, possibly after a retry was answered
+LATE = 0.03  # share of commands that arrive late, possibly after a retry was answered
 MAX_DELAY_US = 3_000_000
 LOST_ANSWER = 0.02
-LATE_READ = 0.05  # share of the reads that arrive late, and of the answers that do
+LATE_READ = 0.05  # share of read requests, and of responses, that arrive late
 LOST_READ = 0.02
 PAUSED_US = 10_000  # how often a paused client checks whether it may continue
 
@@ -53,8 +53,8 @@ async def read(
 class Links:
     """The transport of a `Requester`.
 
-    It loses answers while the cluster's network drops messages, and delays requests while that reorders them. Each such
-    fault is a decision that shrinking can leave out.
+    It drops responses while the cluster's network is dropping messages, and delays requests while the network is
+    reordering messages. Each such fault is a decision that shrinking can leave out.
 
     Args:
         harsh: inject these faults whatever the network does, and never time out a read, so that only the client's own
@@ -80,7 +80,7 @@ class Links:
         self._timeout_us = rng.pick((300_000, 300_000, 1_000_000))
         self._in_doubt: set[tuple[int, int]] = set()  # session and sequence number
         self._replies: dict[tuple[int, int], Reply] = {}
-        self._lowest: dict[int, int] = {}  # by session; the client has confirmed all replies below it
+        self._lowest: dict[int, int] = {}  # session -> sequence number below which the client confirmed all replies
 
     def shuffle(self) -> None:
         """Change the order of `members`."""
@@ -127,7 +127,7 @@ class Links:
             if is_over:
                 return
             is_over = True
-            # Results stay out of the digest: those of users' machines may differ between processes.
+            # Results stay out of the digest, because the results of a user's machine may differ between processes.
             self._cluster.record(data, type(error).__name__, reply and reply.outcome)
             if key is not None and isinstance(error, OutcomeUnknown):
                 self._in_doubt.add(key)
@@ -185,11 +185,11 @@ class Links:
         may_delay = self._harsh or self._cluster.network.network_conditions.reorder > 0
         if not (may_delay and rng.happens(probability)):
             return 0
-        delay_us = rng.between(0, MAX_DELAY_US)  # drawn first, so that leaving this fault out changes no later one
+        delay_us = rng.between(0, MAX_DELAY_US)  # drawn first, so that omitting this fault does not affect later ones
         return delay_us if rng.acts("client-delay") else 0
 
     def _check(self, key: tuple[int, int], data: bytes, reply: Reply) -> None:
-        """Check that a command gets the same result each time, until its client has confirmed it (contract C1)."""
+        """Check that a command's retries get the same result, until the client confirms the reply (contract C1)."""
         session, sequence = key
         if reply.outcome == ANSWERED and sequence >= self._lowest[session]:
             raise InvariantError("C1", f"{data[HEADER_BYTES:]!r} got the reply {reply!r} while its client waits for it")

@@ -20,7 +20,7 @@ PAUSE_US = 100_000
 class OldSessions:
     """Clients that repeat their last command and then send a new one, until both are answered.
 
-    The checker knows which of them must be applied.
+    The checker knows which of these commands must be applied.
 
     Args:
         cluster: the new cluster.
@@ -39,7 +39,7 @@ class OldSessions:
         self.repeated: set[bytes] = set()
         self._cluster = cluster
         self._went_on = went_on
-        last: dict[int, tuple[int, bytes]] = {}  # by session: its highest sequence number, and the command
+        last: dict[int, tuple[int, bytes]] = {}  # session -> its highest sequence number and that command
         for entry in entries:
             numbers = numbers_in(entry.data)
             if numbers is not None and numbers[1] > last.get(numbers[0], (0, b""))[0]:
@@ -50,7 +50,7 @@ class OldSessions:
             self._ask([data, in_session(session, sequence + 1, sequence + 1, b"old-%d" % session)])
 
     def _ask(self, commands: Sequence[bytes]) -> None:
-        """Propose the first command, and the others one by one after each answer."""
+        """Propose the commands one at a time, each after the previous one is answered."""
 
         def reply(error: Exception | None, reply: object) -> None:
             if error is not None:

@@ -27,7 +27,7 @@ EXPECTED = "generator functions with one argument, which yield what client.call(
 
 MAX_START_DELAY_US = 20_000
 RESTART_US = 100_000  # typical pause before a process that failed is restarted
-LEFT_OUT_US = 10_000  # duration of a request that shrinking leaves out; 0 would let a client retry in an endless loop
+LEFT_OUT_US = 10_000  # duration of a request that shrinking omits; 0 would let a client retry in an endless loop
 
 _UNCERTAIN = (Unavailable, OutcomeUnknown)  # errors that every client must expect
 
@@ -40,7 +40,7 @@ class Process:
 
     Attributes:
         caller: executes its commands and reads.
-        client: the argument of the function.
+        client: the `SimClient` passed to the generator function.
         paused: whether new requests are held back.
     """
 
@@ -149,7 +149,7 @@ class Process:
         if isinstance(request, Call):
             return {"what": "call", "command": self._application.text_of(request.command)}
         assert isinstance(request, (Query, Wait))
-        is_typed = request.convert is not None  # then it is bytes, like a command
+        is_typed = request.convert is not None  # a typed query is bytes, like a command
         text = self._application.text_of(request.query) if is_typed else shortened(repr(request.query))
         return {"what": "read" if isinstance(request, Query) else "wait", "command": text}
 
@@ -182,7 +182,7 @@ class Process:
 
 
 def start_processes(functions: Sequence[ClientProcess], cluster: Cluster) -> list[Process]:
-    """Start one process per function; its name is that of the function with a number.
+    """Start one process per function; each is named after its function, plus a number.
 
     Raises:
         InvalidConfig: an argument is not a generator function.

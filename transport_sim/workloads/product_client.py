@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from .workload import Workload
 
 LONG_TIMEOUT_S = 60.0  # finite, because the cluster keeps the replies to all commands after a pending one
-LEAVES = (0.0, 0.02, 0.2)  # probability of replacing the session, as a restart does, with commands in flight
+LEAVES = (0.0, 0.02, 0.2)  # probability of replacing the session with commands in flight, as a restart does
 FAST_PATH = 0.5  # share of the commands that take the fast path, which needs no coroutine
 
 
@@ -89,7 +89,7 @@ class ProductClient:
         self._links.paused = paused
 
     def stop(self) -> None:
-        """Send nothing new, and cancel what was never sent; all other commands will be answered."""
+        """Stop sending, and cancel unsent commands; all other commands will still be answered."""
         self._stopped = True
         self.reader.stop()
         for command, stop in list(self._in_flight.items()):

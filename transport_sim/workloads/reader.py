@@ -28,12 +28,12 @@ class Readings:
         self.answered = 0
         self._acknowledged = acknowledged
         self._record = record
-        self._waiting: dict[int, tuple[Host, int]] = {}  # by read number: the host and its start count
+        self._waiting: dict[int, tuple[Host, int]] = {}  # read number -> the host and its start count
         self._asked = 0
 
     @property
     def unanswered(self) -> str:
-        """The id of a host that has not answered a read and not crashed since, or "": no read may be dropped."""
+        """The id of a host that left a read unanswered without crashing, or "". A node must never drop a read."""
         for host, run in self._waiting.values():
             if host.actor is not None and host.starts == run:
                 return host.id
@@ -71,7 +71,7 @@ class Readings:
 
 
 class Reader(Repeated):
-    """Reads from random members, leaders or not, confirmed by a quorum or by a lease.
+    """Sends quorum reads and lease reads to random members, including followers.
 
     Args:
         mean_pause_us: typical time between two reads.

@@ -1,4 +1,4 @@
-"""The requests of a client process: it yields one, and receives the answer."""
+"""Requests of client processes: a process yields a request and receives the response."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from transport_sim.world.scheduler import Scheduler
 
 
 class NotYielded(UsageError):
-    """A process made a request without yielding it, so nothing was done."""
+    """A process created a request but did not yield it, so the request never ran."""
 
     def __init__(self, request: Request) -> None:
         super().__init__(f"{request} was not yielded, so it was never sent; write `yield client.call(...)`")
@@ -38,7 +38,7 @@ Convert = Callable[[Any], Any] | None
 
 @dataclass(frozen=True)
 class Request:
-    """A request of a process, which must yield it and then waits for the answer."""
+    """A request that a process must yield in order to run it and receive the response."""
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ class Query(Request):
 
 @dataclass(frozen=True)
 class Wait(Request):
-    """Wait for an answer of the state machine, see `SimClient.wait`."""
+    """Wait for an answer from the state machine, see `SimClient.wait`."""
 
     query: Any
     timeout: float | None
@@ -112,8 +112,8 @@ class SimClient:
         Args:
             command: bytes in the format of the state machine.
             timeout: seconds of virtual time, or None for no limit.
-            session: whether to use a session. Then the command is retried while its outcome is unknown, and takes
-                effect once. Otherwise it is retried only as long as it is refused.
+            session: whether to use a session. With a session, the command is retried while its outcome is unknown, and
+                takes effect once. Otherwise it is retried only as long as it is refused.
             convert: applied to the result before the process receives it.
 
         Raises:
@@ -125,8 +125,8 @@ class SimClient:
             Unavailable: the command timed out without effect, or shrinking left it out.
             OutcomeUnknown: the command timed out but may still take effect, once; or its session expired
                 (`SessionExpired`); or it had no session, and the leader or its response was lost.
-            EntryTooLarge: no node will ever accept it.
-            ResultNotKept: it was applied, but its result is not available.
+            EntryTooLarge: the command is too large for any node to accept.
+            ResultNotKept: the command was applied, but its result is not available.
         """
         if type(command) is not bytes:
             raise InvalidCommand(command)
@@ -156,7 +156,7 @@ class SimClient:
 
         Errors raised at the `yield`:
             Unavailable: the read timed out, or shrinking left it out.
-            Exception: any exception of the machine's `read` method.
+            Exception: any exception raised by the machine's `read` method.
         """
         if consistency not in (LINEARIZABLE, LEASE, STALE):
             raise InvalidConfig("consistency", consistency, f'"{LINEARIZABLE}", "{LEASE}" or "{STALE}"')
@@ -181,7 +181,7 @@ class SimClient:
 
         Errors raised at the `yield`:
             Unavailable: shrinking left the query out.
-            Exception: any exception of the machine's `watcher` method.
+            Exception: any exception raised by the machine's `watcher` method.
         """
         if not self._application.is_watchable:
             raise NotWatchable(type(self._application.example).__name__)
@@ -210,7 +210,7 @@ class SimClient:
             raise NotYielded(made)
 
     def ended(self) -> None:
-        """Check a process that has ended.
+        """Check that a finished process left no request unyielded.
 
         Raises:
             NotYielded: its last request was not yielded.

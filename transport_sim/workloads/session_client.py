@@ -25,7 +25,7 @@ class _Session:
     def __init__(self, id: int) -> None:
         self.id = id
         self.next = 1
-        self.pending: dict[int, _Pending] = {}  # by sequence, in order
+        self.pending: dict[int, _Pending] = {}  # keyed by sequence number, in order
 
     @property
     def lowest(self) -> int:
@@ -36,9 +36,9 @@ class _Pending:
     """A command without an answer.
 
     Attributes:
-        attempt: number of the current attempt; incremented to ignore its answer.
+        attempt: number of the current attempt; incrementing it makes the client ignore that attempt's response.
         in_doubt: whether an attempt may have reached a log.
-        retried: whether it was sent again after that.
+        retried: whether the command was resent while in doubt.
         reply: the reply that acknowledged it.
     """
 
@@ -242,7 +242,7 @@ class SessionClient(Repeated):
             self._retry_after(pending)
 
     def _fail(self, pending: _Pending) -> None:
-        """End without a result; a command that was never in doubt certainly did not take effect."""
+        """Give up on a command; if it was never in doubt, it definitely had no effect."""
         if not pending.in_doubt and pending.reply is None:
             self.refused.append(pending.command)
         self._forget(pending)

@@ -26,7 +26,7 @@ SMALL_LIMITS = {
     "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
-SMALL_SHARE = 0.8  # of the runs; the others have the limits that ship
+SMALL_SHARE = 0.8  # share of runs with reduced store limits; the others use the production limits
 
 _SCAN = ("range", b"", None, 1000)
 _CONDITIONS = {
@@ -40,7 +40,7 @@ _OPERATIONS = {"put": kv_commands.PUT, "get": kv_commands.GET, "delete": kv_comm
 
 @cache
 def _small_store() -> ModuleType:
-    """Import the store's source a second time and lower its limits, so that real stores in this process keep theirs."""
+    """Import a second copy of the store module with lower limits, leaving this process's real stores unaffected."""
     package = ModuleType(f"{__name__}_with_small_limits")
     package.__path__ = list(raft.machines.__path__)
     sys.modules[package.__name__] = package
@@ -84,8 +84,9 @@ class Oracle:
     Attributes:
         module: the `kv` module under test.
         states: the states by number; 0 is the empty store.
-        scan_share: share of the commands after which a replica reads all its keys, which also makes it sort them.
-        meanings: the command or query of the model that some bytes encode.
+        scan_share: share of the commands after which a replica reads all its keys, which also forces it to sort its
+            keys.
+        meanings: maps encoded bytes to the model's command or query.
     """
 
     def __init__(self, rng: RandomSource) -> None:
@@ -143,7 +144,7 @@ class CheckedStore:
         self.decode_result = self._store.decode_result
 
     def use_version(self, version: int) -> None:
-        """Check that this member can follow the version in force."""
+        """Check that this member supports the active machine version."""
         assert version <= self.version, "a version that the members cannot follow is in force"
 
     def apply(self, command: bytes) -> Result:
@@ -153,13 +154,13 @@ class CheckedStore:
         known = len(self._oracle.states)
         expected = self._step(meaning)
         _compare(meaning, result, expected)
-        if self._number == known:  # a new state; once is enough, because replicas compare encoded results
+        if self._number == known:  # check once per new state; replicas compare encoded results anyway
             _compare(meaning, self.decode_result(self.encode_result(result)), expected)
         self._probe()
         return result
 
     def pass_time(self, now_ms: int) -> None:
-        """Let log time pass, and check that it deletes as many keys as in the model."""
+        """Advance log time, and check that the store deletes as many keys as the model."""
         self._now_ms = now_ms
         self._store.pass_time(now_ms)
         due_ms = self._expected.due_ms
@@ -179,7 +180,7 @@ class CheckedStore:
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids."""
         self._store.skip_numbers(count, floor)
-        self._now_ms = 0  # a replica that was just restored has not been given the time, and must get the same state
+        self._now_ms = 0  # a freshly restored replica has no log time yet, and must reach the same state
         self._step(("skip", count, floor))
 
     @property
@@ -195,7 +196,7 @@ class CheckedStore:
         return result
 
     def watcher(self, query: bytes) -> Callable[[], Result | None]:
-        """Return the store's watcher; each of its answers is checked, and so is its silence."""
+        """Return the store's watcher, wrapped to check each result, including the decision to keep waiting."""
         poll = self._store.watcher(query)
 
         def checked() -> Result | None:
@@ -206,10 +207,10 @@ class CheckedStore:
         return checked
 
     def snapshot(self) -> Iterator[bytes]:
-        """Return a snapshot that is checked when its end is read.
+        """Return a snapshot that is checked once it has been read to the end.
 
-        A simulated disk reads a snapshot at once, but a real one reads it while commands are applied. So a second one
-        is taken here, of which a few pieces are read after each command.
+        A simulated disk reads a snapshot at once, but a real one reads it while commands are applied. To cover that
+        case, a second snapshot is taken here and read a few chunks at a time, after each command.
         """
         if self._slow_snapshot is None:
             self._slow_snapshot = self._checked_snapshot("that was read while commands were applied")
@@ -259,7 +260,7 @@ def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: s
 
 
 def _check_changes(state: State, query: Command, result: Result | None) -> None:
-    """Check what a store in this state reports to a watch; None if it lets the watch wait."""
+    """Check the changes that the store reported to a watch; `result` is None if the watch keeps waiting."""
     _, key, is_prefix, start = query
     end = max(state.revision, 1) + 1
     expected: Any

@@ -1,4 +1,4 @@
-"""Client processes that use the rest of the store: transactions, leases, ranges and watches.
+"""Client processes that exercise the store's other features: transactions, leases, ranges and watches.
 
 `CheckedStore` checks every result on the member that computes it, so these processes only generate varied load.
 """
@@ -20,7 +20,7 @@ from .requests import Request, SimClient
 from .store import Oracle
 from .store_model import Command, Item
 
-SHARE = 0.5  # of the runs have these processes, whose traffic makes a run about a fifth more expensive
+SHARE = 0.5  # share of runs with these processes, whose traffic makes a run about a fifth more expensive
 MAX_OPERATIONS = 150  # per process
 KEYS = (b"a", b"a/", b"a/1", b"a/2", b"a/3", b"a/\xff", b"a0", b"b/1", b"b/2", b"b/3", b"z", b"\xff")
 PREFIXES = (b"", b"", b"a", b"a/", b"b/")
@@ -38,7 +38,7 @@ class StoreClients:
 
     Attributes:
         clients: the processes; none in some runs.
-        counting_from_s: until this time nobody uses transactions or leases, so the store counts no revisions.
+        counting_from_s: until this time no client uses transactions or leases, so the store counts no revisions.
     """
 
     def __init__(self, rng: RandomSource, oracle: Oracle, pause_s: float) -> None:
@@ -47,8 +47,8 @@ class StoreClients:
         self._oracle = oracle
         self._pause_s = pause_s
         self._keys: Sequence[bytes] = rng.shuffle(KEYS)[: rng.pick((3, 6, len(KEYS), len(KEYS)))]
-        self._leases = [1]  # the latest that were granted; some have ended
-        self._seen: dict[bytes, Item] = {}  # the latest range results, so that some conditions hold
+        self._leases = [1]  # the most recently granted leases; some have ended
+        self._seen: dict[bytes, Item] = {}  # the latest range results, used to build conditions that hold
         self._values = 0
 
     def _writer(self, client: SimClient) -> Steps:
@@ -121,7 +121,7 @@ class StoreClients:
     def _watcher(self, client: SimClient) -> Steps:
         """Watch one key or prefix after another, sometimes so slowly that changes are compacted."""
         rng = client.rng
-        revision = 2  # of the first change
+        revision = 2  # the revision of the first change
         while True:
             is_prefix = rng.happens(0.7)
             key = rng.pick(PREFIXES if is_prefix else self._keys)

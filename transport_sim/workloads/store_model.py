@@ -1,6 +1,6 @@
-"""A model of the key-value store, short enough to be compared with the manual. It imports nothing of the product.
+"""A model of the key-value store, short enough to be compared with the manual. It imports no product code.
 
-A state never changes: a command returns the next one. Commands and queries are tuples:
+States are immutable: a command returns a new state. Commands and queries are tuples:
 
     ("put", key, value)  ("get", key)  ("delete", key)  ("cas", key, expected, value)
     ("transaction", conditions, then, otherwise)
@@ -48,8 +48,8 @@ class State:
     """The contents of a store.
 
     Attributes:
-        max_kept: the most changes that are kept for watches.
-        left_kept: how many of them a compaction leaves.
+        max_kept: the maximum number of changes kept for watches.
+        left_kept: the number of changes left after a compaction.
         revision: 0 until the first transaction or lease command.
         changes: every change since then, compacted or not.
         first_kept: the oldest revision that is not compacted.
@@ -97,7 +97,7 @@ class State:
         raise ValueError(f"{command!r} is not a command")
 
     def expire(self, now_ms: int) -> State:
-        """Return the state without the leases that have expired at this log time; the earliest ends first."""
+        """Return the state without the leases that have expired by this log time, removing the earliest first."""
         state = self
         for until_ms, lease in sorted((each.until_ms, lease) for lease, each in self.leases.items()):
             if until_ms < now_ms:

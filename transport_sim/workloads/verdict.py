@@ -1,4 +1,4 @@
-"""Checks the history of a run: it must be linearizable (contract C3), and stale reads no older than they report."""
+"""Checks a run's history: it must be linearizable (contract C3), and stale reads must be no older than reported."""
 
 from __future__ import annotations
 
@@ -69,12 +69,12 @@ def shown(operation: Operation) -> str:
 
 
 def allowance_s(config: Config) -> float:
-    """Return how many seconds older than reported a stale read may be.
+    """Return the number of seconds by which a stale read may exceed its reported age.
 
-    A follower counts from the time when it handles a heartbeat, which may have been delayed by the network or a pause.
-    The heartbeat may also come from a leader that was deposed within the last election timeout. `ages.py` checks the
-    reported staleness without these effects.
+    A follower measures the age from the time when it handles a heartbeat, which may have been delayed by the network or
+    a pause. The heartbeat may also come from a leader that was deposed within the last election timeout. `ages.py`
+    checks the reported staleness without these effects.
     """
     unnoticed_ms = config.election_timeout_ms
-    late_ms = config.election_timeout_ms  # lease attacks delay by three quarters of it; clocks jump back by a quarter
+    late_ms = config.election_timeout_ms  # lease attacks delay by 3/4 of this; clocks jump back by 1/4
     return (unnoticed_ms + late_ms) / 1000 + 2 * MAX_PAUSE_US / 1e6 + MAX_MESSAGE_DELAY_S

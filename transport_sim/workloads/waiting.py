@@ -34,7 +34,7 @@ class Waiting:
         self._is_paused = is_paused
         self._hosts = {host.id: host for host in rng.shuffle(cluster.hosts)}
         self._waiter: Waiter | None = None
-        self._pending: WaitFor | None = None  # the query that a node has, or will get
+        self._pending: WaitFor | None = None  # the query sent, or about to be sent, to a node
 
     def ask(self, request: Wait, done: Done) -> None:
         """Wait until the machine's `watcher` answers; `done` receives the error or the answer."""
@@ -90,6 +90,6 @@ class Waiting:
 
     def _replied(self, reply: Done, error: Exception | None, result: Any) -> None:
         if isinstance(error, InvariantError):
-            raise error  # a violation, which the node would report as an error of the query
+            raise error  # a violation; the node would otherwise report it as a query error
         self._pending = None
         reply(error, result)

@@ -1,4 +1,4 @@
-"""The clients of the key-value store in random runs, and the history of those that use keys as registers."""
+"""The key-value clients of random runs, and the history of the clients that use keys as registers."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ CONSISTENCIES = (LINEARIZABLE, LINEARIZABLE, LEASE, LEASE, STALE)
 
 
 class Workload:
-    """Four processes that use a few keys as registers, one operation at a time, and the `StoreClients` beside them.
+    """Four processes that use a few keys as registers, one operation at a time, plus the `StoreClients`.
 
     Args:
         oracle: encodes commands and queries.
@@ -44,7 +44,7 @@ class Workload:
 
     Attributes:
         model: the model of the keys, one of `histories.MODELS`.
-        keys: their names.
+        keys: the key names.
         history: all operations.
         clients: the processes.
         pause_s: typical pause of a process between two operations, in seconds.
@@ -104,7 +104,7 @@ class Workload:
         rng = client.rng
         key = rng.pick(self.keys)
         op = rng.pick(_OPERATIONS)
-        if op == CAS:  # reads the expected value first, because a random one would hardly ever match
+        if op == CAS:  # read the expected value first, because a random one would hardly ever match
             expected = yield from self._read(client, number, key, rng.pick(CONSISTENCIES))
             yield from self._write(client, number, op, key, unique, expected)
         elif op == GET:
@@ -133,7 +133,7 @@ class Workload:
         except Unavailable:
             operation.discard()
         except (OutcomeUnknown, ResultNotKept):
-            pass  # without an end, the operation may take effect at any later time, or never
+            pass  # with no end time, the operation may take effect at any later time, or never
         else:
             operation.end(_outcome(op, result, in_transaction))
 
@@ -152,7 +152,7 @@ def _transaction(op: str, key: bytes | None, value: bytes | None, expected: byte
 
 
 def _outcome(op: str, result: Result, in_transaction: bool) -> bool | None:
-    """Return a result as a history has it: whether a cas succeeded, or a deleted key existed."""
+    """Convert a result to its history form: whether a cas succeeded, or whether a deleted key existed."""
     if op == PUT:
         return None
     if in_transaction:

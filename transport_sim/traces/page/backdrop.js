@@ -41,7 +41,7 @@ export function drawCuts(context, { view, layout, theme, lanes }) {
     cut.lanes.forEach((lane, number) => {
       if (lane.unreached.length + lane.unheard.length === 0) return;
       const top = layout.middle(number) - layout.pitch * 0.5;
-      // Nodes in the larger part are shaded lightly; the others are hatched as well.
+      // Nodes on the larger side of a partition are shaded lightly; the others are hatched as well.
       context.fillStyle = theme.cut;
       context.globalAlpha = lane.away ? 0.75 : 0.28;
       context.fillRect(left, top + 1, width, layout.pitch - 2);

@@ -12,7 +12,7 @@ export function addControls(scene) {
 
   $("scrubber").max = run.lastTime;
   $("scrubber").addEventListener("input", () => scene.goToTime(Number($("scrubber").value)));
-  // Arrow keys step through events here, too; by default a range moves by hundredths of the run.
+  // Arrow keys step through events here, too; by default a range input moves in hundredths of the run.
   $("scrubber").addEventListener("keydown", (event) => event.key.startsWith("Arrow") && event.preventDefault());
   $("back").addEventListener("click", () => scene.goTo(filter.step(scene.cursor.number, -1)));
   $("on").addEventListener("click", () => scene.goTo(filter.step(scene.cursor.number, 1)));
@@ -26,7 +26,7 @@ export function addControls(scene) {
     view.glideTo(at - (at - view.from) * factor, at + (view.to - at) * factor);
   };
   scene.zoom = zoom;
-  /** Shows an event with some of those before and after it. */
+  /** Shows an event in the context of its neighbours. */
   scene.showAround = (number, before, after = 0) => {
     const from = run.times[Math.max(0, number - before)];
     const to = run.times[Math.min(number + after, run.times.length - 1)];

@@ -10,7 +10,7 @@ const BANDS = { leader: 17, candidate: 11, "pre-candidate": 9, follower: 5 }; //
 export const ROOMY = 50;
 const CLOSEST_MARKS = 5; // marks of disks and clients are omitted below this distance in pixels
 
-/** The positions of the lanes: the middle of each, and their distance. */
+/** The positions of the lanes: the centre of each, and their spacing. */
 export function layOut(run, height) {
   const pitch = (height - TOP - 8) / run.ids.length;
   return { height, pitch, middle: (lane) => TOP + pitch * (lane + 0.54) };

@@ -27,7 +27,7 @@ export function makeFilter(run, changed) {
     if (!filter.nodes.delete(lane)) filter.nodes.add(lane);
     update();
   };
-  /** Whether the diagram shows a flight. */
+  /** Whether a flight (one transmission of a message) passes the filter. */
   filter.showsFlight = (messages, row) =>
     filter.on[messages.family[row]] && (filter.nodes.size === 0 || filter.nodes.has(messages.from[row]) || filter.nodes.has(messages.to[row]));
   /** Searches for events that contain every word; `field=value` matches the exact value. */
@@ -44,7 +44,7 @@ export function makeFilter(run, changed) {
     }
     update();
   };
-  /** The event `by` positions after (or before) another one in a list, by default that of all shown events. */
+  /** The event `by` positions after (or before) another one in a list; the default list is all shown events. */
   filter.step = (number, by, among = filter.shown) => {
     const place = countUpTo(among, by > 0 ? number : number - 1) + (by > 0 ? by - 1 : by);
     return among.length ? among[Math.min(Math.max(place, 0), among.length - 1)] : number;

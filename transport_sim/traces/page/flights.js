@@ -4,7 +4,7 @@ import { FAMILIES } from "./kinds.js";
 import { addShape } from "./paint.js";
 import { ARRIVED, flightsWithin, IN_FLIGHT, LOST } from "./run.js";
 
-const MAX_ARROWS = 3000; // with more, only rare families get arrows, beside a histogram of all
+const MAX_ARROWS = 3000; // above this, only rare message families get arrows; a histogram shows all
 const MAX_HEADS = 900;
 const COLUMN = 4; // width of a histogram's column in pixels
 const GAP = 8; // pixels between an arrow and the middle of its lane

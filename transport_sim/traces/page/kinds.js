@@ -28,12 +28,12 @@ const UNKNOWN_GROUP = FAMILIES.length;
 const FAMILY_OF = new Map(FAMILIES.flatMap((family, number) => family.types.map((type) => [type, number])));
 const GROUP_OF = new Map(GROUPS.flatMap((group, number) => group.events.map((event) => [event, FAMILIES.length + number])));
 
-/** The number of the family of a message type. */
+/** The family index of a message type. */
 export function familyOf(type) {
   return FAMILY_OF.get(type) ?? OTHER_FAMILY;
 }
 
-/** The number in KINDS of an event other than a message; unknown ones count as changes of state. */
+/** The index in KINDS of a non-message event; unknown events count as state changes. */
 export function groupOf(event) {
   return GROUP_OF.get(event) ?? UNKNOWN_GROUP;
 }

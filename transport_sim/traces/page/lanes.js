@@ -54,7 +54,7 @@ export function makeLanes(run) {
 
 const MARKED = new Set(["start", "crash", "durable", "commit", "snapshot", "propose", "configuration"]);
 
-/** Ends the current pause of a node that crashes, or at the end of the run. */
+/** Ends a node's current pause, when the node crashes or the run ends. */
 function endPause(lane, at) {
   const pause = lane.pauses.at(-1);
   if (pause !== undefined && pause.to > at) pause.to = at;

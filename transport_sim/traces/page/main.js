@@ -18,7 +18,7 @@ import { sentence } from "./words.js";
 
 const $ = (id) => document.getElementById(id);
 const BEFORE_VIOLATION = 140; // events in view when the page opens
-const AROUND_ELECTION = [30, 60]; // before and after it
+const AROUND_ELECTION = [30, 60]; // events in view before and after an election
 
 const run = makeRun(JSON.parse($("trace").textContent));
 const scene = {
@@ -29,7 +29,7 @@ const scene = {
 };
 let [viewMoved, cursorMoved, asked] = [true, true, 0];
 
-/** Requests one frame, even after several changes. */
+/** Requests a redraw; several changes are coalesced into one frame. */
 function ask(what) {
   if (what === "view") viewMoved = true;
   if (what === "cursor") cursorMoved = true;
@@ -50,7 +50,7 @@ scene.goTo = (number, follow = true) => {
   if (follow) scene.view.follow(scene.cursor.time);
   ask("cursor");
 };
-/** Moves the cursor to a time, behind all events up to then. */
+/** Moves the cursor to a time, after all events up to that time. */
 scene.goToTime = (time, follow = true) => {
   const within = Math.min(Math.max(time, 0), run.lastTime);
   scene.cursor = { number: eventAt(run, within), time: within };

@@ -4,7 +4,7 @@ import { prepare } from "./paint.js";
 
 const BARS = 360;
 
-/** The number of events in each of many equal parts of the run. */
+/** The number of events in each equal time bucket of the run. */
 function busyness(run) {
   const bars = new Uint32Array(BARS);
   for (const time of run.times) bars[Math.min(BARS - 1, Math.floor((time / run.lastTime) * BARS))] += 1;

@@ -28,14 +28,14 @@ export function readTheme() {
   return theme;
 }
 
-/** The colour of an event, by the number of its kind in KINDS. */
+/** The colour of an event, by its index in KINDS. */
 export function colourOf(theme, kind, name) {
   if (name === "violation") return theme.violation;
   if (name === "commit") return theme.commit;
   return kind < FAMILIES.length ? theme[FAMILIES[kind].id] : theme.soft;
 }
 
-/** Adds one shape to the path of a canvas, its tip at (x, y) towards (dx, dy), a vector of length 1. */
+/** Adds one shape to the path of a canvas, with its tip at (x, y), pointing along the unit vector (dx, dy). */
 export function addShape(context, shape, x, y, dx, dy, size) {
   const at = (along, across) => [x - dx * along - dy * across, y - dy * along + dx * across];
   const polygon = (...points) => {

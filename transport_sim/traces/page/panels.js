@@ -63,7 +63,7 @@ export function makeStates(table, scene) {
   };
 }
 
-/** Creates the list of events; returns a function that shows those around an event. */
+/** Creates the list of events; returns a function that shows the events around a given one. */
 export function makeList(list, position, scene, goTo) {
   const { run, filter } = scene;
   const items = [];
@@ -106,7 +106,7 @@ export function makeList(list, position, scene, goTo) {
   };
 }
 
-/** Creates the details; returns a function that shows those of an event. */
+/** Creates the details panel; returns a function that shows an event's details. */
 export function makeDetails(box, scene, goTo) {
   const { run } = scene;
   const jump = (text, number) => element("button", { type: "button", className: "goto", textContent: text, onclick: () => goTo(number) });

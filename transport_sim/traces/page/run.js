@@ -32,10 +32,10 @@ export function makeRun({ header, events, end }) {
     steps: header.kind === "explore",
     times: Float64Array.from(events, (event) => event.at),
     lastTime: Math.max(1, end?.at ?? 0, count ? events[count - 1].at : 0),
-    kinds: new Uint8Array(count), // numbers of KINDS
+    kinds: new Uint8Array(count), // indexes into KINDS
     nodes: new Int16Array(count), // lanes, or NOBODY
     others: new Int16Array(count), // the other end of a message
-    flights: new Map(), // event -> the flights of the message that it is about
+    flights: new Map(), // event -> the flights of its message
     violations: [],
   };
   run.messages = layOutMessages(run);
@@ -80,7 +80,7 @@ function layOutMessages(run) {
   return asColumns(run, flights);
 }
 
-/** Flights as columns: drawing runs through them many times a second. */
+/** Flights in columnar form, because drawing iterates over them many times a second. */
 function asColumns(run, flights) {
   const at = (number) => run.times[number];
   const latencies = Float64Array.from(flights.filter((flight) => flight.fate === ARRIVED), (flight) => at(flight.end) - at(flight.send)).sort();
@@ -89,7 +89,7 @@ function asColumns(run, flights) {
   const columns = {
     count: flights.length,
     start: Float64Array.from(flights, (flight) => at(flight.send)),
-    // Where one was lost on its way, or whether it ever arrives, the trace may not say: such an arrow is of usual length.
+    // The trace may not say where a message was lost, or whether it arrived; such an arrow gets a typical length.
     stop: Float64Array.from(flights, (flight) => (flight.fate === IN_FLIGHT ? at(flight.send) + usual : Math.max(at(flight.end), at(flight.send) + (flight.fate === LOST ? usual / 2 : 0)))),
     way: Float32Array.from(flights, (flight) => (flight.fate === ARRIVED ? 1 : flight.fate === IN_FLIGHT ? 0.4 : at(flight.end) > at(flight.send) ? 0.82 : 0.5)),
     from: Int16Array.from(flights, (flight) => flight.from),

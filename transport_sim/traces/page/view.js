@@ -1,6 +1,6 @@
 // The time window of the diagram, and the formatting of times.
 
-const NARROWEST = 50; // microseconds in a window
+const NARROWEST = 50; // minimum window width in microseconds
 const GLIDE_MS = 180;
 
 /** Creates the time window for a run of a given length; it calls `changed` whenever it moves. */

@@ -72,7 +72,7 @@ function durableInWords(event) {
   return parts.length ? `: ${parts.join(", ")}` : "";
 }
 
-/** Lists the voters, the outgoing half of a joint configuration, and the learners; (w) marks witnesses. */
+/** Lists the voters, the outgoing voters of a joint configuration, and the learners; (w) marks witnesses. */
 export function configurationInWords({ voters, outgoing, learners, witnesses }) {
   const parts = [voters.map((id) => (witnesses?.includes(id) ? `${id}(w)` : id)).join(" ") || "nobody"];
   if (outgoing?.length) parts.push(`and ${outgoing.join(" ")}`);
