@@ -1,11 +1,11 @@
 """Raft members as gevent actors: the runtime on CPython, supervision, disks, client sessions and telemetry.
 
-Start reading at `supervision/node.py`, which puts one member together.
+Start reading at `supervision/node.py`, which assembles one member.
 """
 
 from quorate.compat import forward_exports
 
-DISTRIBUTION = "quorate-raft"  # identifies this package among others of the same name
+DISTRIBUTION = "quorate-raft"  # distinguishes this package from others with the same import name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

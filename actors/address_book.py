@@ -1,13 +1,13 @@
-"""Tracks the addresses at which one member can reach the others (contract M11, docs/adr/0061). It does no IO.
+"""Tracks the addresses at which a member can reach its peers (contract M11, docs/adr/0061). It does no IO.
 
-Any member may have moved, even all at once, so every address is only a *hint*. There are three sources:
+Any or all of the members may have moved, so every address is only a *hint*. There are three sources:
 
 1. the member's own *report*, in the header of each frame;
-2. the *listed* address: that of the configuration, unless an *entry* of `--peers` has changed since the last start;
+2. the *listed* address: taken from the configuration, unless an *entry* of `--peers` has changed since the last start;
 3. addresses relayed by other members.
 
-A hint is *proven* when the member, with the expected incarnation, answers a probe that was sent there. Messages go to
-the proven address, or to all hints while there is none. That is safe because each frame names its receiver.
+A hint is *proven* when the member, with the expected incarnation, answers a probe sent to that address. Messages go to
+the proven address, or to all hints until one is proven. This is safe because each frame names its receiver.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from raft.membership import MAX_MEMBERS, Configuration
 from raft.messages import REFUSALS, Message, PreVoteReply, VoteReply
 
 NOWHERE = ""
-KEPT_REPORTS = 3  # for each member id: a member that was replaced may still send frames
+KEPT_REPORTS = 3  # per member id: a replaced member may still send frames
 MAX_PEERS = 2 * MAX_MEMBERS  # nodes outside the configuration also get replies
 _FOR_THE_ASKER = {*REFUSALS, PreVoteReply}
 
@@ -30,14 +30,14 @@ Proven = dict[str, tuple[int, str]]
 
 
 class Entry(NamedTuple):
-    """An address in `--peers` at the last start. It `counts` from when it changes until the cluster has caught up."""
+    """An address in `--peers` at the last start. `counts` is true from a change until the cluster has caught up."""
 
     address: str
     counts: bool = False
 
 
 class Report(NamedTuple):
-    """What a node says about itself in its frames. The incarnation and the cluster id are 0 if it has none."""
+    """The address and identity that a node reports in its frames. An unset incarnation or cluster id is 0."""
 
     address: str
     incarnation: int
@@ -69,8 +69,8 @@ class AddressBook:
     Attributes:
         entries: the entries to store, by member id.
         listens: the listening address, reported as a last resort.
-        incarnation: of this member, 0 if unknown.
-        leader: the leader as far as this member knows.
+        incarnation: this member's incarnation; 0 if unknown.
+        leader: the leader known to this member.
         proofs: by member id, the incarnation that has answered at each address that is still connected.
         passed_on: the latest proven addresses relayed by each other member.
     """
@@ -94,15 +94,15 @@ class AddressBook:
         self._bootstrapping = dict(founding or {})
         self.entries = {id: Entry(address) for id, address in self._bootstrapping.items()} | dict(remembered or {})
         self._configuration = Configuration.unknown()
-        self._last_index = 0  # of the log at startup
+        self._last_index = 0  # the last log index at startup
         self._started_elsewhere = False  # whether this member's own entry counted at startup
-        self._reports: dict[str, dict[int, Report]] = {}  # by member and incarnation, the latest last
+        self._reports: dict[str, dict[int, Report]] = {}  # by member and incarnation, oldest first
         self._led_as: dict[str, int] = {}  # the incarnation that last sent a leader's message, by member
 
     def begin(self, configuration: Configuration, last_index: int) -> None:
         """Find the entries that have changed since the last start, given the newest configuration and log index."""
         self._last_index = last_index
-        # A joining member's first list has no baseline to compare with, and may be older than the configuration.
+        # A joining member's first peer list has no baseline to compare with, and may be older than the configuration.
         counts = bool(configuration.members or self.entries)
         for id, address in self._given.items():
             if id not in self.entries or self.entries[id].address != address:
@@ -113,7 +113,7 @@ class AddressBook:
         self.follow(configuration)
 
     def follow(self, configuration: Configuration) -> None:
-        """Record the current configuration, committed or not, and forget the nodes outside it."""
+        """Record the current configuration, committed or not, and forget the nodes that are not in it."""
         self._configuration = configuration
         for known in (self._reports, self._led_as, self.proofs, self.passed_on):
             for id in known.keys() - configuration.members:
@@ -122,11 +122,12 @@ class AddressBook:
     def settle(self, commit_index: int, committed: Configuration) -> bool:
         """Stop counting entries that the cluster has caught up with; return whether anything changed.
 
-        A lagging member receives configurations that are older than its entries. In a cloned cluster these hold the
-        original's addresses, so a different address in the log is not enough to retire an entry.
+        A lagging member receives configurations that are older than its entries. In a cloned cluster these
+        configurations hold the original's addresses, so a different address in the log is not enough to retire an
+        entry.
 
         Args:
-            commit_index: the index up to which the log is committed and durable here, so that it survives a crash.
+            commit_index: the index up to which the log is committed and durable on this member.
             committed: the configuration as of that index.
         """
         if commit_index <= self._last_index:
@@ -136,7 +137,7 @@ class AddressBook:
         for id, entry in before.items():
             address = committed.addresses.get(id)
             if id == self.member and self._started_elsewhere:
-                # After moving back to an earlier address, the log matches at first and then shows the interim one.
+                # If a member moves back to an earlier address, the log matches at first, then shows the interim one.
                 self.entries[id] = Entry(entry.address, address not in (entry.address, self.own))
             elif address in (entry.address, self._claimed(id)) or (is_current and id not in committed.members):
                 self.entries[id] = Entry(entry.address)
@@ -157,7 +158,7 @@ class AddressBook:
         return self._report(sender) != before
 
     def has_heard(self, member: str) -> bool:
-        """Whether a member has reported its address since this one started."""
+        """Whether a member has reported its address since this member started."""
         return self._report(member) is not None
 
     def hints(self, member: str) -> list[str]:
@@ -175,17 +176,17 @@ class AddressBook:
         return hints[-1:] if hints and self._is_proven(member, hints[-1]) else hints
 
     def proven(self) -> Proven:
-        """Return the proven addresses of the others, for relaying."""
+        """Return the peers' proven addresses, for relaying."""
         used = {id: address for id in self.proofs for address in self.addresses(id) if self._is_proven(id, address)}
         return {id: (self._incarnation(id), address) for id, address in used.items()}
 
     def namesake(self, member: str, message: Message) -> str | None:
-        """Return which node should get a message, when several have used the same member id.
+        """Return the address for a message when several nodes have used the same member id.
 
         A refusal goes to the replaced node. A vote goes to its requester, because this member's log may be outdated.
 
         Returns:
-            `NOWHERE` if the message is for the member, at its `addresses`; None if it must not be sent.
+            `NOWHERE` to use the member's usual `addresses`; None if the message must not be sent.
         """
         if type(message) is VoteReply and message.candidate:
             return self._candidate(member, message.candidate)
@@ -198,13 +199,13 @@ class AddressBook:
         return NOWHERE
 
     def is_replaced(self, member: str) -> bool:
-        """Whether the last node to send frames under this id has a different disk from the member's."""
+        """Whether the last node to send frames under this id is not the incarnation in the configuration."""
         bound = self._configuration.incarnations.get(member, 0)
         return next(reversed(self._reports.get(member, {})), bound) not in (0, bound) and bound != 0
 
     @property
     def own(self) -> str:
-        """The address that this member reports; never one that the log has for an earlier incarnation."""
+        """The address that this member reports; never an earlier incarnation's address from the log."""
         bound = self._configuration.incarnations.get(self.member, 0)
         is_earlier = bound != self.incarnation and 0 not in (bound, self.incarnation)
         listed = NOWHERE if is_earlier or self._started_elsewhere else self._listed(self.member)
@@ -220,8 +221,8 @@ class AddressBook:
         """Return the members whose address differs from the configuration.
 
         Args:
-            reached: returns the address at which this member has reached another one, or itself; `NOWHERE` if it has
-                not. An address that does not work must not replace one that does.
+            reached: returns the address at which this member has reached the given member, which may be itself;
+                `NOWHERE` if there is none. An address that does not work must not replace one that does.
         """
         configuration = self._configuration
         claims = {id: self._claimed(id) for id in configuration.members}
@@ -241,7 +242,7 @@ class AddressBook:
         return Moved(changes, disputes)
 
     def _candidate(self, member: str, incarnation: int) -> str | None:
-        """Return where to send a vote, like `namesake`. Sent to any other incarnation, it could elect two leaders."""
+        """Like `namesake`, for a vote. A vote delivered to the wrong incarnation could elect two leaders."""
         reports, addresses = self._reports.get(member, {}), self.addresses(member)
         proofs = self.proofs.get(member, {})
         if self._incarnation(member) in (0, incarnation):
@@ -263,7 +264,7 @@ class AddressBook:
         return self._configuration.addresses.get(member) or entry.address  # a restored log may have no addresses
 
     def _incarnation(self, member: str) -> int:
-        """Return the incarnation to look for: the bound one, or else the last one heard from; 0 if there is none.
+        """Return the incarnation bound to the member's id, or else the last one heard from; 0 if there is none.
 
         The leader is an exception: while this member catches up, its log may bind the id to an old incarnation.
         """
@@ -278,7 +279,7 @@ class AddressBook:
         return self.proofs.get(member, {}).get(address) == self._incarnation(member)
 
     def _claimed(self, member: str) -> str:
-        """Return the address that a member reports, if that is certain enough to be committed; else `NOWHERE`."""
+        """Return a member's reported address if it is reliable enough to commit; otherwise `NOWHERE`."""
         if member == self.member:
             return self.own
         configuration = self._configuration

@@ -35,7 +35,7 @@ def as_bytes(field: str, given: object) -> bytes:
 
 
 def disjoint_groups(groups: Iterable[object], member: Callable[[object], str]) -> list[list[str]]:
-    """Return groups of nodes as lists of ids; `member` maps a node to its id.
+    """Convert groups of nodes to lists of ids; `member` maps a node to its id.
 
     Raises:
         InvalidGroups: a group is not a list of nodes, or a node is in two groups.

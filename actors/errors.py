@@ -1,4 +1,4 @@
-"""The errors of clusters and clients. Each message says what happened and what to do."""
+"""Cluster and client errors. Each message says what happened and what to do."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class TookEffect(QuorateError):
 
 
 class ResultNotKept(TookEffect):
-    """The command was applied, but the cluster cannot store its result for retries, and so cannot return it."""
+    """The command was applied, but its result is unavailable because the cluster cannot store it for retries."""
 
     def __init__(
         self,
@@ -138,7 +138,7 @@ class WrongThread(UsageError):
 
 
 class InvalidGroups(UsageError):
-    """The groups of `partition` are invalid; nothing was changed."""
+    """The groups passed to `partition` are invalid; nothing was changed."""
 
     def __init__(self, problem: str) -> None:
         super().__init__(f"{problem}, as in partition(['n1'], ['n2', 'n3'])")
@@ -157,10 +157,10 @@ class NoMoreNodes(NoEffect):
 
 
 class NotReadable(UsageError):
-    """The state machine has no method `read(query)`.
+    """The state machine has no `read(query)` method.
 
     Attributes:
-        machine: the name of its class.
+        machine: the machine's class name.
     """
 
     def __init__(self, machine: str) -> None:
@@ -169,10 +169,10 @@ class NotReadable(UsageError):
 
 
 class TakesNoSnapshots(UsageError):
-    """The state machine has no methods `snapshot` and `restore`.
+    """The state machine does not implement `snapshot` and `restore`.
 
     Attributes:
-        machine: the name of its class.
+        machine: the machine's class name.
     """
 
     def __init__(self, machine: str) -> None:
@@ -184,7 +184,7 @@ class NotKeyValue(UsageError):
     """The cluster runs a custom state machine, not the key-value store.
 
     Attributes:
-        machine: the name of its class.
+        machine: the machine's class name.
     """
 
     def __init__(self, machine: str) -> None:
@@ -195,10 +195,10 @@ class NotKeyValue(UsageError):
 
 
 class NotWatchable(UsageError):
-    """The state machine has no method `watcher(query)`.
+    """The state machine has no `watcher(query)` method.
 
     Attributes:
-        machine: the name of its class.
+        machine: the machine's class name.
     """
 
     def __init__(self, machine: str) -> None:
@@ -238,7 +238,7 @@ class TooManyLeases(ProposalRefused):
 
 
 class Compacted(NoEffect):
-    """The requested changes are gone: the store has compacted them, or was restored and never had them.
+    """The requested changes are gone: they were compacted, or the store was restored without them.
 
     Read the current state, then watch from the next revision.
 

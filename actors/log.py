@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class _Logger:
-    """Loguru's logger, imported on first use: clients and commands rarely log anything."""
+    """Loguru's logger, imported on first use: clients and CLI commands rarely log anything."""
 
     _logger: Logger
 

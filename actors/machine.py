@@ -1,6 +1,7 @@
 """Imports, creates and validates user state machines, and wraps them for the core.
 
-A user's machine applies commands. The core delivers log entries, and needs client sessions and snapshots.
+A user's machine applies commands. The wrapper adapts it to the core, which delivers log entries and needs client
+sessions and snapshots.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ def import_machine(name: str) -> Callable[[], Any]:
         raise InvalidConfig("machine", name, "MODULE:NAME, as in actors:KeyValue or my_module:MyMachine")
     folder = str(Path.cwd())
     if folder not in sys.path:
-        sys.path.append(folder)  # last, so that no file there shadows an installed module
+        sys.path.append(folder)  # appended last, so that a local file cannot shadow an installed module
     try:
         module = importlib.import_module(module_name)
     except Exception as error:
@@ -54,10 +55,10 @@ def import_machine(name: str) -> Callable[[], Any]:
 
 
 def make_machine(factory: object) -> StateMachine:
-    """Return a fresh state machine, after checking that it has the methods it needs.
+    """Return a fresh state machine, after checking that it has the required methods.
 
     Raises:
-        InvalidConfig: `factory` is not a class or function, or does not make a state machine.
+        InvalidConfig: `factory` is not a class or function, or does not return a state machine.
     """
     if not callable(factory):
         given = type(factory).__name__
@@ -83,11 +84,11 @@ def make_machine(factory: object) -> StateMachine:
 
 
 def with_sessions(machine: StateMachine, limits: SessionLimits, wanted: SessionLimits | None = None) -> SessionMachine:
-    """Wrap a user's state machine for the core: with client sessions, and with snapshots if it has methods for them.
+    """Wrap a user's state machine for the core, adding client sessions and, if the machine supports them, snapshots.
 
     Args:
         limits: the session limits that apply until the log sets others.
-        wanted: limits that a leader writes to the log; the same when None.
+        wanted: the limits that this member writes to the log when it leads; `limits` if None.
     """
     if takes_snapshots(machine):
         return SnapshotSessionMachine(machine, limits, wanted)
@@ -95,12 +96,12 @@ def with_sessions(machine: StateMachine, limits: SessionLimits, wanted: SessionL
 
 
 def takes_snapshots(machine: StateMachine) -> TypeGuard[SnapshotMachine]:
-    """Whether a machine has the methods for snapshots."""
+    """Whether a machine implements the snapshot methods."""
     return _has(machine, "snapshot") and _has(machine, "restore")
 
 
 def declared_name(machine: object) -> str:
-    """Return the name that all versions of a machine share; empty if it has no versions."""
+    """Return the name that all versions of a machine share; empty if the machine is unversioned."""
     return str(getattr(machine, "name", "")) if callable(getattr(machine, "use_version", None)) else ""
 
 

@@ -22,7 +22,7 @@ SLOW_COMMAND_S = 0.05
 SLOW_SNAPSHOT_S = 0.25  # a quarter of the usual election timeout
 SAME_S = 10.0  # each kind of slow call is logged at most once per interval
 MAX_KINDS = 100
-MAX_CHARACTERS = 100  # of a command name
+MAX_CHARACTERS = 100  # maximum length of a command name
 
 
 class MachineGuard(MachineWrapper):
@@ -49,7 +49,7 @@ class MachineGuard(MachineWrapper):
 
     @property
     def name(self) -> str:
-        """The name of the machine, or else that of its class."""
+        """The machine's declared name, or else its class name."""
         return str(getattr(self._machine, "name", "") or type(self._machine).__name__)[:MAX_CHARACTERS]
 
     def apply(self, entry: Entry) -> Reply:
@@ -83,7 +83,7 @@ class MachineGuard(MachineWrapper):
             raise
 
     def _named(self, entry: Entry) -> str:
-        """Return the command's name followed by a comma, if the machine names it."""
+        """Return the command's name followed by a comma, if the machine provides a name."""
         name_of: Callable[[bytes], object] | None = getattr(self._machine, "command_name", None)
         if name_of is None:
             return ""
@@ -95,7 +95,7 @@ class MachineGuard(MachineWrapper):
         return f"command {name}, " if name else ""
 
     def _report(self, kind: str, lasted_s: float, where: str) -> None:
-        """Log a slow call, unless one of the same kind was logged a moment ago."""
+        """Log a slow call, unless one of the same kind was logged recently."""
         now_s = time.monotonic()
         last_s, more = self._reported.get(kind, (now_s - SAME_S, 0))
         if now_s - last_s < SAME_S:

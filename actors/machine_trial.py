@@ -1,4 +1,4 @@
-"""Tests a state machine's snapshots at startup, so that bugs show before a member depends on them.
+"""Tests a state machine's snapshots at startup, so that bugs surface before a member needs a snapshot.
 
 Only classes are tested, once per process: a factory function may count its calls, or hold one machine per member.
 Problems are logged rather than raised, because a machine can run for a long time before it needs a snapshot.
@@ -32,7 +32,7 @@ def try_snapshots(factory: object) -> None:
 
 
 def _problem_of(factory: type) -> str:
-    """Return what is wrong with the snapshots of a machine; empty if nothing was found."""
+    """Describe what is wrong with a machine's snapshots; return "" if nothing was found."""
     began_s = time.perf_counter()
     try:
         machine = make_machine(factory)

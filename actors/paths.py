@@ -1,4 +1,4 @@
-"""Expands paths where no shell does: in files, environment variables and `--option=~/path`."""
+"""Expands paths that no shell has expanded: in files, environment variables and `--option=~/path`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The typed ports of a node actor: `raft.driver.ports` as this runtime uses them.
 
-Storage and transport belong to a member and outlive its actor. They are opened with the actor's mailbox when it starts,
-and closed when it stops. The timer is always the one in `runtime/timers.py`.
+Storage and transport belong to a member and outlive its actor. Both are opened with the actor's mailbox when it starts,
+and closed when the actor stops. The timer is always the one in `runtime/timers.py`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class Clock(Protocol):
 
 
 class Transport(Protocol):
-    """Connects one member with the others."""
+    """Connects one member to its peers."""
 
     def open(self, mailbox: ActorRef[Any]) -> None:
         """Start delivering messages for this member to `mailbox`."""
@@ -47,16 +47,16 @@ class Storage(Protocol):
         """Return the durable state; called before `open`."""
 
     def open(self, mailbox: ActorRef[Any]) -> None:
-        """Send reports to `mailbox`."""
+        """Start sending completion reports to `mailbox`."""
 
     def write(self, write: Write) -> bool:
         """Start a write. Return True if it and all earlier writes are already durable.
 
-        Otherwise return False, and report `Persisted` when it is durable or `StorageBroke` if it fails.
+        Otherwise return False, and report `Persisted` once the write is durable, or `StorageBroke` if it fails.
         """
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
-        """Start storing a snapshot; report `SnapshotSaved` when it is durable, but not during this call.
+        """Start storing a snapshot; report `SnapshotSaved` once it is durable, never from within this call.
 
         If reading the content raises, discard the partial snapshot and report `SnapshotAborted`.
         """
@@ -65,7 +65,7 @@ class Storage(Protocol):
         """Store a chunk of a leader's snapshot, for a later write to install. Offset 0 starts a new snapshot."""
 
     def read_chunk(self, request: ChunkRequest) -> None:
-        """Start reading a chunk of a stored snapshot; report `ChunkRead`, but not during this call."""
+        """Start reading a chunk of a stored snapshot; report `ChunkRead`, never from within this call."""
 
     def read_snapshot(self, snapshot: Snapshot) -> Iterable[bytes]:
         """Return the content of a stored snapshot."""
@@ -79,7 +79,7 @@ class Observer(Protocol):
 
     @property
     def level(self) -> int | None:
-        """The level of events that it needs: `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE`, or None for no events.
+        """The event level to receive: `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE`, or None for no events.
 
         Each node reads this once, when it starts.
         """

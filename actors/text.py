@@ -13,7 +13,7 @@ TAB = "\t"
 
 
 def one_line(text: object) -> str:
-    r"""Return text as one printable line, escaping other characters as Python does: a newline becomes \n."""
+    r"""Return text as one printable line, escaping unprintable characters as Python does: a newline becomes \n."""
     shown = str(text)
     if shown.isprintable():
         return shown

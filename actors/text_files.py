@@ -9,18 +9,18 @@ from raft.errors import PortableError
 
 _MARK = "\ufeff"
 _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)  # these bytes never occur in UTF-8
-_MARKS = re.compile(f"^{_MARK}", re.MULTILINE)  # concatenated files have marks in the middle
+_MARKS = re.compile(f"^{_MARK}", re.MULTILINE)  # concatenated files have byte-order marks in the middle
 
 
 class NotText(PortableError, ValueError):
-    """A file is not text; the message says where, and what to do. It never quotes the content."""
+    """A file is not text; the message gives the position and a remedy, but never quotes the content."""
 
 
 def decoded(content: bytes) -> str:
     r"""Decode a file, removing byte-order marks and normalizing line endings to \n.
 
     Raises:
-        NotText: it is neither UTF-8 nor marked as UTF-16.
+        NotText: the file is neither UTF-8 nor marked as UTF-16.
     """
     try:
         text = content.decode("utf-16" if content.startswith(_UTF16) else "utf-8")

@@ -1,1 +1,1 @@
-"""The part of a client that needs no network: retries, sessions, and the calls of the key-value store."""
+"""The transport-independent part of a client: retries, sessions, deadlines and blocking queries."""

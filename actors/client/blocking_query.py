@@ -1,7 +1,7 @@
-"""Blocking queries: wait until a state machine has something to report, at any node that can answer.
+"""Blocking queries: wait, on any available node, until the state machine has something to report.
 
 A node answers as soon as it has something to report. If it goes down or loses its leader, the client sends the query to
-the next node. Each query carries the position from which it wants changes, so none is lost or reported twice.
+the next node. Each query carries the position from which to report changes, so no change is lost or reported twice.
 """
 
 from __future__ import annotations
@@ -26,13 +26,14 @@ if TYPE_CHECKING:
 class Waiter:
     """Sends one blocking query at a time, and waits until it is answered.
 
-    Only one greenlet or task may wait at a time; any may call `close` meanwhile. It waits on the loop of `guide`.
+    Only one greenlet or task may wait at a time; any other may call `close` meanwhile. Waiting uses the event loop of
+    `guide`.
 
     Args:
         members: returns the ids of the current members.
         submit: sends a request to one member. The future receives the result, or the error if the member cannot be
-            asked.
-        guide: knows the leader, and when it is worth asking again.
+            reached.
+        guide: tracks the leader, and signals when a retry may succeed.
         decode: decodes a node's answer into the result of the state machine.
     """
 
@@ -47,9 +48,9 @@ class Waiter:
         self._submit = submit
         self._guide = guide
         self._decode = decode
-        self._member = ""  # the member that was asked last
+        self._member = ""  # the member queried last
         self._asked = 0  # the number of queries sent
-        self._wait: WaitFor | None = None  # the query that is pending there
+        self._wait: WaitFor | None = None  # the query pending at that member
         self._reply: tuple[Exception | None, Any] = (None, None)
         self._loop = guide.loop
         self._replied = self._loop.event()
@@ -61,7 +62,7 @@ class Waiter:
         return self._closed
 
     def ask(self, query: Any, timeout: float | None = None) -> Any:
-        """Return the result of `answer`, for callers on gevent."""
+        """Blocking version of `answer`, for callers on gevent."""
         return run(self.answer(query, timeout))
 
     async def answer(self, query: Any, timeout: float | None = None) -> Any:
@@ -69,8 +70,8 @@ class Waiter:
 
         Args:
             query: a query that the machine's `watcher` understands. Repeat the same query until it is answered.
-            timeout: seconds, 0 or more; no limit when None. On timeout the query stays pending at the node,
-                and the next call continues it.
+            timeout: seconds, 0 or more; no limit when None. On timeout the query stays pending at the node, and the
+                next call resumes waiting for it.
 
         Returns:
             The result, or None on timeout or after `close`.
@@ -78,7 +79,7 @@ class Waiter:
         Raises:
             InvalidConfig: the timeout is not a number of seconds.
             Overloaded, TooManyReads: every node has too many pending queries.
-            Exception: any error of the state machine, and any other error that a retry would not change.
+            Exception: any error of the state machine, and any other error that a retry would not fix.
         """
         deadline = None if timeout is None else Deadline(timeout, None, self._loop.now_s)
         pause_s = BACK_OFF_S
@@ -92,7 +93,7 @@ class Waiter:
                         return self._decode(result)
                     if self._wait is not None or self._closed:
                         return None
-                    break  # the node had nothing to report for a long time: ask again, the leader first
+                    break  # the query expired at the node with nothing to report: retry, leader first
                 if not isinstance(error, (ReadFailed, NodeStopped, Overloaded)):
                     raise error
                 refusals.append(error)
@@ -106,7 +107,7 @@ class Waiter:
         return None
 
     def close(self) -> None:
-        """Stop waiting. A pending `answer` returns None. Calling this twice is safe."""
+        """Stop waiting. A pending `answer` returns None. Idempotent."""
         self._closed = True
         wait, self._wait = self._wait, None
         self._replied.set()

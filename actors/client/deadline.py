@@ -1,4 +1,4 @@
-"""Deadlines of calls, and pauses between attempts."""
+"""Call deadlines and retry backoff."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from actors.arguments import checked_timeout
 from raft.errors import OutcomeUnknown
 
 BACK_OFF_S = 0.01  # first pause after a transient refusal; it doubles each time
-MAX_BACK_OFF_S = 0.5  # longest pause while a node may be overloaded
-SOON_S = 0.05  # longest pause while the leader is about to finish something
+MAX_BACK_OFF_S = 0.5  # maximum pause while a node may be overloaded
+SOON_S = 0.05  # maximum pause while the leader is only briefly busy
 
 
 class Deadline:
@@ -19,7 +19,7 @@ class Deadline:
     Args:
         timeout: seconds, 0 or more.
         begun_s: when the timeout began, by `now_s`; now when None.
-        now_s: the clock, which must be that of the loop on which the caller waits; `time.monotonic` when None.
+        now_s: the clock, which must match the caller's event loop; `time.monotonic` when None.
 
     Raises:
         InvalidConfig: the timeout is not a number of seconds.
@@ -36,7 +36,7 @@ class Deadline:
 
     @property
     def left_s(self) -> float:
-        """The seconds that are left; 0 after the deadline."""
+        """The remaining time in seconds; 0 after the deadline."""
         return max(0.0, self._at - self._now_s())
 
 

@@ -16,15 +16,15 @@ BLOCKED = "something blocks the background thread, for example a state machine"
 
 
 def in_time(call: Callable[[], T], timeout: float, *, is_read: bool = False) -> T:
-    """Make a call in the background thread.
+    """Run a call in the background thread.
 
     Args:
-        call: takes no arguments, and ends after `timeout` seconds if nothing blocks the thread.
+        call: takes no arguments, and finishes within `timeout` seconds if nothing blocks the thread.
         is_read: whether the call is free of side effects.
 
     Raises:
         Unavailable: the thread is blocked. The call had no effect.
-        OutcomeUnknown: the thread is blocked. The call may have taken effect, or may yet.
+        OutcomeUnknown: the thread is blocked. The call may have taken effect, or may do so later.
     """
     try:
         return background.call(call, timeout + LATE_S)

@@ -1,10 +1,10 @@
 """Sends each request to a node that can serve it, retries, and reports the outcome.
 
-Commands go to the leader. The client first asks the node that accepted the last command, and follows the hints of nodes
-that refuse. When every member has refused, it waits until it learns of a change, such as a new leader.
+Commands go to the leader. The client first asks the node that accepted the last command, and follows the leader hints
+in refusals. When every member has refused, the client waits for a change, such as a new leader.
 
-A refused command certainly had no effect, so the client repeats it until the deadline. If a node accepted a command and
-then lost its leadership, the outcome is unknown. The client then repeats the command only if the caller says that it
+A refused command certainly had no effect, so the client retries it until the deadline. If a node accepted a command and
+then lost its leadership, the outcome is unknown. The client then retries only if the caller says that the command
 cannot take effect twice.
 
 Any member can serve a read. If a read fails, or is slow, the client asks the next member.
@@ -42,25 +42,25 @@ if TYPE_CHECKING:
 
 MIN_READ_S = 0.1  # minimum time for one member to answer a read, if the deadline allows it
 
-# The leader refuses for a moment, until it has finished something else.
+# Transient refusals: the leader must finish another operation first.
 _BUSY = (TransferInProgress, TermNotCommitted, ChangeInProgress)
 
 
 def attempt_timeout_s(deadline: Deadline) -> float:
-    """Return the time for one member to answer a read.
+    """Return the timeout for one read attempt.
 
-    It is half of the time left: a member that does not know yet that it is cut off must not use up all of it.
+    An attempt gets half of the remaining time, so that a partitioned member cannot use up the whole deadline.
     """
     left_s = deadline.left_s
     return min(left_s, max(left_s / 2, MIN_READ_S))
 
 
 class LeaderTracker(ABC):
-    """Tracks the current leader, and signals when a refused request is worth repeating.
+    """Tracks the current leader, and signals when a refused request is worth retrying.
 
     Attributes:
         loop: the loop on which callers wait.
-        version: a number that grows with each change after which a refused request may succeed.
+        version: a counter that increases with every change after which a refused request may succeed.
     """
 
     def __init__(self, loop: Tasks = GEVENT) -> None:
@@ -87,12 +87,12 @@ class LeaderTracker(ABC):
 class Requester:
     """Sends requests to the nodes that can serve them, and returns the results.
 
-    It waits on the loop of `leadership`. `call` works only with gevent.
+    Waiting uses the event loop of `leadership`. `call` works only with gevent.
 
     Args:
         members: returns the ids of the current members, at least one.
         submit: sends a request to one member; the future receives the result or the error.
-        leadership: knows the leader, and when it is worth asking again.
+        leadership: tracks the leader, and signals when a retry may succeed.
     """
 
     def __init__(
@@ -113,14 +113,14 @@ class Requester:
         Args:
             request: a request that `submit` accepts.
             timeout: seconds, 0 or more.
-            read_only: whether the request changes nothing. If so, it is repeated after an unknown outcome.
+            read_only: whether the request changes nothing. If so, it is retried after an unknown outcome.
 
         Raises:
             InvalidConfig: the timeout is not a number of seconds.
             Unavailable: no leader accepted the request in time; it had no effect.
-            OutcomeUnknown: a node accepted the request, and then it timed out or the leader was lost. It may still
-                take effect.
-            RaftError: the leader refused the request for a reason that a retry would not change: `EntryTooLarge`,
+            OutcomeUnknown: a node accepted the request, but then the call timed out or the leader was lost. The request
+                may still take effect.
+            RaftError: the leader refused the request for a reason that a retry would not fix: `EntryTooLarge`,
                 `LastVoter` and so on.
         """
         return run(self.ask(request, Deadline(timeout), read_only=read_only))
@@ -129,9 +129,10 @@ class Requester:
         """Like `call`, but a coroutine with a deadline.
 
         Args:
-            read_only: whether the request changes nothing. If so, it is repeated after an unknown outcome.
-            once: whether the request takes effect only once, however often it is sent. If so, it is repeated too. If it
-                fails in the end and the outcome of any attempt is unknown, that is the error.
+            read_only: whether the request changes nothing. If so, it is retried after an unknown outcome.
+            once: whether the request takes effect only once, however often it is sent. If so, it is also retried after
+                an unknown outcome. If it ultimately fails and any attempt is still in doubt, that attempt's error is
+                raised.
         """
         answers: dict[str, Exception] = {}  # the last answer of each member
         back_off = moment = None
@@ -166,7 +167,7 @@ class Requester:
 
         Args:
             node: the only member to ask; any member when None.
-            leader_last: ask the leader last, to keep an expensive read off it.
+            leader_last: ask the leader last, to spare it an expensive read.
 
         Raises:
             Unavailable: no member served the read in time.
@@ -220,7 +221,7 @@ class Requester:
                 return result
 
     def _unavailable(self, what: str, deadline: Deadline, answers: dict[str, Exception]) -> Unavailable:
-        # Nodes of other processes are known by address until they report their ids.
+        # Remote nodes are known by address until they report their ids.
         answers = {member: answers[member] for member in self._members() if member in answers} or answers
         attempts = {
             member: answer.state if isinstance(answer, NodeStopped) else str(answer)

@@ -4,9 +4,9 @@ The client opens a session with its first command. It sends every command with t
 number, which stay the same in each retry. Several callers may have commands pending at once, within the window that the
 cluster allows.
 
-The client replaces a session that has long been idle, before the cluster can expire it. No command is pending in
-such a session, so nothing is lost. If there are many clients, the cluster may end an idle session sooner. If a command
-was sent only once and finds its session ended, it had no effect, and the client sends it in a new session.
+The client replaces a session that has long been idle, before the cluster can expire it. No command is pending in such a
+session, so nothing is lost. If there are many clients, the cluster may evict an idle session sooner. A command that was
+sent only once and arrives after its session has ended had no effect, so the client resends it in a new session.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class Startable(Protocol):
 
     @property
     def done(self) -> Done:
-        """A function for the outcome, see `SessionClient.start`."""
+        """The completion callback; see `SessionClient.start`."""
 
 
 class Started(NamedTuple):
@@ -90,11 +90,11 @@ class _Session:
         self._next = 1
         self.lowest = 1
         self._pending: set[int] = set()
-        self._changed: Event | None = None  # set when a command ends; None if no caller waits for a slot
+        self._changed: Event | None = None  # set when a command completes; None if no caller waits for a slot
 
     @property
     def free_slots(self) -> int:
-        """How many more commands may be pending."""
+        """The number of free slots in the window."""
         return self._window + self.lowest - self._next
 
     async def begin(self, deadline: Deadline) -> int | None:
@@ -107,7 +107,7 @@ class _Session:
         return self.take(1)[0]
 
     def take(self, count: int) -> range:
-        """Return new sequence numbers. They must fit in the window."""
+        """Allocate sequence numbers. The caller must ensure that they fit in the window."""
         first = self._next
         self._next += count
         sequences = range(first, self._next)
@@ -136,8 +136,8 @@ class SessionClient:
         limits: the session limits of the cluster.
         decode: decodes a result from bytes.
         convert_error: converts an error before `start` passes it to its caller; errors stay unchanged when None.
-        submit: sends requests to the leader at once, or returns False if it cannot. Then `client` is needed only if
-            something goes wrong. None if there is no such way.
+        submit: sends requests to the leader at once, or returns False if it cannot. With this fast path, `client` is
+            needed only after a failure. None if there is no fast path.
     """
 
     def __init__(
@@ -169,7 +169,7 @@ class SessionClient:
             EntryTooLarge: the command is larger than any node accepts.
             Unavailable: the command timed out and had no effect.
             OutcomeUnknown: a node accepted the command, but did not confirm it in time. It may still take effect, once.
-            SessionExpired: the cluster has forgotten whether it applied the command. This is an `OutcomeUnknown` too.
+            SessionExpired: the cluster no longer knows whether it applied the command. A subclass of `OutcomeUnknown`.
             ResultNotKept: the command was applied, but its result cannot be returned.
         """
         return run(self.ask(command, Deadline(timeout)))
@@ -200,7 +200,7 @@ class SessionClient:
                 session.end(sequence)
 
     async def _ask_leader(self, session: _Session, sequence: int, command: bytes, deadline: Deadline) -> Reply | None:
-        """Send a command straight to the leader; return None if it did not serve it."""
+        """Send a command directly to the leader; return None if the leader did not serve it."""
         assert self._submit is not None
         outcome = self._client.loop.future()
         message = Propose(in_session(session.id, sequence, session.lowest, command), outcome.answer)
@@ -214,7 +214,7 @@ class SessionClient:
         except OutcomeUnknown as error:
             deadline.in_doubt = error
         except RaftError:
-            pass  # a refusal; `Requester` knows what to do about each
+            pass  # refused; `Requester` handles every kind of refusal
         else:
             return reply
         return None
@@ -222,13 +222,13 @@ class SessionClient:
     def leave(self) -> int | None:
         """Stop using the session, and return its id; None if there is no session to close.
 
-        Pending commands are still repeated. If one arrives after the end of the session, its outcome is unknown.
+        Pending commands are still retried. If one arrives after the session has closed, its outcome is unknown.
         """
         session, self._session = self._session, None
         return None if session is None or session.expired else session.id
 
     def start(self, command: bytes, timeout: float, submit: Callable[[Propose], bool], done: Done) -> bool:
-        """Like `ask`, but without a waiting coroutine unless something goes wrong.
+        """Like `ask`, but callback-based: a coroutine is started only if the first attempt fails.
 
         Args:
             command: a command that the state machine understands.
@@ -238,13 +238,13 @@ class SessionClient:
                 wait nor raise.
 
         Returns:
-            Whether the command was sent. If not, it could not be sent at once: nothing was done, and `done` will not be
-                called.
+            Whether the command was sent. False means that it could not be sent immediately: nothing was done, and
+            `done` will not be called.
         """
         return bool(self._start([Started(command, timeout, done)], lambda messages: submit(messages[0])))
 
     def start_all(self, commands: Sequence[Startable]) -> int:
-        """Like `start`, for several commands. Send as many as possible, in order, and return their number."""
+        """Like `start`, for several commands. Send as many as possible, in order, and return how many were sent."""
         return 0 if self._submit is None else self._start(commands, self._submit)
 
     def _start(self, commands: Sequence[Startable], submit: Submit) -> int:
@@ -289,7 +289,7 @@ class SessionClient:
         reply: Reply | None,
         done: Done,
     ) -> None:
-        """Continue a command of `start` after an error or an unusual reply."""
+        """Take over a command sent by `start`, after an error or an unusual reply."""
         if isinstance(error, OutcomeUnknown):
             deadline.in_doubt = error
         try:
@@ -334,9 +334,9 @@ class SessionClient:
         return session
 
     def _usable(self, now_s: float) -> _Session | None:
-        """Return the current session if it certainly has not expired by now."""
+        """Return the current session, unless it may have expired."""
         session = self._session
-        # Log time runs no faster than this clock. Half the timeout allows for clocks that differ a little.
+        # Log time runs no faster than this clock. Half the timeout allows for clock drift.
         if session is None or session.expired or now_s - session.used_s > self._limits.timeout_ms / 2000:
             return None
         return session
@@ -346,7 +346,7 @@ class SessionClient:
         refusal: Unavailable | None = None
         while True:
             asked_s = self._now_s()
-            # If two attempts take effect, the unused session expires later.
+            # Safe to retry: if two attempts take effect, the unused session simply expires.
             reply = await self._propose(register(), deadline, refusal, read_only=True)
             if reply.outcome == REGISTERED:
                 assert type(reply.value) is int
@@ -380,7 +380,7 @@ class SessionClient:
     async def _call(
         self, session: _Session, sequence: int, command: bytes, deadline: Deadline, reply: Reply | None
     ) -> bytes:
-        """Return the encoded result of a command, to which there may already be a reply."""
+        """Return a command's encoded result; `reply` is the reply to an earlier attempt, if any."""
         pause: Pause | None = None
         refusal: Unavailable | None = None
         while True:
@@ -401,7 +401,7 @@ class SessionClient:
                 if reply.value == NOT_KEPT:
                     raise ResultNotKept(NOT_KEPT, f"read what it has changed, or {_ALLOW_MORE}")
                 raise ResultNotKept(str(reply.value))
-            # It was not applied yet, but an earlier attempt in doubt may still arrive at a node.
+            # The command has not been applied, but an earlier in-doubt attempt may still arrive at a node.
             assert reply.outcome in (FULL, AHEAD), reply
             refusal = self._limit_error(reply, deadline)
             reply = None
@@ -412,7 +412,7 @@ class SessionClient:
 
     def _limit_error(self, reply: Reply, deadline: Deadline) -> Unavailable:
         """Return the error for a command that was refused until its deadline."""
-        if reply.outcome == AHEAD or reply.value == NARROWED:  # the window became smaller since the session began
+        if reply.outcome == AHEAD or reply.value == NARROWED:  # the window has shrunk since the session was opened
             return Unavailable(
                 "no earlier command of the session was answered",
                 deadline.timeout_s,

@@ -1,4 +1,4 @@
-"""The result of a read that a node serves without asking others."""
+"""The result of a read that a node serves from its local state."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ class StaleRead(Generic[T]):
     """A `value` read from one node's local state, and a bound on its age.
 
     Attributes:
-        staleness_s: seconds, by the node's clock, since it last knew that it had every committed entry; None if it has
-            never known. The value reflects everything that was acknowledged before that moment. At a follower this is
-            not exact: a deposed leader may continue for up to an election timeout before it notices, and its heartbeats
-            take time to arrive.
+        staleness_s: seconds, by the node's clock, since it was last known to have every committed entry; None if it
+            never was. The value reflects everything that was acknowledged before that moment. On a follower the bound
+            is approximate: a deposed leader may continue for up to an election timeout before it notices, and its
+            heartbeats take time to arrive.
     """
 
     value: T

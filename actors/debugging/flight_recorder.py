@@ -16,7 +16,7 @@ MAX_EVENTS = 1000
 class FlightRecorder:
     """An `Observer` that keeps the most recent events.
 
-    It subscribes only to infrequent events. More verbose ones are included while the log level asks for them.
+    It subscribes only to infrequent events, but also records verbose events while the log level enables them.
     """
 
     level = INFO

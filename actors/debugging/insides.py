@@ -1,4 +1,4 @@
-"""A node's internal state and all actor mailboxes, as JSON objects with user data redacted."""
+"""A node's internal state and all actors' mailboxes, as JSON objects with user data redacted."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 While the loop is blocked, a member sends no heartbeats and answers no requests. The loop records when each iteration
 starts and ends. A thread polls that record, and captures the stack of a long-running iteration. In an idle process a
-poll costs as much as a heartbeat, so polling is slow until the first block is seen.
+poll costs as much as a heartbeat, so the thread polls infrequently until the first block is seen.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from actors.runtime.native_threads import NativeEvent
 LIMIT_S = 0.05  # shorter blocks are ignored
 WARNS_S = 0.25  # longer blocks are logged; a busy host causes many shorter ones
 LOOK_S = LIMIT_S / 2  # poll interval: every block is sampled before it reaches the limit
-SELDOM_S = 0.8 * WARNS_S  # poll interval while there are no blocks; still catches those that are logged
+SELDOM_S = 0.8 * WARNS_S  # poll interval while there are no blocks; still catches blocks long enough to log
 AGAIN_S = 60.0  # how long to keep polling fast after a block
 HANGS_S = 1.0  # a block this long is reported before it ends
-SAME_S = 10.0  # blocks in the same function are reported once per this interval
+SAME_S = 10.0  # blocks in the same function are reported at most once per interval
 MAX_PLACES = 5  # functions reported per interval: an overloaded host blocks everywhere
 MAX_BLOCKS = 50
 
@@ -38,13 +38,13 @@ class LoopWatch:
         self._since_s: float | None = None  # when the loop last stopped waiting; None while it waits
         self._stack = (0.0, "")  # (start time, stack) of the last sampled block
         self._blocks: deque[dict[str, Any]] = deque(maxlen=MAX_BLOCKS)
-        self._reported: dict[str, tuple[float, int]] = {}  # by function: time of the last report, blocks since
+        self._reported: dict[str, tuple[float, int]] = {}  # by function: (last report time, blocks since then)
         self._reports_s: deque[float] = deque([-math.inf] * MAX_PLACES, maxlen=MAX_PLACES)  # times of recent reports
         self._blocked_s = -math.inf  # when the last block ended
         self._thread_id = threading.get_ident()
         self._over = NativeEvent()
         loop: Any = get_hub().loop
-        # Only the loop's wait runs between these two watchers; `ClusterClock` uses the same technique.
+        # These two watchers bracket the loop's wait for IO; `ClusterClock` uses the same technique.
         self._before_waiting: Any = loop.prepare(ref=False, priority=loop.MINPRI)
         self._before_waiting.start(self._waits)
         self._after_waiting: Any = loop.check(ref=False, priority=loop.MAXPRI)
@@ -67,7 +67,7 @@ class LoopWatch:
             watcher.stop()
             watcher.close()
 
-    # In the loop
+    # Called in the event loop
 
     def _runs(self) -> None:
         self._since_s = time.monotonic()
@@ -102,7 +102,7 @@ class LoopWatch:
             "the event loop was blocked for {} ms{}, in {}", lasted_ms, again, stack
         )
 
-    # In the thread
+    # Called in the watcher thread
 
     def _look(self) -> None:
         hanging_s = 0.0  # start time of the last block reported while still in progress

@@ -16,7 +16,7 @@ _PARTS = ("voters", "outgoing", "learners", "witnesses")
 
 
 def redacted(value: object) -> Any:
-    """Return a field of an event or message as a JSON value."""
+    """Convert an event or message field to a redacted JSON value."""
     if value is None or isinstance(value, (int, float)):
         return value
     if isinstance(value, str):

@@ -22,8 +22,8 @@ class Line(NamedTuple):
         level: the severity, in upper case.
         message: printable text without newlines.
         fields: structured context; always includes `node`.
-        exception: the error that it reports, or empty.
-        where: where that was raised, or empty.
+        exception: the error that the line reports, or empty.
+        where: where the error was raised, or empty.
     """
 
     time: datetime

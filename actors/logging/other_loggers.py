@@ -29,7 +29,7 @@ class _Forward(logging.Handler):
 
 
 def take_over(level: str) -> None:
-    """Redirect everything that this process reports to the log. Call it in the event loop's thread."""
+    """Redirect this process's logging, warnings and uncaught exceptions to the log. Call in the loop's thread."""
     logging.basicConfig(handlers=[_Forward()], force=True)
     logging.captureWarnings(True)
     follow_level(level)
@@ -40,7 +40,7 @@ def take_over(level: str) -> None:
 
 
 def follow_level(level: str) -> None:
-    """Set the level of the standard library's loggers to that of the log, given in upper case."""
+    """Set the standard library's loggers to the given log level, which must be in upper case."""
     logging.getLogger().setLevel("DEBUG" if level == "TRACE" else level)
 
 

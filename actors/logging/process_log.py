@@ -1,4 +1,4 @@
-"""The log of a process that serves one member, on stderr."""
+"""The stderr log of a process that runs one member."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ class ProcessLog:
     """The process-wide log. Only one may exist at a time.
 
     Args:
-        node: the id of the member, a field of every line.
+        node: the member's id, included in every line.
         level: the minimum level, in upper case.
 
     Attributes:
-        position: returns the term, the role and the commit index of the member, for lines that have none of their own;
-            replace it once there is a member. It may be called in any thread.
+        position: returns the term, the role and the commit index of the member, for lines that lack these fields.
+            Replace it once the member exists. It may be called in any thread.
     """
 
     def __init__(self, node: str, level: str, format: Format, descriptor: int = STDERR) -> None:
@@ -48,11 +48,11 @@ class ProcessLog:
         other_loggers.follow_level(level)
 
     def sum_up(self) -> None:
-        """Flush the summaries of repeated lines. Call it before logging the final line, so that it stays last."""
+        """Flush the summaries of repeated lines. Call before logging the final line, so that no summary follows it."""
         self._writer.sum_up()
 
     def close(self) -> None:
-        """Flush, giving up soon if the log is not being read. Later lines are lost. Idempotent."""
+        """Flush, with a short timeout in case nothing reads the log. Later lines are lost. Idempotent."""
         with suppress(ValueError):  # other code has removed all handlers
             logger.remove(self._handler)
         other_loggers.let_go()

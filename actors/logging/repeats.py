@@ -7,10 +7,10 @@ from itertools import takewhile
 
 from .line import Line
 
-SHOWN = 3  # identical lines written before summarizing starts
+SHOWN = 3  # the number of identical lines written before summarizing starts
 TROUBLE = ("WARNING", "ERROR", "CRITICAL")  # at these levels only the first line is written
 AFTER_S = (10.0, 60.0, 600.0, 3600.0)  # intervals between summaries while a line keeps repeating
-NEWS_S = 60.0  # after this much silence a line is written immediately again
+NEWS_S = 60.0  # a line that has not recurred for this long is written immediately again
 MAX_KNOWN = 1000  # distinct lines tracked
 
 
@@ -31,7 +31,7 @@ class Repeats:
         self._known: tuple[dict[tuple[str, str, str], _Known], ...] = tuple({} for _ in AFTER_S)
 
     def admit(self, line: Line, now_s: float) -> bool:
-        """Return whether to write a line now; if not, `sums` reports it later."""
+        """Return whether to write a line now; a suppressed line is later summarized by `sums`."""
         key = (line.level, line.message, line.exception)
         known = next((part[key] for part in self._known if key in part), None)
         if known is None:
@@ -64,7 +64,7 @@ class Repeats:
 
     @property
     def due_s(self) -> float | None:
-        """When `sums` may next return something, on the caller's clock; None if nothing is tracked."""
+        """The time, on the caller's clock, when the next summary may be due; None if no lines are tracked."""
         parts = zip(self._known, AFTER_S, strict=True)
         return min((next(iter(part.values())).since_s + after_s for part, after_s in parts if part), default=None)
 

@@ -1,4 +1,4 @@
-"""Formats stacks as one line, innermost call first. They show source locations, never values."""
+"""Formats stacks as one line, innermost call first. The output shows source locations, never values."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _OF_LIBRARIES = {*_OWN, "gevent", "greenlet", "pykka", *sys.stdlib_module_names}
 
 
 def stack_of(frame: FrameType | None) -> str:
-    """Format the stack that ends in a frame."""
+    """Format the stack whose innermost frame is given."""
     calls: list[str] = []
     while frame is not None and len(calls) < MAX_CALLS:
         calls.append(_call(frame.f_code, frame.f_lineno))

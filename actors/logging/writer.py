@@ -69,7 +69,7 @@ class Writer:
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
-    # In the thread
+    # Called in the writer thread
 
     def _run(self) -> None:
         is_over = False
@@ -118,7 +118,7 @@ class Writer:
             return self._format(line._replace(fields={"node": self._node, "unprintable": type(error).__name__}))
 
     def _write(self, lines: list[Line]) -> None:
-        """Write lines. Those that fail are lost, and a later line reports how many."""
+        """Write lines. Lines that cannot be written are dropped, and a later line reports the count."""
         if self._unwritten:
             missing = self._missing(self._unwritten, "the log's disk was full, or its pipe was closed")
             if self._put([missing]):
@@ -135,7 +135,7 @@ class Writer:
                 written = os.write(self._descriptor, left)
             except BlockingIOError:  # another process has made the same pipe or terminal non-blocking
                 select.select((), (self._descriptor,), ())
-            except OSError:  # the reader is gone or the disk is full; this cannot be reported yet
+            except OSError:  # the reader is gone or the disk is full; the error cannot be logged yet
                 return min(len(lines), bytes(left).count(b"\n"))
             else:
                 self._is_torn = left[written - 1] != ord("\n")

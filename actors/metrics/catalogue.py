@@ -24,10 +24,10 @@ class Metric(NamedTuple):
     """One metric.
 
     Attributes:
-        name: without the prefix; ends with the unit, if any, and with `_total` for a counter.
+        name: the name without the prefix; ends with the unit, if any, and with `_total` for a counter.
         kind: `COUNTER`, `GAUGE` or `HISTOGRAM`.
         meaning: the help text.
-        labels: in addition to `NODE`.
+        labels: the label names, in addition to `NODE`.
         buckets: the upper bounds of a histogram's buckets, excluding +Inf.
     """
 

@@ -15,7 +15,7 @@ from raft.machines.protocols import StateMachine
 from .registry import Histogram, Sample
 
 DURATION = "machine_command_duration_seconds"
-MAX_NAMES = 100  # each is a label, and costs a time series for every bucket
+MAX_NAMES = 100  # each name is a label value, which costs one time series per bucket
 MAX_NAME_LENGTH = 100  # a name is repeated in every line of its histogram
 OTHER = "other"  # the label for all further names
 
@@ -66,4 +66,4 @@ class _Measured:
         try:
             return one_line(str(self._machine.command_name(command))[:MAX_NAME_LENGTH])
         except Exception:
-            return OTHER  # must not fail: members without metrics would continue
+            return OTHER  # must not raise: members without metrics would apply the command

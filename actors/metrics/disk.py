@@ -24,7 +24,7 @@ class DiskMetrics:
     Sizes are read in a thread, so a stalled disk does not block the event loop; the last known values are reported.
 
     Attributes:
-        fsyncs: for `DirectoryStorage.fsyncs`.
+        fsyncs: the sync latency histogram, to assign to `DirectoryStorage.fsyncs`.
     """
 
     def __init__(self, directory: Path) -> None:

@@ -25,7 +25,7 @@ class Metrics:
             cluster.put("greeting", "hello")
             print(metrics.text())
 
-    It serves one cluster at a time. Counters keep their values when the next cluster uses it.
+    An instance serves one cluster at a time. Counters keep their values if another cluster reuses the instance.
 
     Args:
         statsd: the address of a statsd daemon, as "host:port". Metrics are sent there over UDP every ten seconds.
@@ -66,13 +66,13 @@ class Metrics:
 
         return exposition(self.registry)
 
-    # For the cluster
+    # Called by the cluster
 
     def begin(self) -> None:
         """Start measuring and sending.
 
         Raises:
-            InvalidConfig: another cluster uses it.
+            InvalidConfig: another cluster is using this instance.
         """
         if self._is_in_use:
             raise InvalidConfig("metrics", self, "a Metrics object that no other cluster is using")

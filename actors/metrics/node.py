@@ -1,7 +1,7 @@
 """The metrics of one node.
 
-Most are read from the node on demand. The rest are counted from its events, which are infrequent up to level `INFO`,
-and once per batch of messages, which under load covers many commands.
+Most metrics are read from the node on demand. The rest are updated on events, which are infrequent up to level `INFO`,
+or once per batch of messages, which under load covers many commands.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from .registry import Histogram, Sample
 ROLES = ("follower", "pre-candidate", "candidate", "leader")
 MAX_BATCHES = 1024  # uncommitted batches being timed; without a quorum their number is unbounded
 
-# Events that are counted: the metric, and the field that is its label.
+# For each counted event type: the metric, and the event field that provides its label.
 _COUNTED: dict[type, tuple[str, str]] = {
     CampaignBegun: ("raft_elections_total", "kind"),
     CampaignWon: ("raft_elections_won_total", ""),
@@ -58,7 +58,7 @@ _FROM_ZERO = (
 
 
 class Member(Protocol):
-    """What the metrics need of a running `NodeActor`."""
+    """The part of a running `NodeActor` that the metrics read."""
 
     @property
     def actor_inbox(self) -> Sized:
@@ -137,7 +137,7 @@ class NodeMetrics:
         last_index = log.last_index
         uncommitted = self._uncommitted
         if last_index != self._last_index:
-            added = last_index - max(self._last_index, log.base_index)  # a snapshot adds none
+            added = last_index - max(self._last_index, log.base_index)  # installing a snapshot appends no entries
             self._last_index = last_index
             if added > 0:
                 self._batches.observe(added)
@@ -146,7 +146,7 @@ class NodeMetrics:
                     uncommitted.append((last_index, began_s))
         if uncommitted:
             if node.leading is None:
-                uncommitted.clear()  # whether they are committed is up to the next leader
+                uncommitted.clear()  # the next leader decides whether these batches commit
             elif uncommitted[0][0] <= log.commit_index:
                 now_s = time.monotonic()
                 while uncommitted and uncommitted[0][0] <= log.commit_index:

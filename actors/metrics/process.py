@@ -23,7 +23,7 @@ _PROC = Path("/proc/self")
 
 @cache
 def _version() -> str:
-    from importlib.metadata import version  # here, since it takes long to load, and most programs have no metrics
+    from importlib.metadata import version  # imported lazily: slow to load, and most programs use no metrics
 
     return version("quorate-raft")
 
@@ -65,7 +65,7 @@ class LoopMetrics:
         self._since_s = time.monotonic()
         self._due_s = self._since_s + EVERY_S
         loop: Any = get_hub().loop
-        # Only the loop's wait runs between these two watchers; `ClusterClock` uses the same technique.
+        # These two watchers bracket the loop's wait for IO; `ClusterClock` uses the same technique.
         for watcher, action in (
             (loop.prepare(ref=False, priority=loop.MINPRI), self._waits),
             (loop.check(ref=False, priority=loop.MAXPRI), self._runs),

@@ -29,7 +29,7 @@ class Histogram:
         self.sum += value * times
 
     def cumulative(self) -> list[int]:
-        """Return the cumulative count of each bucket; the last is the total."""
+        """Return the cumulative count of each bucket; the last count is the total."""
         return list(accumulate(self.counts))
 
 

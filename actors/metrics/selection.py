@@ -18,7 +18,7 @@ STATSD_NAMES = tuple(
 
 
 class UnknownMetric(UsageError):
-    """A name or a pattern matches no metric.
+    """A name or pattern does not match any metric.
 
     Attributes:
         bound: describes a valid value; completes the phrase "must be".
@@ -32,7 +32,7 @@ class UnknownMetric(UsageError):
 
 
 def selected(text: str) -> frozenset[str]:
-    """Return the statsd names, without `quorate.`, that match a list such as `raft_term,disk_*`.
+    """Return the statsd metric names, without the `quorate.` prefix, that match a list such as `raft_term,disk_*`.
 
     Raises:
         UnknownMetric: an item matches nothing.

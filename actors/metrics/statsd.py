@@ -1,7 +1,7 @@
 """Sends the metrics to a statsd daemon over UDP.
 
 Counters and histogram counts are sent as increments; a histogram's mean is sent as a gauge. Statsd has no labels, so by
-default label values become part of the name: `quorate.raft_term.n1`. With tags, they use the format of DogStatsD and
+default label values become part of the name: `quorate.raft_term.n1`. With tags, labels use the format of DogStatsD and
 the CloudWatch agent: `quorate.raft_term:3|g|#node:n1`.
 """
 
@@ -24,7 +24,7 @@ from .selection import ALL, selected
 EVERY_S = 10.0  # statsd's flush interval
 LAST_S = 1.0  # timeout for the final send
 PACKET_BYTES = 1432  # fits into one Ethernet frame
-_NOT_IN_NAMES = re.compile("[^A-Za-z0-9_-]+")  # statsd would treat these as syntax, or drop them
+_NOT_IN_NAMES = re.compile("[^A-Za-z0-9_-]+")  # statsd would treat these characters as syntax, or drop them
 _NOT_IN_TAGS = re.compile("[^A-Za-z0-9_.-]+")
 
 
@@ -78,14 +78,14 @@ class StatsdSink:
             try:
                 self.send()
                 was_found = True
-            except Exception as error:  # including a source's: one failure must not stop all future sends
+            except Exception as error:  # also from a source: one failure must not stop future sends
                 if was_found:
                     logger.warning("cannot send metrics to statsd at {}:{}: {}", *self._address, error)
                 was_found = False
             gevent.sleep(EVERY_S)
 
     def _stats(self, reading: Reading, labels: str) -> Iterator[tuple[str, str]]:
-        """Yield (name, value with type), as statsd reads them."""
+        """Yield (name, value with type), in statsd format."""
         metric, _, value, _ = reading
         name = metric.name
         if isinstance(value, Histogram):
@@ -118,7 +118,7 @@ class StatsdSink:
 
 
 def _client_of(host: str, port: int) -> StatsClient:
-    """Return a client. The name is resolved here, because the client's own lookup would block the event loop."""
+    """Return a statsd client. Resolves the host here, because the client's lookup would block the event loop."""
     host.encode("idna")  # fail early: gevent would log a UnicodeError raised in its resolver thread
     family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)[0]
     client = StatsClient(address[0], port, maxudpsize=PACKET_BYTES, ipv6=family == socket.AF_INET6)

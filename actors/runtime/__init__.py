@@ -1,1 +1,1 @@
-"""Actors on gevent's event loop: inboxes, timers, Ctrl-C, and the event loop as clients use it."""
+"""The gevent actor runtime: inboxes, timers, Ctrl-C handling, and the event loop interface for clients."""

@@ -20,9 +20,9 @@ from greenlet import greenlet
 
 from actors.errors import WrongThread
 
-_process = object()  # differs in every process
+_process = object()  # a token that is unique to this process
 _open: set[Affinity] = set()  # open clusters and clients, in all threads
-_abandoned: list[Any] = []  # hubs inherited from parents; garbage collection would run them once more
+_abandoned: list[Any] = []  # hubs inherited across a fork; garbage-collecting one would run it again
 
 
 class Affinity:
@@ -71,8 +71,8 @@ if not monkey.is_module_patched("threading"):
 def main_greenlet() -> Any:
     """Return the root greenlet of this thread.
 
-    It identifies the thread. `threading` does not if the program uses gevent's monkey-patching: then it returns a
-    different thread for each greenlet.
+    The root greenlet identifies the thread. `threading` cannot: under gevent's monkey-patching it returns a different
+    thread for each greenlet.
     """
     greenlet = getcurrent()
     while greenlet.parent is not None:
@@ -90,12 +90,12 @@ def _take_over(abandoned: Any, fresh: Any) -> None:
     loop = fresh.loop
     loop.reinit()
     callback: Any = type(loop.run_callback(int))
-    watcher: Any = type(loop.timer(0)).__mro__[-2]  # the last one is `object`
+    watcher: Any = type(loop.timer(0)).__mro__[-2]  # the last class in the MRO is `object`
     for each in gc.get_objects():  # the loop does not list its watchers
         if isinstance(each, callback) or (isinstance(each, watcher) and each.loop is loop):
             each.stop()
         elif isinstance(each, greenlet) and each.parent is abandoned:
-            each.parent = fresh  # where control goes when it is killed
+            each.parent = fresh  # control passes to the parent when a greenlet is killed
 
 
 def _begin_in_child() -> None:
@@ -105,11 +105,11 @@ def _begin_in_child() -> None:
     is_inhabited = any(home.thread is main for home in _open)
     _open.clear()
     if not is_inhabited:
-        return  # only other code uses gevent, and it may call gevent.reinit itself
+        return  # gevent is used only by other code, which may call gevent.reinit itself
     abandoned: Any = get_hub()
     _abandoned.append(abandoned)
     if abandoned.loop.default and monkey.is_module_patched("subprocess"):
-        # gevent's `subprocess` works only with the default loop, and there is only one.
+        # gevent's `subprocess` works only with the default loop, so the new hub must reuse it.
         fresh: Any = Hub(abandoned.loop)
         _take_over(abandoned, fresh)
     else:
@@ -117,7 +117,7 @@ def _begin_in_child() -> None:
     fresh.parent = main
     set_hub(fresh)
     if current is not main:
-        current.parent = fresh  # where control goes when it exits
+        current.parent = fresh  # control passes to the parent when a greenlet exits
 
 
 os.register_at_fork(after_in_child=_begin_in_child)

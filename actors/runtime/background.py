@@ -35,7 +35,7 @@ class Late(TimedOut, PortableError):
     """A function in the background thread timed out.
 
     Attributes:
-        has_begun: whether it started. If not, it never will: something else is blocking the thread.
+        has_begun: whether the function started. If not, it never will, because something else is blocking the thread.
     """
 
     def __init__(self, timeout: float | None, has_begun: bool) -> None:
@@ -77,7 +77,7 @@ def spawn(function: Callable[[], object]) -> Stop:
     """Start a function in the background thread, in its own greenlet. Errors that it raises are printed.
 
     Returns:
-        A thread-safe, idempotent function that kills it.
+        A thread-safe, idempotent function that kills the greenlet.
     """
     thread = _running()
     work = _Work(function, None)
@@ -136,15 +136,15 @@ class _GeventAlarm:
         try:
             return bool(self._rung.wait(timeout))
         finally:
-            self._bell.ref = False  # a caller that has given up must not keep its loop alive
+            self._bell.ref = False  # after the caller gives up, this watcher must not keep the loop alive
 
     def _on_ring(self) -> None:
-        self._bell.close()  # only here, so that `ring` never finds it closed
+        self._bell.close()  # closed only here, so that `ring` never uses a closed watcher
         self._rung.set()
 
 
 class _Work:
-    """A function that runs in the background thread. Its thread calls `start` and `stop`."""
+    """A function that runs in the background thread. That thread calls `start` and `stop`."""
 
     def __init__(self, function: Callable[[], object], alarm: _Alarm | None) -> None:
         self.error: BaseException | None = None
@@ -156,7 +156,7 @@ class _Work:
         self._untaken = [None]
 
     def take(self) -> bool:
-        """Return True to the first caller only. The function runs only if that caller is `_run`."""
+        """Claim the work; only the first caller gets True. The function runs only if `_run` claims it."""
         try:
             self._untaken.pop()
         except IndexError:

@@ -1,4 +1,4 @@
-"""The loop that clients use unless they are given another: gevent's."""
+"""The default event loop for clients: gevent's."""
 
 from typing import Any
 

@@ -1,10 +1,10 @@
 """pykka actors on gevent: each actor's loop is a greenlet.
 
-A pykka runtime provides three things: the future, the inbox and a way to start the loop. These use gevent's own
-primitives, so programs need no monkey-patching. All actors live in the thread of their gevent hub.
+A pykka runtime provides three things: the future, the inbox and a way to start the loop. This runtime builds them on
+gevent's own primitives, so programs need no monkey-patching. All actors live in the thread of their gevent hub.
 
 An actor handles all queued messages as one batch (a *turn*), and then calls `on_drained` once. Work that many messages
-can share, such as a disk write, belongs there.
+can share, such as a disk write, belongs in that hook.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class _NoValue(Timeout, TimedOut):
 
 
 class GeventFuture(Future[T]):
-    """A value that may come later. Waiting for it lets other greenlets run."""
+    """A future for gevent. Waiting for it lets other greenlets run."""
 
     # Class-level defaults: futures are numerous, and initializing each one would be slow.
     _is_set = False
@@ -53,7 +53,7 @@ class GeventFuture(Future[T]):
     _error: BaseException | None = None
     _waiting: list[Waiter[Any]] | None = None  # created by the first waiter
     _when_done: Callable[[BaseException | None], object] | None = None
-    _get_hook: Any = None  # pykka's; only a future with a hook needs `Future.__init__`
+    _get_hook: Any = None  # pykka's attribute; only a future with a hook needs `Future.__init__`
 
     def __init__(self) -> None:
         """Skip `Future.__init__`; see `_get_hook`."""
@@ -99,7 +99,8 @@ class GeventFuture(Future[T]):
     def when_done(self, action: Callable[[BaseException | None], object]) -> None:
         """Call `action` with the exception, or None, when the future is set; immediately if it already is.
 
-        The code that sets the future makes the call, so `action` must neither block nor raise. A future has one action.
+        The code that sets the future makes the call, so `action` must neither block nor raise. A future supports only
+        one action.
         """
         if self._is_set:
             action(self._error)
@@ -117,10 +118,10 @@ class GeventFuture(Future[T]):
         waiting.append(waiter)
         timer: Any = None
         if timeout is not None:
-            timer = hub.loop.timer(timeout, priority=-1)  # after a stall, replies win over the timeout
+            timer = hub.loop.timer(timeout, priority=-1)  # after a stall, deliver replies before the timeout fires
             timer.start(waiter.switch, None, update=True)
         try:
-            if not self._is_set:  # another thread may have just set it
+            if not self._is_set:  # another thread may have just set the future
                 waiter.get()
         finally:
             waiting.remove(waiter)
@@ -154,7 +155,7 @@ class GeventInbox:
     def __init__(self) -> None:
         self.may_wait: Callable[[Any], bool] = _never
         self._items: deque[Any] = deque()
-        self._waiting: Any = None  # the greenlet that waits for a message
+        self._waiting: Any = None  # the greenlet waiting for a message
 
     def put(self, item: Any, /) -> None:
         """Add an envelope or a bare message at the end; never blocks."""
@@ -177,11 +178,11 @@ class GeventInbox:
         return not self._items
 
     def wait(self) -> None:
-        """Yield to other greenlets at least once, and until there is a message."""
+        """Yield to other greenlets at least once, then wait until there is a message."""
         if self._items:
             gevent.sleep(0)
             return
-        # Like a gevent event, but for a single greenlet and so faster; this runs for every batch.
+        # Like a gevent event, but faster because it has a single waiter; this runs for every batch.
         self._waiting = getcurrent()
         try:
             get_hub().switch()
@@ -210,8 +211,8 @@ class GeventActor(Actor):
     """A pykka actor whose loop is a greenlet.
 
     An exception in a hook, or in the handling of a message from `tell`, is fatal: the actor stops and calls
-    `on_failure` with it, and requests that are still in the inbox fail with `pykka.ActorDeadError`. An exception in the
-    handling of a request from `ask` goes to the caller, and the actor continues.
+    `on_failure` with the exception, and requests that are still in the inbox fail with `pykka.ActorDeadError`. An
+    exception in the handling of a request from `ask` goes to the caller, and the actor continues.
     """
 
     actor_inbox: GeventInbox
@@ -232,7 +233,7 @@ class GeventActor(Actor):
         return actor
 
     def tell_all(self, messages: Iterable[Any]) -> None:
-        """Send several messages without waiting for replies, like `tell`; messages of pykka itself are not allowed.
+        """Send several messages without waiting for replies, like `tell`; pykka's internal messages are not allowed.
 
         Raises:
             pykka.ActorDeadError: the actor has stopped; no message was sent.
@@ -242,7 +243,7 @@ class GeventActor(Actor):
         self.actor_inbox.put_all(messages)
 
     def on_drained(self) -> None:
-        """Do the work that a batch of messages shares; called once, after its last message."""
+        """Do the work shared by a batch of messages; called once, after the batch's last message."""
 
     def is_late(self) -> bool:
         """Whether the batch has run long enough that non-urgent work should be deferred."""
@@ -292,8 +293,8 @@ class GeventActor(Actor):
                 self.actor_inbox.wait()
                 self._turn()
         except BaseException:
-            # Ctrl-C may hit any greenlet. Then this actor is lost, and gevent passes the exception to the main
-            # greenlet.
+            # Ctrl-C may hit any greenlet. If it hits this one, the actor dies, and gevent passes the exception to the
+            # main greenlet.
             if not self.actor_stopped.is_set():
                 self._handle_failure(*sys.exc_info())
             raise
@@ -307,7 +308,7 @@ class GeventActor(Actor):
             until_s = self._until_s = time.monotonic() + MAX_TURN_S
             for taken in range(min(len(inbox), MAX_TURN_MESSAGES)):
                 if taken and time.monotonic() > until_s:
-                    break  # the next batch takes the rest
+                    break  # the next batch handles the remaining messages
                 item = inbox.get()
                 if type(item) is not Envelope:
                     self.on_receive(item)
@@ -316,7 +317,7 @@ class GeventActor(Actor):
                     break
                 else:
                     self._take(item)
-            self.on_drained()  # also before stopping, for the messages that came first
+            self.on_drained()  # also runs before stopping, for the messages already handled
         except Exception:
             self._handle_failure(*sys.exc_info())
         if stop is not None:
@@ -369,8 +370,8 @@ class GeventActor(Actor):
 def describe(error: BaseException | None, *, with_text: bool = True) -> str:
     """Describe an exception in one line: type, message, notes and source location.
 
-    If it passed through user code, those frames are listed, innermost first, and library frames are omitted. The
-    message and notes may quote user data; `with_text=False` leaves them out.
+    If the exception passed through user code, those frames are listed, innermost first, and library frames are omitted.
+    The message and notes may quote user data; `with_text=False` leaves them out.
     """
     text = f"{type(error).__name__}: {text_of(error)}" if with_text else type(error).__name__
     traceback = None if error is None else error.__traceback__

@@ -46,7 +46,7 @@ class GeventLoop(Loop):
         return future.get(timeout=timeout)
 
     async def run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
-        """Call the function directly: it yields to other greenlets by itself."""
+        """Call the function directly: on gevent it already yields to other greenlets."""
         return function(*arguments)
 
     def call_soon(self, call: Callable[[], None]) -> Stop:
@@ -68,7 +68,7 @@ class GeventLoop(Loop):
         loop = get_hub().loop
 
         def call(function: Callable[[], object]) -> None:
-            with suppress(ValueError):  # the loop is destroyed
+            with suppress(ValueError):  # the loop has been destroyed
                 loop.run_callback_threadsafe(function)
 
         return call

@@ -2,7 +2,7 @@
 
 Every function that waits is a coroutine, and waits through the methods here. On asyncio these coroutines are awaited as
 usual. On gevent each method blocks its greenlet and returns the result, so the coroutine never suspends: `run` drives
-it to completion in one step.
+the coroutine to completion in one step.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from .native_threads import MAX_WAIT_S, start_thread
 
 T = TypeVar("T")
 
-Stop = Callable[[], object]  # cancels a call or a watch; may be called once, even after the call was made
+Stop = Callable[[], object]  # cancels a call or a watch; may be called once, even after the call has run
 
-# Ctrl-C can arrive between creating a coroutine and starting it, which does not deserve a warning.
+# Ctrl-C can arrive between creating a coroutine and starting it, so this warning would be a false alarm.
 warnings.filterwarnings(
     "ignore", "coroutine .* was never awaited", RuntimeWarning, r"(actors|quorate|transport_zmq)\.", append=True
 )
@@ -51,14 +51,14 @@ class Lock(Protocol):
 
 
 class PendingResult(Protocol):
-    """A result that may come later; see `Tasks.outcome`."""
+    """A future result; see `Tasks.outcome`."""
 
     def answer(self, error: Exception | None, value: Any) -> None:
         """Set the error if there is one, else the value."""
 
 
 class Tasks(ABC):
-    """The part of an event loop for code that waits: a clock, ways to wait, and concurrent tasks."""
+    """The part of an event loop that coroutines use: a clock, waiting primitives and concurrent tasks."""
 
     @property
     def now_s(self) -> Callable[[], float]:
@@ -71,15 +71,15 @@ class Tasks(ABC):
 
     @abstractmethod
     def event(self) -> Event:
-        """Return a new event, which is not set."""
+        """Return a new, unset event."""
 
     @abstractmethod
     async def wait(self, event: Any, timeout: float | None) -> bool:
-        """Wait for an event, for at most `timeout` seconds or without a limit; return whether it is set."""
+        """Wait for an event, for at most `timeout` seconds unless that is None; return whether it is set."""
 
     @abstractmethod
     def lock(self) -> Lock:
-        """Return a new lock, which is free."""
+        """Return a new, unlocked lock."""
 
     @abstractmethod
     async def acquire(self, lock: Any, timeout: float) -> bool:
@@ -108,7 +108,7 @@ class Loop(Tasks):
     async def in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
         """Call a function in a new thread, and return its result.
 
-        With a pool, a few long-blocking functions would hold up all others, as well as process exit.
+        A pool is not used, because a few functions that block for long would delay all others, and process exit too.
         """
         outcome = self.future()
         call = self.from_threads()
@@ -131,7 +131,7 @@ class Loop(Tasks):
 
     @abstractmethod
     def call_later(self, seconds: float, call: Callable[[], None]) -> Stop:
-        """Call a function after some seconds."""
+        """Call a function after a delay in seconds."""
 
     @abstractmethod
     def watch(self, descriptor: int, call: Callable[[], None]) -> Stop:
@@ -139,11 +139,11 @@ class Loop(Tasks):
 
     @abstractmethod
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
-        """Return a function with which other threads schedule calls on this loop; dropped once the loop is gone."""
+        """Return a thread-safe function that schedules calls on this loop. Calls are dropped once the loop is gone."""
 
     @abstractmethod
     def report(self, error: Exception) -> None:
-        """Report an error that has no caller to go to."""
+        """Report an error that cannot be raised to any caller."""
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:

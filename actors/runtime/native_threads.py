@@ -2,7 +2,7 @@
 
 After `gevent.monkey.patch_all()`, `threading` creates greenlets. Some work still needs a real thread: a slow disk must
 not block the event loop. Programs may patch before or after importing this module, so each function looks up the
-original when called. Nothing here imports gevent, because commands run without it.
+original when called. Nothing here imports gevent, because CLI commands run without it.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class NativeLock(Protocol):
         """Acquire the lock; return False on timeout."""
 
     def release(self) -> None:
-        """Release the lock; any thread may do that."""
+        """Release the lock; may be called from any thread."""
 
     def __enter__(self) -> bool: ...
 
@@ -46,7 +46,7 @@ def new_queue() -> Any:
 
 
 def original(module: str, name: str) -> Any:
-    """Return a function or class of the standard library, even if gevent has replaced it."""
+    """Return the original standard library function or class, even if gevent has patched it."""
     monkey = sys.modules.get("gevent.monkey")
     return getattr(import_module(module), name) if monkey is None else monkey.get_original(module, name)
 

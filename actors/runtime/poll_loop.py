@@ -1,6 +1,6 @@
 """A minimal event loop with no dependencies, which runs only while its owner waits.
 
-Commands use it, because importing gevent takes longer than running a command.
+CLI commands use it, because importing gevent takes longer than running a command.
 """
 
 from __future__ import annotations

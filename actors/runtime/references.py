@@ -1,6 +1,7 @@
-"""References to actors that send bare messages.
+"""Actor references that send messages without envelopes.
 
-pykka puts every message into an envelope, which only a request with a reply needs. Leaving it out saves time.
+pykka puts every message into an envelope, but only requests that expect a reply need one. Omitting the envelope saves
+time.
 """
 
 from __future__ import annotations

@@ -24,8 +24,8 @@ def hold() -> bool:
     """Make Ctrl-C interrupt only the main greenlet, until the matching `release`.
 
     Returns:
-        True if it does; call `release` only then. False outside the main thread, and if the program has its own
-        SIGINT handler.
+        True if the handler is in place; call `release` only in that case. False outside the main thread, and if the
+        program has its own SIGINT handler.
     """
     global _holders
     if not get_hub().main_hub:

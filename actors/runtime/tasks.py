@@ -66,7 +66,7 @@ class _Lock:
     def release(self) -> None:
         while self.waits:
             if self.waits.popleft().end(True):
-                return  # the next task holds the lock now
+                return  # the lock passes to the next waiting task
         self.is_held = False
 
 
@@ -91,7 +91,7 @@ class CoroutineTasks(Tasks):
 
     @abstractmethod
     def call_after(self, seconds: float, call: Callable[[], None]) -> Stop | None:
-        """Call a function after some seconds. The returned function, if any, cancels the call."""
+        """Call a function after a delay in seconds. The returned function, if any, cancels the call."""
 
     def block_on(self, wait: Wait) -> bool:
         """Block until a wait is over, and return True. If the caller is a task of this loop, return False at once."""

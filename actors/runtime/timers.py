@@ -13,7 +13,7 @@ from raft.driver.actor import Tick
 from raft.errors import InvalidConfig
 
 # CLOCK_BOOTTIME includes time spent suspended, so a node that resumes does not trust its old leader (contract E9).
-# Other systems have only the monotonic clock. On macOS, neither counts suspended time.
+# Other systems have only the monotonic clock. On macOS, neither clock counts suspended time.
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 
@@ -28,13 +28,13 @@ class ClusterClock:
     """The clock of an in-process cluster, which pauses while the whole cluster is stalled.
 
     The cluster stalls whenever code in its thread blocks without yielding to gevent: at a prompt, in `time.sleep`, in a
-    debugger. With a real clock, every node would then time out on its peers. So a stretch in which the event loop does
-    not run counts for at most `longest_stretch_ms`. Time that the loop spends waiting counts in full.
+    debugger. With a real clock, every node would then time out on its peers. So each stall advances the clock by at
+    most `longest_stretch_ms`. Time that the loop spends waiting counts in full.
 
     All nodes must share this clock. A node that stalled on its own must see how much time has passed (contract E9).
 
     Args:
-        longest_stretch_ms: the most that one stall counts for, in milliseconds, 1 or more.
+        longest_stretch_ms: the maximum that one stall adds to the clock, in milliseconds, 1 or more.
         source: a clock that never stops.
 
     Raises:
@@ -48,7 +48,7 @@ class ClusterClock:
         self._longest_stretch_ms = longest_stretch_ms
         self._source = source
         self._read_ms = self._now_ms = source.now_ms()
-        # One runs just before the loop waits and the other just after, with no code between. Neither wakes the loop.
+        # One watcher runs just before the loop waits and the other just after. Neither wakes the loop.
         self._before_waiting: Any = loop.prepare(ref=False, priority=loop.MINPRI)
         self._before_waiting.start(self.now_ms)
         self._after_waiting: Any = loop.check(ref=False, priority=loop.MAXPRI)

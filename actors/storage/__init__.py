@@ -1,1 +1,1 @@
-"""Stable storage of members, one module per kind."""
+"""Stable storage for members: in memory or in a data directory, with backup and restore."""

@@ -1,6 +1,6 @@
 """The `addresses` file in a data directory: the member addresses with which this member was last started.
 
-It exists only if they differ from those with which the cluster was bootstrapped. Older releases ignore it.
+The file exists only if the addresses differ from the cluster's bootstrap addresses. Older releases ignore it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def encode(entries: Mapping[str, Entry]) -> bytes:
 
 
 def decode(data: bytes) -> dict[str, Entry] | None:
-    """Return the entries in a file; None if it is damaged or of another version."""
+    """Return the entries in a file; None if it is damaged or has another format version."""
     if data[:12] != MAGIC + struct.pack("<I", VERSION) or not is_sealed(data[12:], VERSION):
         return None
     entries = {}
@@ -59,7 +59,7 @@ def creation(entries: Mapping[str, Entry]) -> Operations:
 def read(directory: Path) -> dict[str, Entry]:
     """Return the entries of a data directory; none if the file is missing or cannot be read.
 
-    A damaged file does not stop the member, since it holds only old addresses.
+    A damaged file does not stop the member, since the file holds only old addresses.
     """
     if not (directory / FILE).is_file():
         return {}

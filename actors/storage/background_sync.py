@@ -1,4 +1,4 @@
-"""Syncs the log, or marks how far it is durable, when no write comes along to do so."""
+"""Syncs the log, or records its durable position, when no later write does so."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from .policy import SyncPolicy
 if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
-IDLE_US = 1_000_000  # after this long without a write, the log marks how far it is durable
+IDLE_US = 1_000_000  # after this long without a write, the log records its durable position
 
 
 class BackgroundSync:
-    """Syncs written entries under the `interval` policy; under `always`, marks them as durable.
+    """Syncs written entries under the `interval` policy; under `always`, records that they are durable.
 
     Args:
         do: do(operations, done) queues operations, then calls done in the event loop.
@@ -38,7 +38,7 @@ class BackgroundSync:
         self._is_busy = is_busy
         self._alarms = alarms
         self._alarm: Alarm | None = None
-        self._written_us = 0  # when the last write was done
+        self._written_us = 0  # when the last write completed
 
     def written(self) -> None:
         """Schedule a sync or a mark after a write."""

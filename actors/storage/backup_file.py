@@ -1,6 +1,6 @@
 """Backup files: the state machine, the client sessions and the configuration, in the format of a snapshot.
 
-A file appears only when it is complete and durable.
+A backup file appears under its final name only when it is complete and durable.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class FileIsThere(StorageError):
     """The backup would overwrite an existing file; nothing was written.
 
     Attributes:
-        file: its path.
+        file: the file's path.
     """
 
     def __init__(self, file: Path) -> None:
@@ -43,7 +43,7 @@ class NoOrdinaryFile(StorageError):
     """The backup would replace a device, a pipe or a directory; nothing was written.
 
     Attributes:
-        file: its path.
+        file: the target path.
     """
 
     def __init__(self, file: Path) -> None:
@@ -55,9 +55,9 @@ class DamagedBackup(StorageError):
     """A file is damaged, or is not a backup.
 
     Attributes:
-        file: its path.
+        file: the file's path.
         offset: where the damage begins, in bytes.
-        reason: what is wrong there.
+        reason: what is wrong at that offset.
     """
 
     def __init__(self, file: Path, offset: int, reason: str) -> None:
@@ -73,9 +73,9 @@ class BackupFile(NamedTuple):
     """A complete backup.
 
     Attributes:
-        file: its path.
-        snapshot: index, term and log time of its last entry, and the members at that time.
-        size_bytes: the size of its content.
+        file: the file's path.
+        snapshot: index, term and log time of the last entry covered, and the members at that time.
+        size_bytes: the size of the backup's content.
     """
 
     file: Path
@@ -83,7 +83,7 @@ class BackupFile(NamedTuple):
     size_bytes: int
 
     def as_object(self) -> dict[str, Any]:
-        """Return the backup's details as the commands print them with --json."""
+        """Return the backup's details as the CLI prints them with --json."""
         return {
             "file": str(self.file),
             "index": self.snapshot.index,
@@ -97,8 +97,8 @@ def check_is_free(file: Path, force: bool) -> None:
     """Check that a file may be written.
 
     Raises:
-        FileIsThere: it exists, and `force` is not set.
-        NoOrdinaryFile: the path is that of a device, a pipe or a directory.
+        FileIsThere: the file exists, and `force` is not set.
+        NoOrdinaryFile: the path is a device, a pipe or a directory.
     """
     if file.exists() and not file.is_file():
         raise NoOrdinaryFile(file)
@@ -109,16 +109,16 @@ def check_is_free(file: Path, force: bool) -> None:
 class BackupWriter:
     """Writes a backup incrementally, in a `with` block. If the block exits early, the target file is unchanged.
 
-    The methods may run in another thread, one at a time. Leaving the block waits for the one in progress.
+    The methods may run in another thread, one at a time. Leaving the block waits for a call in progress.
 
     Args:
-        snapshot: index, term, log time and configuration of its last entry.
+        snapshot: index, term, log time and configuration of the last entry covered.
         force: whether to replace an existing file.
 
     Raises:
         FileIsThere: the file exists, and `force` is not set; raised by `begin` and by `finish`.
-        NoOrdinaryFile: the path is that of a device, a pipe or a directory; likewise.
-        OSError: the disk fails or is full, or the file may not be written; raised by every method.
+        NoOrdinaryFile: the path is a device, a pipe or a directory; raised by `begin` and by `finish`.
+        OSError: the disk fails or is full, or the file is not writable; raised by every method.
     """
 
     def __init__(self, file: Path, snapshot: Snapshot, *, force: bool = False, carry_out: CarryOut = perform) -> None:
@@ -189,7 +189,7 @@ def write_backup(
 
 @contextmanager
 def opened_backup(file: Path) -> Iterator[SnapshotFile]:
-    """Open a backup for reading. Damage that shows up in the `with` block raises `DamagedBackup`, too.
+    """Open a backup for reading. Damage found inside the `with` block also raises `DamagedBackup`.
 
     Raises:
         DamagedBackup: the file is damaged, or is not a backup.

@@ -1,6 +1,6 @@
 """Group commit: writes that arrive while the disk is busy form one batch, with a single sync.
 
-Data directories and the simulated disks share this code; they differ in how they perform its operations.
+Data directories and the simulated disks share this code; only the way they perform the disk operations differs.
 """
 
 from __future__ import annotations
@@ -23,14 +23,17 @@ MAX_BATCHES = 2  # one being synced and one queued; later writes join the next b
 
 
 class Do(Protocol):
-    """Queues disk operations; on a full disk they wait for space."""
+    """Queues disk operations; on a full disk the operations wait for space."""
 
     def __call__(self, operations: Operations, done: Callable[[], object], writes: Sequence[Write] = ()) -> None:
-        """Perform operations, then call `done` in the event loop; `writes` are the writes that they store."""
+        """Perform operations, then call `done` in the event loop.
+
+        `writes` lists the node's writes that these operations persist.
+        """
 
 
 class Batches:
-    """Passes the writes of a node to its disk and reports their completion. One instance per run of the node.
+    """Passes a node's writes to its disk and reports their completion. Each node start creates a new instance.
 
     Args:
         tell: puts a message into the node's mailbox.
@@ -69,7 +72,7 @@ class Batches:
         return len(self._waiting)
 
     def close(self) -> None:
-        """Drop queued writes, and start no more."""
+        """Drop queued writes, and do not start any new ones."""
         self._is_closed = True
         self._waiting = []
         self._background_sync.close()
@@ -135,7 +138,7 @@ class Batches:
             self._flush_soon()
 
     def _tidy(self) -> None:
-        """Replenish the reserved space, and schedule a sync if the policy needs one."""
+        """Replenish the reserved disk space, and schedule a sync if the policy needs one."""
         if not self._is_closed:
             self._used()
             self._background_sync.written()

@@ -1,14 +1,14 @@
 """Creates data directories from a snapshot: for one new member, or for all members of a new cluster.
 
-A directory is built under a temporary name and then renamed, so a crash leaves either a complete directory or none that
-a node would start from.
+A directory is built under a temporary name and then renamed, so a crash leaves either a complete directory or nothing
+that a node could start from.
 
-A restored cluster must not reuse a number that the old one issued after the backup: a revision, a fencing token or a
-lease id. Only the state machine knows these numbers, so it is restored here, told to skip ahead, and saved again. All
-members of the new cluster start from that snapshot and need not know about the gap.
+A restored cluster must not reuse a number that the old cluster issued after the backup: a revision, a fencing token or
+a lease id. Only the state machine knows these numbers, so the machine is restored here, told to skip ahead, and saved
+again. All members of the new cluster start from that snapshot and need not know about the gap.
 
-Nor may it reuse the numbers of a cluster that was restored earlier, perhaps from a newer backup. Two restores share
-nothing but the wall clock, so the numbers also skip ahead to the current time.
+A restored cluster must not reuse the numbers of an earlier restore either, which may have used a newer backup. Two
+restores share nothing but the wall clock, so the numbers also skip ahead to the current time.
 """
 
 from __future__ import annotations
@@ -53,10 +53,10 @@ Told = Callable[[int, int], object]
 """A progress callback, called with (bytes done, total bytes)."""
 
 Saved = Callable[[], Iterable[bytes]]
-"""Returns the content of a snapshot; may be called again."""
+"""Returns the content of a snapshot; may be called more than once."""
 
 MAX_GAP = 1_000_000_000_000
-"""More than any cluster writes in years. Revisions end at 2**63, which leaves room for a million restores."""
+"""Exceeds years of writes on any cluster. Revisions end at 2**63, which leaves room for a million restores."""
 
 EPOCH_S = 1_577_836_800  # 2020-01-01 UTC
 MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON readers and floats begin to round
@@ -69,7 +69,7 @@ class NotImportable(StorageError):
 class MachineFailed(StorageError):
     """The state machine raised an error while restoring or applying commands.
 
-    Either it is not the one that the cluster runs, or it also fails on the cluster's nodes.
+    Either it is not the state machine that the cluster runs, or it also fails on the cluster's nodes.
     """
 
     def __init__(self, error: Exception) -> None:
@@ -82,13 +82,13 @@ class MachineFailed(StorageError):
 def import_snapshot(file: Path, directory: Path, node: str, told: Told = lambda done, of: None) -> Snapshot:
     """Create the data directory of a new member that starts from a snapshot instead of an empty log.
 
-    Afterwards add the member to the cluster from which the snapshot was taken. The leader then sends it only what came
-    after the snapshot, so a large state need not travel over the network.
+    Afterwards add the member to the cluster from which the snapshot was taken. The leader then sends it only the
+    entries after the snapshot, so a large state need not travel over the network.
 
     Args:
         file: an exported snapshot, or a backup of the cluster.
         directory: the new data directory; it must be empty or not exist.
-        node: the id of the new member; no member of the snapshot may have it.
+        node: the id of the new member; it must differ from every member id in the snapshot.
         told: progress callback, called with (bytes done, total bytes).
 
     Returns:
@@ -99,7 +99,7 @@ def import_snapshot(file: Path, directory: Path, node: str, told: Told = lambda 
         DirectoryInTheWay: the directory is not empty.
         DamagedBackup, NewerFormat, ProgramTooOld: the file cannot be used.
         InvalidConfig: the id is invalid.
-        OSError: the disk fails or is full, or the directory may not be written.
+        OSError: the disk fails or is full, or the directory is not writable.
     """
     _check_id(node)
     with opened_backup(file) as source:
@@ -136,21 +136,21 @@ def restore(
         restore(Path("monday.backup"), Path("new"), {"n1": "", "n2": "", "n3": ""})
         cluster = LocalCluster(directory="new")
 
-    Each member gets a directory, named after its id. State, client sessions and log time are those of the backup.
-    The index, the term and the numbers that the state machine issues resume after a gap, so that none is issued twice.
-    The machine's numbers also skip past this host's clock in microseconds (contract M14). The cluster has a new id,
-    and rejects members of the old one (contract M9).
+    Each member gets a directory, named after its id. State, client sessions and log time come from the backup. The
+    index, the term and the numbers that the state machine issues resume after a gap, so that none is issued twice. The
+    machine's numbers also skip past this host's current time in microseconds (contract M14). The cluster has a new id,
+    and rejects members of the old cluster (contract M9).
 
     Args:
         file: a backup, or an exported snapshot.
         directory: the parent of the data directories; it must be empty or not exist.
         members: the address of each member by its id; "" for a member without one.
         told: progress callback, called with (bytes done, total bytes).
-        machine: creates a fresh state machine of the kind that the cluster runs. Needed only if it has a method
-            `skip_numbers` (see `raft.machines.protocols.NumberingMachine`). A key-value store is recognized without
-            this, unless it is empty.
-        gap: how many numbers of each kind to skip, `SKIPPED` or more; more than the old cluster has used since the
-            backup.
+        machine: creates a fresh state machine of the kind that the cluster runs. Needed only if it has a `skip_numbers`
+            method (see `raft.machines.protocols.NumberingMachine`). A key-value store is detected automatically, unless
+            it is empty.
+        gap: how many numbers of each kind to skip, at least `SKIPPED`. It must exceed the amount that the old cluster
+            has used since the backup.
 
     Returns:
         The snapshot that every member starts from.
@@ -160,7 +160,7 @@ def restore(
         DamagedBackup, NewerFormat, ProgramTooOld: the file cannot be used.
         MachineFailed: the state machine cannot be restored from the backup.
         InvalidConfig: a member, the machine or the gap is invalid, or the clock is more than a century ahead.
-        OSError: the disk fails or is full, or the directory may not be written.
+        OSError: the disk fails or is full, or the directory is not writable.
     """
     for node in members:
         _check_id(node)
@@ -194,7 +194,7 @@ def _create(folder: Path, identity: Identity, snapshot: Snapshot, chunks: Iterat
 
 @contextmanager
 def _complete_or_absent(directory: Path) -> Iterator[Path]:
-    """Yield a temporary folder, which becomes `directory` at the end; it is deleted if anything fails."""
+    """Yield a temporary directory, which becomes `directory` on success and is deleted on failure."""
     check_is_vacant(directory)
     directory = directory.resolve()
     make_directory(directory.parent, mode_above=0o700)
@@ -250,8 +250,8 @@ def with_numbers_skipped(
     """Return the content of a backup after its state machine has skipped some numbers.
 
     Args:
-        machine: creates a fresh state machine of the cluster's kind. When None, a key-value store is recognized by the
-            form of its content, unless it is empty; any other content stays as it is.
+        machine: creates a fresh state machine of the cluster's kind. When None, a key-value store is recognized by its
+            snapshot format, unless it is empty; any other content stays as it is.
         floor: the minimum number to continue from; see `floor_at`.
 
     Raises:
@@ -300,7 +300,7 @@ def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, co
 
 
 def skipped_by(machine: StateMachine, saved: Saved, count: int, floor: int | None = None) -> Saved:
-    """Return the content after a fresh machine has skipped some numbers; unchanged if the machine issues none."""
+    """Return the content after a fresh machine has skipped some numbers; unchanged if it issues no numbers."""
     if not _gives_numbers(machine):
         return saved
     core = _restore(machine, saved)
@@ -319,7 +319,7 @@ def _content(core: SnapshotSessionMachine) -> Iterator[bytes]:
 
 
 def _restore(machine: NumberingMachine, saved: Saved) -> SnapshotSessionMachine:
-    # The limits matter only when commands are applied. None are here, so every session is saved as it was.
+    # Limits matter only when applying commands. No commands are applied here, so sessions are saved unchanged.
     core = with_sessions(machine, SessionLimits())
     assert isinstance(core, SnapshotSessionMachine), "it has `snapshot` and `restore`"
     core.restore(saved())

@@ -1,8 +1,8 @@
 """Storage in a data directory: the store plans the disk operations, and a thread performs them.
 
 The thread works through a queue in order while the event loop keeps running. So syncs do not block the loop, and all
-writes that arrive during one sync share the next. If a member has the loop to itself, and its disk is faster than a
-hand-off to the thread, small writes are done inline.
+writes that arrive during one sync share the next sync. If a member is the only one on its event loop, and its disk is
+faster than a hand-off to the thread, small writes are done inline.
 
 On a full disk an operation waits in the thread, along with everything queued behind it. Only snapshots use unreserved
 space: saving a local snapshot waits without delaying other work, and a download is aborted.
@@ -58,12 +58,12 @@ class DirectoryStorage:
     Args:
         directory: the data directory; created if it is missing.
         node: the id of the member.
-        first: the configuration of a new cluster that the member bootstraps; None if it joins one. Ignored if
-            the directory holds data, even if the policy then deletes that: the member joins in that case.
+        first: the configuration of a new cluster that the member bootstraps; None if it joins one. Ignored if the
+            directory holds data, even if the sync policy then deletes the data; in that case the member joins.
         segment_bytes: the size of a log segment. An entry that is larger than about half a segment never fits.
         may_wait: whether the event loop may block on a fast disk. Set it only if the loop serves no other member.
-        limits: the session limits that apply at the start of the log. The directory stores them for
-            later starts, unless it already has some (see `first_limits`). None if the limits can never change.
+        limits: the session limits that apply at the start of the log. The directory stores them for later starts,
+            unless it already has stored limits (see `first_limits`). None if the limits can never change.
 
     Attributes:
         store: the stored data; None until `load`.
@@ -85,7 +85,7 @@ class DirectoryStorage:
         self.policy = policy
         self.store: Store | None = None
         self.fsyncs: Histogram | None = None
-        self.skipped: dict[int, int] = {}  # see `skipped.py`; known after `load`
+        self.skipped: dict[int, int] = {}  # see `skipped.py`; set by `load`
         self._node = node
         self._is_witness = is_witness
         self._first = b"" if first is None else first.encode()
@@ -108,11 +108,11 @@ class DirectoryStorage:
 
     @property
     def incarnation(self) -> int:
-        """The incarnation of the directory; known after `load`."""
+        """The incarnation of the directory; available after `load`."""
         return int(self._store.recovered.identity.incarnation)
 
     def load(self) -> Restored:
-        """Return the durable state. A directory without a member's data is initialized for this one.
+        """Return the durable state. A directory without a member's data is initialized for this member.
 
         The `never` policy deletes the data of earlier runs, and starts with an empty directory.
 
@@ -139,7 +139,7 @@ class DirectoryStorage:
         self.store = Store(disk, self._segment_bytes)
         self.skipped = skipped.read(self.directory)
         if self._limits is not None and first_limits.FILE not in disk.names():
-            # Must precede any entry that depends on them. If they do not fit on the disk, neither does a log.
+            # The limits must be stored before any entry that depends on them. If they do not fit, neither does a log.
             carry_out(disk, first_limits.creation(self._limits))
         self._ballast_is_gone = False
         wanted = self.store.reserve()
@@ -160,7 +160,7 @@ class DirectoryStorage:
         self._reserve.begin(self._is_full)
 
     def close(self) -> None:
-        """Stop reporting. Writes in flight may or may not become durable. Safe to call when not open."""
+        """Stop sending reports. Writes in flight may or may not become durable. Safe to call when not open."""
         self._mailbox = None
         self._is_closed.set()
         self._opening += 1
@@ -184,13 +184,13 @@ class DirectoryStorage:
             carry_out(self._real_disk, self._store.close())
 
     def begin_settling(self, is_wanted: Callable[[], bool]) -> None:
-        """Like `settle`, but in the thread, checking `is_wanted` before each step. `release` waits for it."""
+        """Like `settle`, but in the worker thread; checks `is_wanted` before each step. `release` waits for it."""
 
         def work() -> None:
             all(is_wanted() and carry_out(self._real_disk, [step]) for step in self._store.close())
 
         if self._is_sound():
-            self._worker.do(work, lambda *_: None)  # after an error the next start redoes the last writes
+            self._worker.do(work, lambda *_: None)  # after an error, the next start redoes the last writes
 
     def _is_sound(self) -> bool:
         """Wait for the thread to finish; return whether all operations succeeded."""
@@ -198,7 +198,7 @@ class DirectoryStorage:
         return self.store is not None and self._disk is not None and not self._has_failed
 
     def release(self) -> None:
-        """Close and unlock the directory; it can be loaded again."""
+        """Close and unlock the directory; it can be loaded again later."""
         self.close()
         self._worker.stop()
         if self._disk is not None:
@@ -277,7 +277,7 @@ class DirectoryStorage:
         return carried_out
 
     def _carry_out_of_snapshot(self, operations: Operations, done: Callable[[int], object]) -> None:
-        """Perform operations in the thread, freeing the ballast if needed; then call done(number)."""
+        """Perform operations in the thread, freeing the ballast if needed; then call `done` with the count."""
 
         def over(number: int) -> None:
             done(number)
@@ -300,7 +300,7 @@ class DirectoryStorage:
         """
         return content_in_directory(self.directory, snapshot)
 
-    # The thread
+    # The worker thread
 
     def _do(self, operations: Operations, done: Callable[[], object], writes: Sequence[Write] = ()) -> None:
         """Queue operations for the thread, and call `done` in the event loop when they are complete."""
@@ -314,7 +314,7 @@ class DirectoryStorage:
         self._run(work, lambda _: done())
 
     def _fill_reserve(self, operations: Operations, done: Callable[[int], None]) -> None:
-        """Perform operations in the thread until the disk is full; then call done(number) in the event loop."""
+        """Perform operations in the thread until the disk is full; then pass the count to `done` in the loop."""
 
         def work() -> int:
             number = carry_out(self._real_disk, operations)
@@ -330,7 +330,7 @@ class DirectoryStorage:
         return self._disk
 
     def _drop_ballast(self) -> bool:
-        """Delete the ballast, in the thread, to make space for a snapshot; return whether it was there."""
+        """Delete the ballast, in the thread, to make space for a snapshot; return whether it existed."""
         is_there = self._delete(BALLAST)
         if is_there:
             self._ballast_is_gone = True
@@ -340,7 +340,7 @@ class DirectoryStorage:
         self._run(lambda: self._delete(name), lambda _: None)
 
     def _delete(self, name: str) -> bool:
-        """Delete a file, in the thread; return whether it was there."""
+        """Delete a file, in the thread; return whether it existed."""
         if name not in self._real_disk.names():
             return False
         self._real_disk.delete(name)
@@ -376,7 +376,7 @@ class DirectoryStorage:
             raise
 
     def _break(self, reason: str) -> None:
-        """Report a failure. From then on no write is reported as durable; only the next start shows which ones are."""
+        """Report a failure. No later write is reported as durable; only the next start reveals which survived."""
         self._tell(StorageBroke(reason))
         self._opening += 1
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 QUICK_S = 0.001
 """The maximum average latency of a fast disk. A round trip to a thread takes a quarter of this."""
 ALONE_S = 0.0025
-"""The same for single-entry writes, during which the loop has little else to do."""
+"""Like `QUICK_S`, for single-entry writes, during which the loop has little else to do."""
 STALL_S = 0.02
 """A write this slow is a stall, and raises the number of consecutive fast writes required."""
 AVERAGED_WRITES = 16
@@ -19,8 +19,8 @@ MAX_QUICK_WRITES = 1 << 16
 class DiskLatency:
     """Predicts from recent writes whether the next one will be fast.
 
-    Each stall doubles the number of consecutive fast writes required; sixteen times that many halve it again. So the
-    event loop soon stops blocking on a disk that stalls occasionally.
+    Each stall doubles the number of consecutive fast writes required; the requirement halves again after sixteen times
+    that many fast writes. The event loop therefore soon stops blocking on a disk that stalls occasionally.
 
     Args:
         alone: whether to predict for single-entry writes.
@@ -28,9 +28,9 @@ class DiskLatency:
 
     def __init__(self, alone: bool = False) -> None:
         self._alone = alone
-        self._quick_writes = 0  # in a row
+        self._quick_writes = 0  # consecutive fast writes
         self._required = QUICK_WRITES
-        self._average_s = 0.0  # excluding stalls
+        self._average_s = 0.0  # average write latency, excluding stalls
 
     @property
     def is_quick(self) -> bool:

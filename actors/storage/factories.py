@@ -25,7 +25,7 @@ class StoredNode(NamedTuple):
     """A node found on disk from an earlier run.
 
     Attributes:
-        first: the configuration with which it bootstrapped the cluster; None if it joined later.
+        first: the configuration with which the node bootstrapped the cluster; None if it joined later.
         limits: the session limits that apply at the start of its log; None if unknown.
     """
 
@@ -60,16 +60,17 @@ class StorageFactory(Protocol):
         """Return the storage of a node, with the data of its earlier runs.
 
         Args:
-            first: the configuration with which it bootstraps a cluster if it has no data; None if it joins one.
+            first: the configuration with which the node bootstraps a cluster if it has no data; None if it joins a
+                cluster.
             limits: the session limits that apply at the start of its log.
-            clusters: the possible ids of the cluster that it joins; empty if unknown.
+            clusters: the possible ids of the cluster that the node joins; empty if unknown.
         """
 
     def discard(self, id: str, storage: Storage) -> None:
         """Delete the data of a node that is down."""
 
     def undo_make(self, id: str, storage: Storage) -> None:
-        """Delete the data of a node that is down and did not become a member, unless `make` found data there."""
+        """Delete the data of a stopped node that failed to join, unless the data existed before `make`."""
 
     def begin_settling(self, storage: Storage, is_wanted: Callable[[], bool]) -> None:
         """Start syncing the data of a stopped node, checking `is_wanted` before each step."""
@@ -134,7 +135,7 @@ class DirectoryFactory:
         return self._policy.may_lose_acknowledged
 
     def existing(self) -> list[StoredNode]:
-        """Return the nodes that have a data directory. The `never` policy deletes their data, and returns none.
+        """Return the nodes that have a data directory. Under the `never` policy, delete their data and return none.
 
         Raises:
             StorageError: a data directory cannot be read, or belongs to a node with another id.
@@ -154,7 +155,7 @@ class DirectoryFactory:
                 continue
             first = Configuration.decode(identity.first) if identity.first else None
             found.append(StoredNode(identity.node, identity.is_witness, first, first_limits.read(folder)))
-        for folder in to_clear:  # only after all were checked
+        for folder in to_clear:  # delete only after every directory has been checked
             clear(folder)
             self._shared.add(folder.name)
         return found
@@ -170,7 +171,7 @@ class DirectoryFactory:
         """Return the storage in a node's directory.
 
         Raises:
-            InvalidConfig: the id cannot be the name of a directory.
+            InvalidConfig: the id is not a valid directory name.
             DirectoryInTheWay, StorageError: the directory is neither empty nor this node's, or it belongs to a member
                 of another cluster.
             DirectoryInUse: a running node of another cluster or process uses the directory.
@@ -189,7 +190,7 @@ class DirectoryFactory:
         return DirectoryStorage(folder, id, is_witness, self._policy, first, self._segment_bytes, limits=limits)
 
     def discard(self, id: str, storage: Storage) -> None:
-        """Delete a node's data, and its directory unless it holds other files."""
+        """Delete a node's data, and its directory unless other files remain in it."""
         self.release(storage)
         with suppress(OSError, DirectoryInUse):
             clear(self._directory / id)

@@ -1,8 +1,8 @@
 """The `limits` file in a data directory: the client session limits that apply at the start of its log.
 
-Until the log itself sets limits, they come from the settings of the member's first start. Every restart replays those
-entries and must reach the same state, even if the settings have changed. Under tighter limits a session that was once
-accepted could be rejected, losing every write acknowledged to its client. Older releases ignore the file.
+Until the log itself sets limits, the limits from the member's first start apply. Every restart replays the entries
+before that point and must reach the same state, even if the settings have changed. Under tighter limits a session that
+was once accepted could be rejected, losing every write acknowledged to its client. Older releases ignore the file.
 """
 
 from __future__ import annotations

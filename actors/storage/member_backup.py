@@ -1,7 +1,8 @@
 """Creates a backup from the data directory of one member, running or stopped; the directory is only read.
 
-The backup holds only what this member knows. It lacks writes that the others acknowledged without it, and includes its
-whole log, even uncommitted entries. Such a file can bootstrap a new cluster, but cannot seed a member of the old one.
+The backup holds only what this member knows. It lacks writes that were committed without this member, and includes the
+member's whole log, even uncommitted entries. Such a file can bootstrap a new cluster, but cannot seed a member of the
+old cluster.
 """
 
 from __future__ import annotations
@@ -59,11 +60,11 @@ def backup_directory(
     force: bool = False,
     told: Told = lambda done, of: None,
 ) -> BackupFile:
-    """Write the data of one member to a backup file, from which `restore` makes a new cluster.
+    """Write the data of one member to a backup file, from which `restore` creates a new cluster.
 
         backup_directory(Path("data/n1"), Path("monday.backup"), KeyValue)
 
-    The member may be running. For a running cluster prefer `LocalCluster.backup`: it includes every acknowledged
+    The member may be running. For a running cluster prefer `LocalCluster.backup`, which includes every acknowledged
     write.
 
     Args:
@@ -71,19 +72,19 @@ def backup_directory(
         file: the path of the backup.
         machine: creates a fresh state machine of the kind that the cluster runs. Needed if the log has commands after
             the newest snapshot.
-        limits: the session limits with which the cluster started. When None, those in the directory, or else the
-            defaults of `SessionLimits`.
+        limits: the session limits with which the cluster started. Defaults to the limits stored in the directory, or
+            else to the defaults of `SessionLimits`.
         force: whether to replace an existing file.
         told: progress callback, called with (bytes done, total bytes).
 
     Raises:
         FileIsThere: the file exists, and `force` is not set.
         NothingToBackUp: the member has stored nothing yet, or is a witness.
-        MachineNeeded: the log has commands after the newest snapshot, and no machine was given, or one without methods
+        MachineNeeded: the log has commands after the newest snapshot, and no machine was given, or the machine lacks
             `snapshot` and `restore`.
         MachineFailed: the state machine raised an error.
         NoDataDirectory, NewerFormat, DamagedStorage: see `raft.storage.recovery.recover`.
-        OSError: the disk fails or is full, or the file may not be written.
+        OSError: the disk fails or is full, or the file is not writable.
     """
     check_is_free(file, force)
     disk, found = read_with_retries(directory, recover)
@@ -163,7 +164,7 @@ def _made(machine: Callable[[], StateMachine] | None, limits: SessionLimits) -> 
 def _content(
     core: SnapshotSessionMachine, stored: SnapshotFile | None, entries: list[Entry], told: Told
 ) -> Iterator[bytes]:
-    """Yield the content of the state machine after the stored snapshot and the entries that follow it."""
+    """Yield the state machine's snapshot content after restoring the stored snapshot and applying later entries."""
     done = stored.size if stored is not None else 0
     of = done + sum(entry.size_bytes for entry in entries)
     try:

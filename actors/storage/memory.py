@@ -25,18 +25,17 @@ from .transfers import StoredContent, content_in_memory
 class MemoryStorage:
     """The storage of one member, in memory.
 
-    It survives a crash of its node, returning everything that it reported as persisted. It does not survive process
-    exit.
+    Everything reported as persisted survives a crash of the node, but not process exit.
 
     Like a disk, it is asynchronous: requests complete in order, in the next iteration of the event loop. A crash loses
-    pending requests, but not the chunks received of a leader's snapshot.
+    pending requests, but not the chunks already received from a leader's snapshot.
 
     Args:
-        is_witness: whether it belongs to a witness; that never changes (contract M8).
+        is_witness: whether the storage belongs to a witness; this never changes (contract M8).
 
     Attributes:
-        incarnation: a random id chosen at creation. It lets the cluster detect new storage under an existing
-            member's id, which has lost that member's votes and acknowledgements (contract M6).
+        incarnation: a random id chosen at creation. It lets the cluster detect when an existing member id comes back
+            with new storage, and so has lost its votes and acknowledgements (contract M6).
     """
 
     def __init__(self, is_witness: bool = False) -> None:
@@ -50,9 +49,9 @@ class MemoryStorage:
         # The last two snapshots, oldest first, with their contents and fingerprints.
         self._snapshots: list[tuple[Snapshot, bytes, int]] = []
         self._download: Download | None = None
-        self._received = bytearray()  # the content of the download
+        self._received = bytearray()  # the snapshot being downloaded
         self._mailbox: ActorRef[Any] | None = None
-        self._pending: list[Callable[[], object]] = []  # requests; each returns its report
+        self._pending: list[Callable[[], object]] = []  # queued requests; each returns its report
         self._sync: Any = None  # a pending call of `_complete`
 
     def load(self) -> Restored:
@@ -142,14 +141,14 @@ class MemoryStorage:
         return Persisted(write.number)
 
     def _cut(self, index: int, term: int) -> None:
-        """Drop the log up to an entry; the whole log if it does not contain that entry."""
+        """Drop the log up to an entry, or the whole log if it does not contain that entry."""
         position = index - self._base[0]
         holds = position <= len(self._entries) and self._entries[position - 1].term == term
         self._entries = self._entries[position:] if holds else []
         self._base = (index, term)
 
     def _save(self, snapshot: Snapshot, content: bytes) -> SnapshotSaved:
-        # A newer snapshot from the leader may have been installed since; the newest must stay last.
+        # A newer snapshot from the leader may have been installed meanwhile; the newest snapshot must stay last.
         if not self._snapshots or snapshot.index > self._snapshots[-1][0].index:
             self._keep(snapshot, content)
         return SnapshotSaved(snapshot)

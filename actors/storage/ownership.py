@@ -47,7 +47,7 @@ class DirectoryInTheWay(StorageError):
 
 
 def names_a_folder(node: str) -> bool:
-    """Whether a member's id can be the name of its directory: not a path, and not the name of an unfinished one."""
+    """Whether a member id is a valid directory name: neither a path, nor the name of an unfinished directory."""
     return not ("/" in node or "\0" in node or node in (".", "..") or is_unfinished(node)) and (
         len(os.fsencode(node)) <= _MAX_NAME_BYTES
     )
@@ -62,8 +62,8 @@ def check_is_vacant(directory: Path) -> None:
     """Check that a directory is empty or does not exist.
 
     Raises:
-        DirectoryInTheWay: it contains files, or is not a directory.
-        OSError: it cannot be read.
+        DirectoryInTheWay: the path contains files, or is not a directory.
+        OSError: the directory cannot be read.
     """
     with suppress(FileNotFoundError):
         directory.stat()  # raises on a symlink loop, where `exists` returns False
@@ -90,18 +90,18 @@ def identity_of(directory: Path) -> Identity | None:
 
 
 def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
-    """Check that a new member may use a directory that has no owner; nothing in it is touched.
+    """Check that a new member may use a directory that has no owner; the directory is not modified.
 
     Args:
         directory: the directory; it need not exist.
-        besides: other files that it may contain, unless a member would overwrite them.
+        besides: other files that the directory may contain, unless a member would overwrite them.
 
     Raises:
-        DirectoryInTheWay: it contains other files.
-        OSError: it cannot be read.
+        DirectoryInTheWay: the directory contains other files.
+        OSError: the directory cannot be read.
     """
     if not directory.is_dir():
-        return  # any error is raised when it is created
+        return  # any error surfaces when the directory is created
     known = [os.path.realpath(file) for file in besides]
     for entry in sorted(directory.iterdir()):
         if any(Path(file).is_relative_to(os.path.realpath(entry)) for file in known):
@@ -113,13 +113,13 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
 
 
 def check_joins(directory: Path, owner: Identity, clusters: Collection[int]) -> None:
-    """Check that a stored member belongs to no cluster but the one it joins; nothing is changed.
+    """Check that a stored member does not belong to a cluster other than the one it joins; nothing is changed.
 
     Args:
-        clusters: the possible ids of the cluster that it joins.
+        clusters: the possible ids of the cluster that the member joins.
 
     Raises:
-        DirectoryInTheWay: it belongs to another cluster.
+        DirectoryInTheWay: the member belongs to another cluster.
         DirectoryInUse: a node uses the directory.
         NewerFormat, DamagedStorage: see `read_hard_state`.
         OSError: the directory cannot be read.
@@ -149,15 +149,15 @@ def clear(directory: Path) -> None:
         (directory / LOCK).unlink()
     finally:
         disk.close()
-    with suppress(OSError):  # it holds other files, or is a link
+    with suppress(OSError):  # the directory holds other files, or is a symlink
         directory.rmdir()
 
 
 def delete_stored(disk: RealDisk) -> None:
     """Delete the files that members write, and no others.
 
-    The identity goes first. If a crash interrupts this, the rest looks like an unfinished new directory and not like a
-    damaged one.
+    The identity file is deleted first. After a crash midway, the remaining files then look like an unfinished new
+    directory and not like a damaged one.
     """
     if IDENTITY in disk.names():
         disk.delete(IDENTITY)

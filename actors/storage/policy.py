@@ -1,21 +1,22 @@
 """Sync policies: when written data becomes durable, and what a crash may lose in return (contract D6).
 
-* `always`: before it is acknowledged. A member that loses power keeps everything that it has acknowledged.
-* `interval(ms)`: at most `ms` milliseconds after the write, plus the duration of a sync. Entries reach the operating
-  system before they are acknowledged, so a killed process loses nothing. A machine that loses power, or whose disk
-  fails to sync, may lose the entries of the last interval. Terms, votes, truncations, snapshots and membership
-  changes are always synced first.
+* `always`: data is synced before it is acknowledged. A member that loses power keeps everything that it has
+  acknowledged.
+* `interval(ms)`: data is synced at most `ms` milliseconds after the write, plus the duration of a sync. Entries reach
+  the operating system before they are acknowledged, so a killed process loses nothing. A machine that loses power, or
+  whose disk fails to sync, may lose the entries of the last interval. Terms, votes, truncations, snapshots and
+  membership changes are always synced first.
 
   For the cluster this means: an acknowledged write is lost if the members that lost it, together with members that
   never received it, can elect a leader. In a cluster of three a single power failure is enough, if one of the other
   members had not received the write and the third is cut off. A write that a majority has synced is safe from any power
-  failure; that takes at most an interval after the majority has received it. Otherwise a leader that still has the
-  entries sends them to the member that lost them. If a lost write was committed, members that know this stop with an
-  error and must be started again; if their snapshot covers the write, remove them and add them with an empty directory.
-* `never`: whenever the operating system flushes. A member that restarts has lost its disk: it starts with an empty
-directory
-  and a new incarnation, and the others refuse it until it is removed and added again. Nothing is lost while a majority
-  keeps running. Once a majority has stopped, the cluster cannot elect a leader again.
+  failure; this point is reached at most one interval after the majority has received the write. Otherwise a leader that
+  still has the entries sends them to the member that lost them. If a lost write was committed, members that know it was
+  committed stop with an error and must be restarted; if their snapshot covers the write, remove them and add them with
+  an empty directory.
+* `never`: data becomes durable whenever the operating system flushes it. A restart counts as a lost disk: the member
+  starts with an empty directory and a new incarnation, and its peers reject it until it is removed and added again.
+  Nothing is lost while a majority keeps running. Once a majority has stopped, the cluster cannot elect a leader again.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ class InvalidPolicy(UsageError, ValueError):
     """A string is not a valid sync policy.
 
     Attributes:
-        text: what was given.
+        text: the invalid string.
     """
 
     def __init__(self, text: object) -> None:
@@ -56,9 +57,9 @@ class SyncPolicy:
 
     @property
     def may_lose_acknowledged(self) -> bool:
-        """Whether a member that loses power may return without entries that it has acknowledged.
+        """Whether a member that loses power may restart without entries that it has acknowledged.
 
-        False for `never`: there it returns as a new member.
+        False for `never`, because under that policy it restarts as a new member.
         """
         return bool(self.interval_ms)
 

@@ -18,7 +18,7 @@ from raft.storage.identity import FILE as IDENTITY
 from . import macos
 
 LOCK = "lock"
-ATTEMPTS = 5  # to read the directory of a running member
+ATTEMPTS = 5  # attempts to read the directory of a running member
 PAUSE_S = 0.1  # between attempts
 _NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
@@ -51,7 +51,7 @@ class ReadableDirectory:
             self._close(name)
 
     def names(self) -> list[str]:
-        """Return the names of all files but the lock."""
+        """Return the names of all files except the lock file."""
         return sorted(entry.name for entry in os.scandir(self.directory) if entry.is_file() and entry.name != LOCK)
 
     def size(self, name: str) -> int:
@@ -90,7 +90,7 @@ class WritableDirectory(ReadableDirectory):
     def create(self, name: str, size: int) -> None:
         """Create a file of zeros and reserve its space. On a full disk this fails and leaves no file.
 
-        An existing file is replaced. So is a symlink, whose target is not touched.
+        An existing file is replaced. A symlink is replaced too, without touching its target.
         """
         self._close(name)
         path = self.directory / name
@@ -107,7 +107,7 @@ class WritableDirectory(ReadableDirectory):
                 else:
                     macos.reserve(file, size)
             except OSError:
-                self.delete(name)  # it may hold part of the space
+                self.delete(name)  # the partial file may hold some of the space
                 raise
 
     def write(self, name: str, offset: int, data: bytes) -> None:
@@ -183,7 +183,7 @@ _locked: set[RealDisk] = set()
 
 def _begin_in_child() -> None:
     for disk in list(_locked):
-        disk.unlock()  # or the directory would stay locked for as long as this child lives
+        disk.unlock()  # otherwise the directory stays locked for as long as this child lives
 
 
 os.register_at_fork(after_in_child=_begin_in_child)
@@ -191,13 +191,13 @@ os.register_at_fork(after_in_child=_begin_in_child)
 
 @contextmanager
 def held(directory: Path) -> Iterator[None]:
-    """Keep nodes from opening a data directory for the duration of a `with` block; its files are not touched.
+    """Keep nodes from opening a data directory for the duration of a `with` block; no files are modified.
 
     Raises:
         DirectoryInUse: a node uses the directory.
         OSError: the directory cannot be read.
     """
-    if not (directory / LOCK).exists():  # a copy of a directory without the lock: no node has opened it yet
+    if not (directory / LOCK).exists():  # a copied directory without a lock file: no node has opened it yet
         yield
         return
     lock = os.open(directory / LOCK, os.O_RDONLY | os.O_CLOEXEC)
@@ -238,7 +238,7 @@ def read_with_retries(directory: Path, read: Callable[[ReadableDirectory], Found
 
 
 def make_directory(directory: Path, mode_above: int = 0o777) -> None:
-    """Create a directory for its owner only, with its missing parents, and make its name durable.
+    """Create an owner-only directory and any missing parents, and make its name durable.
 
     The name of an existing directory may not be durable yet: its creator may have been killed, or the disk may have
     failed. So an existing directory is synced too, if this user may have created it. A directory is created only once

@@ -13,8 +13,8 @@ from raft.storage.recovery import Recovered
 def warn_if_exposed(node: str, directory: Path) -> None:
     """Log a warning if other users may write to a data directory, since a member trusts what it reads there.
 
-    The member starts anyway, because container volumes are often world-writable. A group may write to a root-owned
-    directory if this process belongs to it, because that is how Kubernetes shares volumes (fsGroup).
+    The member starts anyway, because container volumes are often world-writable. A root-owned directory may be
+    group-writable if this process belongs to the group, because that is how Kubernetes shares volumes (fsGroup).
     """
     status = directory.stat()
     is_shared_by_root = status.st_uid == 0 and status.st_gid in (os.getegid(), *os.getgroups())

@@ -1,7 +1,7 @@
-"""The file `skipped` in a data directory: commands that an operator has told this member not to apply.
+"""The `skipped` file in a data directory: commands that an operator has told this member not to apply.
 
 A command may be skipped only if no member has applied it. A member that stops at a command logs a *receipt*, which
-names the member and the entry. `skip` requires one from every member that has a state machine.
+names the member and the entry. `skip` requires a receipt from every member that has a state machine.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def skip(directory: Path, receipts: Sequence[str], without: Collection[str] = ()
 
     Args:
         directory: the member's data directory.
-        receipts: one from each member with a state machine, at least one.
+        receipts: one receipt from each member with a state machine, at least one.
         without: members that have no receipt, because they are lost or never received the entry.
 
     Raises:
@@ -68,7 +68,7 @@ def skip(directory: Path, receipts: Sequence[str], without: Collection[str] = ()
         DirectoryInUse: the member is running.
         StorageError, OSError: the directory cannot be read or written.
     """
-    read_with_retries(directory, recover)[0].close()  # `RealDisk` would create a directory after a typo
+    read_with_retries(directory, recover)[0].close()  # fail early: `RealDisk` would create a mistyped directory
     with closing(RealDisk(directory)) as disk:
         found = recover(disk)
         entry = _entry_of(found, receipts)

@@ -1,8 +1,8 @@
 """Reserves disk space in advance, so that a full disk loses nothing and the member recovers by itself (contract D2).
 
-The log never runs out of space, because the node accepts only entries for which space is reserved. A snapshot that does
-not fit frees a ballast file. If that is not enough, saving a local snapshot waits for space, and a download of the
-leader's snapshot is aborted and restarted.
+The log never runs out of space, because the node accepts only entries for which space is reserved. If a snapshot does
+not fit, a ballast file is deleted to free space. If that is not enough, saving a local snapshot waits for space, and a
+download of the leader's snapshot is aborted and restarted.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ _NO_SPACE = (errno.ENOSPC, errno.EDQUOT)
 def carry_out(disk: Any, operations: Operations, make_space: Callable[[], bool] = lambda: False) -> int:
     """Perform operations in order, until one fails for lack of space.
 
-    That operation can be retried, since it overwrites what it wrote. A failed sync must not be retried, because the
-    unwritten data may already be gone from the page cache; its error is final.
+    The failed operation can be retried, since the retry overwrites any partial write. A failed sync must not be
+    retried, because the unwritten data may already be gone from the page cache; a sync error is final.
 
     Args:
         make_space: called when the disk is full; returns whether it has freed some space.
@@ -59,7 +59,7 @@ def carry_out(disk: Any, operations: Operations, make_space: Callable[[], bool] 
 
 
 def is_small(operations: Operations) -> bool:
-    """Whether operations only write and sync, and write at most `SMALL_BYTES`."""
+    """Whether the operations are all writes and syncs, and write at most `SMALL_BYTES` in total."""
     size_bytes = 0
     for operation in operations:
         if operation[0] == WRITE:
@@ -70,11 +70,11 @@ def is_small(operations: Operations) -> bool:
 
 
 class Reserve:
-    """Keeps disk space reserved for one store, and reports to its node how much it may use.
+    """Keeps disk space reserved for one store, and tells the node how much space it may use.
 
     Args:
-        run: run(operations, done) performs operations in the thread until the disk is full, then calls
-            done(number) in the event loop.
+        run: run(operations, done) performs operations in the thread until the disk is full, then calls done(number of
+            operations completed) in the event loop.
         tell: puts a message into the node's mailbox.
 
     Attributes:
@@ -105,7 +105,7 @@ class Reserve:
             self._try_later()
 
     def keep(self) -> None:
-        """Replenish the reserve, and report it before the node runs out."""
+        """Replenish the reserve, and report the new space before the node runs out."""
         if self._store.is_short:
             if self._alarm is None:
                 self._fill()

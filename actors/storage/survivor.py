@@ -22,10 +22,10 @@ from .real_disk import held, make_directory
 
 
 class AssumedStore(KeyValue):
-    """A key-value store that fails if it understands none of the cluster's commands.
+    """A key-value store that fails if it cannot parse any of the cluster's commands.
 
-    It is used when no state machine was named. The plain store would reject the commands of another machine one by one,
-    and end up empty without an error.
+    Used when the caller does not specify a state machine. The plain store would reject the commands of another machine
+    one by one, and end up empty without an error.
     """
 
     def __init__(self) -> None:
@@ -52,7 +52,7 @@ def check_place(survivor: Path, directory: Path) -> None:
     """Check that new data directories may be created in a directory.
 
     Raises:
-        InvalidConfig: the directory is inside the survivor's.
+        InvalidConfig: the directory is inside the survivor's data directory.
         DirectoryInTheWay: the directory is not empty.
     """
     check_is_vacant(directory)
@@ -74,13 +74,12 @@ def recover(
 
         recover(Path("data/n1"), Path("recovered"), {"n1": ""})
 
-    This is the last resort after a majority of the members is permanently lost. Writes that the lost members
-    acknowledged without this one are lost. This member's whole log is applied, including uncommitted entries. Its
-    directory is only read.
+    This is the last resort after a majority of the members is permanently lost. Writes that were committed without the
+    survivor are lost. The survivor's whole log is applied, including uncommitted entries. Its directory is only read.
 
     Args:
         survivor: the data directory of the member.
-        directory: the parent of the new data directories, outside the survivor's; it must be empty or not exist.
+        directory: the parent of the new data directories, outside `survivor`; it must be empty or not exist.
         members: as for `restore`.
         told: progress callback, called with (bytes done, total bytes).
         machine: creates a fresh state machine of the kind that the cluster runs; a key-value store when None.

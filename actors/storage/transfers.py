@@ -1,7 +1,7 @@
 """Streams snapshots in chunks: to disk, from a leader, to followers, and into a state machine.
 
-A large snapshot therefore never has to fit in memory. Data directories and the simulated disks share this code; they
-differ in how they perform its operations.
+A large snapshot therefore never has to fit in memory. Data directories and the simulated disks share this code; only
+the way they perform the disk operations differs.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ SYNC_BYTES = 4 * 1024 * 1024
 def saving(
     store: Store, snapshot: Snapshot, chunks: Iterable[bytes], tell: Callable[[object], None]
 ) -> Iterator[Operations]:
-    """Yield the operations that store a snapshot; the caller completes each batch before taking the next.
+    """Yield the operations that store a snapshot; the caller completes each batch before requesting the next one.
 
     `tell` receives `SnapshotSaved`, or `SnapshotAborted` if reading `chunks` raises.
     """
@@ -74,7 +74,7 @@ def receive(
         tell: puts a message into the node's mailbox.
     """
     if chunk.offset and store.received is None:
-        return  # the download was aborted; the node is about to learn that
+        return  # the download was aborted; the node is about to be notified
     operations = store.receive_chunk(chunk)
     received = store.received
     assert received is not None
@@ -139,7 +139,7 @@ def content_in_directory(directory: Path, snapshot: Snapshot) -> StoredContent:
         disk.close()
         raise
     pieces = _closing(disk, file)
-    next(pieces)  # start the generator: one that never started would not close the file
+    next(pieces)  # start the generator: an unstarted generator would not close the file
     return StoredContent(pieces, file.size)
 
 

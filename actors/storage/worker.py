@@ -19,7 +19,7 @@ Done = Callable[[Any, BaseException | None], object]
 class Worker:
     """A thread with a job queue. It starts with the first job and exits on `stop`.
 
-    It is an operating system thread even if gevent has patched `threading`: a slow disk must not block the event loop.
+    The worker uses a native thread even if gevent has patched `threading`: a slow disk must not block the event loop.
     gevent's thread pool is unsuitable, because it blocks the caller when all its threads are busy.
 
     Call the methods only from the event loop's thread.

@@ -1,4 +1,4 @@
-"""The leader of a cluster, derived from the events of all nodes, so that no client has to poll for it."""
+"""Derives a cluster's leader from the events of all nodes, so that clients need not poll."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from raft.quorum import WON, tally
 
 
 class Leadership(LeaderTracker):
-    """An `Observer` of every node in a cluster, which tracks the leader. Clients wait for changes on `loop`."""
+    """An `Observer` that tracks the leader across all nodes of a cluster. Clients wait for changes on `loop`."""
 
     level = ESSENTIAL
 
     def __init__(self, loop: Tasks = GEVENT) -> None:
         super().__init__(loop)
         self._roles: dict[str, RoleChanged] = {}
-        self._configurations: dict[str, Configuration] = {}  # each node's current one
+        self._configurations: dict[str, Configuration] = {}  # each node's current configuration
 
     def begin(self, node: str, configuration: Configuration) -> None:
         """Record the stored configuration with which a node has started."""

@@ -1,7 +1,7 @@
 """One member of a cluster as a gevent actor: `raft.driver.actor.RaftActor` with its ports and a mailbox.
 
-Whatever stops the actor, the node then sets no timer, sends no message and writes nothing. A pending proposal fails
-with an unknown outcome, or is rejected if it was still in the mailbox.
+Once the actor has stopped, for any reason, the node sets no timers, sends no messages and writes nothing. A pending
+proposal fails with an unknown outcome, or is rejected if it was still in the mailbox.
 """
 
 from __future__ import annotations
@@ -40,14 +40,14 @@ class NodeActor(GeventActor):
     """Runs one node.
 
     Args:
-        id: must be in `configuration`, if that is given.
+        id: must be in `configuration`, if one is given.
         configuration: the members of a new cluster; None to join an existing one. A stored configuration overrides it.
         seed: seeds the election timeouts; must differ between members and between starts.
         storage: loaded before the actor starts.
         machine: a fresh state machine, which the node restores from its snapshot and log; None for a witness.
         limits: the session limits that apply until the log sets others; the same on every member.
         wanted_limits: the limits that this member proposes when it leads; `limits` if None (see `SessionMachine`).
-        metrics: optional. Its counters need the events, too.
+        metrics: optional; to update its counters, it must also receive the node's events.
         on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
         tracing: optional; notified of the entries that the node stores and applies.
 
@@ -123,7 +123,7 @@ class NodeActor(GeventActor):
 
     @property
     def leader(self) -> str | None:
-        """The leader of this node's term, as far as the node knows."""
+        """The leader of the current term, if this node knows it."""
         return self._node.role.leader
 
     @property
@@ -180,7 +180,7 @@ class NodeActor(GeventActor):
 
     @property
     def receipt(self) -> str:
-        """What `quorate wal skip` needs from this member, if a command has stopped it; else empty."""
+        """The receipt that `quorate wal skip` needs if a command has stopped this member; otherwise empty."""
         return "" if self._guard is None else self._guard.receipt
 
     def check_command(self, command: bytes) -> None:
@@ -200,7 +200,7 @@ class NodeActor(GeventActor):
 
     @property
     def snapshot_failure(self) -> Exception | None:
-        """The exception from the last snapshot, if it failed. The log grows until one succeeds."""
+        """The exception from the last snapshot, if it failed. The log grows until a snapshot succeeds."""
         return None if self._raft.snapshots is None else self._raft.snapshots.failure
 
     @property
@@ -258,7 +258,7 @@ class NodeActor(GeventActor):
         self._failure = describe(exception_value)
         try:
             self._take_down(f"node {self.id} has failed: {self._failure}")
-        finally:  # or the node would be dead while its supervisor reports it as running
+        finally:  # otherwise the supervisor would report a dead node as running
             self._on_down(exception_value)
 
     def crash(self) -> None:

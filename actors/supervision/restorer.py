@@ -14,11 +14,11 @@ import gevent
 from raft.driver.restoring import MachineRestored
 
 SMALL_BYTES = 128 * 1024
-"""A snapshot of at most this size is restored at once; that takes less time than a turn may."""
+"""A snapshot up to this size is restored synchronously, which fits within the time limit of a batch."""
 SLICE_S = 0.004
-"""How long it may use the loop before others run."""
+"""How long a restore may run before it yields to other greenlets."""
 PAUSE_S = 1e-6
-"""Not 0: then the loop would call it up to 50 times before it looks at timers and sockets again."""
+"""Must not be 0, or the loop would resume the restore up to 50 times before polling timers and sockets."""
 
 
 class GeventRestorer:
@@ -38,7 +38,7 @@ class GeventRestorer:
         return False
 
     def close(self) -> None:
-        """Abandon an unfinished restore; its machine will not be used."""
+        """Abandon an unfinished restore; the partly restored machine is discarded."""
         self._is_closed = True
         if self._greenlet is not None:
             self._greenlet.kill(block=False)
@@ -51,7 +51,7 @@ class GeventRestorer:
         except BaseException as error:
             self._tell(MachineRestored(error))
             if not isinstance(error, Exception):
-                raise  # Ctrl-C may hit any greenlet; gevent passes it to the main one
+                raise  # Ctrl-C may hit any greenlet; gevent passes it to the main greenlet
             return
         self._tell(MachineRestored())
 

@@ -1,7 +1,7 @@
 """Starts and stops one member's actor, and records why it failed.
 
 A failed node is not restarted automatically: its state cannot be trusted, and the cause, such as a broken disk or a
-state machine that raises, would recur. That decision is left to an operator.
+state machine that raises, would recur. An operator decides whether to restart it.
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ class MemberStatus:
         id: the member's id.
         raft: its role, term, log and configuration; None while it is down.
         failure: the exception that stopped it; None if it is running, or was killed or stopped.
-        refused: why its peers reject it, or None. They do so if its id is bound to other storage, for example after
-            `LocalCluster.erase`. Remove the member, then add it again.
+        refused: why its peers reject it, or None. Peers reject a member if its id is bound to other storage, for
+            example after `LocalCluster.erase`. Remove the member, then add it again.
         sessions: the number of client sessions as of its last applied entry; None while it is down, and for a witness.
         snapshot_failure: the exception from its last snapshot, if that failed. The log grows until a retry succeeds.
         diverged: on the leader, the members that failed their last state comparison.
@@ -198,6 +198,6 @@ def hand_over(supervisor: Supervisor, deadline: Deadline) -> None:
 
 
 def leads_alone(node: Status) -> bool:
-    """Whether no other member could lead."""
+    """Whether this member is the only one that could be the leader."""
     configuration = node.configuration
     return not [voter for voter in configuration.voters if voter != node.id and configuration.may_lead(voter)]

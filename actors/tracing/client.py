@@ -1,4 +1,4 @@
-"""The spans of a client: one for each traced command, from the call until its answer."""
+"""Client spans: one for each traced command, from the call to its result."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class ClientTracing:
         tracer = opentelemetry.trace.get_tracer("shop")
         client = Client("db1:7201", tracing=ClientTracing(tracer, sampling=0.01))
 
-    A command that is sent while a recorded span is active is always traced, as its child. Clients may share
+    A command that is sent while a recorded span is active is always traced, as a child of that span. Clients may share
     this object.
 
     Args:

@@ -1,4 +1,4 @@
-"""W3C Trace Context: what one process sends another so that their spans join up.
+"""W3C Trace Context, which processes exchange to join their spans into one trace.
 
 The wire format is a version 00 `traceparent` in binary: trace id (16 bytes), parent span id (8 bytes) and flags (1
 byte). This module has no dependencies.
@@ -44,4 +44,4 @@ class TraceContext(NamedTuple):
 
 
 CURRENT: ContextVar[TraceContext | None] = ContextVar("quorate_trace", default=None)
-"""The span of the client's call that runs in this greenlet or task; None for a call that is not traced."""
+"""The span of the client call running in this greenlet or task; None if the call is not traced."""

@@ -1,14 +1,14 @@
 """The spans of one member: its traced commands, elections and snapshots.
 
 At the leader, a traced command is a "propose" span, which ends with the reply. Each tracing follower adds a "replicate"
-child span, from the entry's arrival until it is applied. Both have the children "sync", from the start of the write
-until it is durable, and "apply".
+child span, from the entry's arrival until it is applied. Both spans have two children: "sync", from the start of the
+write until it is durable, and "apply".
 
-One write holds the entries of many commands, so many traces share a sync. Each gets its own span for it, with links to
-the other commands.
+One write holds the entries of many commands, so many traces share a sync. Each trace gets its own "sync" span, with
+links to the other commands.
 
 The core knows nothing of tracing: wrappers around its ports report the entries that it handles (`ports.py`). Traced
-entries are kept in a dict, and all others cost one lookup.
+entries are kept in a dict, so an untraced entry costs one lookup.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class _Command:
     Attributes:
         span: its top-level span at this member.
         data: the command, matched to its entry by object identity; None at a follower.
-        index, term: of its entry; 0 while it has none.
+        index, term: the position of its log entry; 0 until it has an entry.
     """
 
     __slots__ = ("data", "index", "span", "term")
@@ -62,10 +62,10 @@ class MemberTracing:
     """Creates the spans for one run of a node. Also an `Observer`.
 
     Args:
-        sampling: the fraction of commands to trace among those that clients do not trace, from 0 to 1.
+        sampling: the fraction of commands without a client trace that this member traces, from 0 to 1.
 
     Attributes:
-        entries: the traced commands that have an entry, by its index.
+        entries: the traced commands that have a log entry, by index.
     """
 
     level = INFO
@@ -75,9 +75,9 @@ class MemberTracing:
         self._spans = spans
         self._draw = spans.random.random
         self._sampling = sampling
-        self._proposed: dict[int, _Command] = {}  # those without an entry yet, by the `id` of their data
+        self._proposed: dict[int, _Command] = {}  # commands without an entry yet, by the `id` of their data
         self._writes: deque[tuple[int, list[Span]]] = deque()  # (write number, spans) of writes in flight
-        self._applied_index = 0  # of the last traced entry
+        self._applied_index = 0  # index of the last traced entry that was applied
         self._election: Span | None = None
         self._snapshot: Span | None = None
         self._download: Span | None = None
@@ -85,12 +85,12 @@ class MemberTracing:
     # At the leader
 
     def draw(self, numbers: Iterable[int]) -> set[int]:
-        """Sample the commands to trace even if their clients do not."""
+        """Pick a random sample of commands to trace, even if their clients do not trace them."""
         draw, sampling = self._draw, self._sampling
         return {number for number in numbers if draw() < sampling}
 
     def propose(self, message: Propose, parent: TraceContext | None) -> None:
-        """Trace a proposal if its client does, or if it is sampled."""
+        """Trace a proposal if its client traces it, or if it is sampled."""
         if parent is not None or self._draw() < self._sampling:
             self.trace(message, parent)
 
@@ -142,13 +142,13 @@ class MemberTracing:
         self.entries[index] = _Command(span, None, index, term)
 
     def _give_up(self, command: _Command) -> None:
-        """Forget an entry that is not applied here: another has replaced it, or a snapshot contains it."""
+        """Forget an entry that will not be applied here, because it was overwritten or is covered by a snapshot."""
         del self.entries[command.index]
         if command.data is None:  # otherwise the reply ends the span
             command.span.attributes["quorate.applied"] = False
             command.span.end()
 
-    # Everywhere
+    # At every member
 
     def write_begins(self, number: int, entries: Sequence[Entry]) -> None:
         """Start the spans of a write to stable storage."""
@@ -163,7 +163,7 @@ class MemberTracing:
             self._writes.append((number, spans))
 
     def write_ends(self, number: int) -> None:
-        """End the spans of all writes up to a number, which are durable."""
+        """End the spans of all writes up to `number`, which are now durable."""
         writes = self._writes
         while writes and writes[0][0] <= number:
             for span in writes.popleft()[1]:
@@ -178,7 +178,7 @@ class MemberTracing:
         self._applied_index = entry.index
         span = self._spans.begin("apply", command.span.context)
         try:
-            with logger.contextualize(trace_id=f"{span.context.trace_id:032x}"):  # for what the state machine logs
+            with logger.contextualize(trace_id=f"{span.context.trace_id:032x}"):  # tags the state machine's log lines
                 return apply(entry)
         finally:
             span.end()

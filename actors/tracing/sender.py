@@ -1,7 +1,7 @@
 """Exports spans to a collector with OTLP over HTTP.
 
 The OpenTelemetry SDK logs every failed attempt. This module logs one line when the collector starts failing, and one
-when it recovers.
+when the collector recovers.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ _QUEUE = "opentelemetry.sdk._shared_internal"  # the logger that reports a full 
 class Sender(BatchSpanProcessor):
     """Sends spans in batches, from a separate thread.
 
-    Spans that the collector does not accept in time are dropped. The variables `OTEL_BSP_*`, `OTEL_EXPORTER_OTLP_*` and
-    `OTEL_RESOURCE_ATTRIBUTES` of OpenTelemetry apply.
+    Spans that the collector does not accept in time are dropped. OpenTelemetry's environment variables `OTEL_BSP_*`,
+    `OTEL_EXPORTER_OTLP_*` and `OTEL_RESOURCE_ATTRIBUTES` apply.
 
     Args:
         url: the collector's URL; the path defaults to `TRACES_PATH`.
@@ -45,7 +45,7 @@ class Sender(BatchSpanProcessor):
 
 
 class Reporting(SpanExporter):
-    """Exports batches of spans, and logs when that starts failing and when it recovers.
+    """Exports batches of spans, and logs when exporting starts to fail and when it recovers.
 
     Attributes:
         fails: whether the last batch was lost.

@@ -38,7 +38,7 @@ class Span:
     """An open span.
 
     Attributes:
-        context: identifies it as the parent of other spans.
+        context: identifies the span, for use as the parent of other spans.
         attributes: may be changed until the span ends.
     """
 
@@ -92,7 +92,7 @@ class Span:
 
 
 class _Resource(Resource):
-    """A resource with a constant hash. The SDK hashes it for every span, which took a third of the export time."""
+    """A resource with a constant hash. The SDK hashes it per span, which would take a third of the export time."""
 
     def __hash__(self) -> int:
         return 0

@@ -1,4 +1,4 @@
-"""Timers that call a machine's methods at a given log time. They are part of the replicated state."""
+"""Timers that call a machine's methods at a given log time. The timers are part of the replicated state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ SPARE = 64  # cancelled alarms allowed in the heap, beyond one per live alarm
 
 
 class Alarm(NamedTuple):
-    """The method name and arguments that an alarm calls. They also identify it."""
+    """The method name and arguments that an alarm calls. Together they identify the alarm."""
 
     method: str
     args: tuple[Any, ...]

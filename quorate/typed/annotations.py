@@ -49,14 +49,14 @@ class Since(NamedTuple):
     """Marks the machine version that added an argument or field: `region: Annotated[str, Since(2)] = "eu"`.
 
     The argument or field needs a default, which must never change: a value equal to the default is omitted, so that
-    older members can read the rest.
+    older members can still read the request or record.
     """
 
     version: int
 
 
 def _layers(annotation: Any) -> Iterator[Any]:
-    """Yield an annotation, then each inner one that remains after unwrapping a qualifier, an alias or `| None`."""
+    """Yield an annotation and each inner layer, unwrapping qualifiers, aliases and `| None`."""
     while True:
         yield annotation
         origin, parts = get_origin(annotation), get_args(annotation)
@@ -89,12 +89,12 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
     """Return the annotations of a class or function, with string annotations evaluated.
 
     Raises:
-        InvalidMachine: a name in them cannot be resolved.
+        InvalidMachine: a name in an annotation cannot be resolved.
     """
     names = vars(sys.modules[module]) if module in sys.modules else {}
     try:
         return get_type_hints(
-            # Not the class itself: a command named `list` would shadow the type.
+            # Use a stand-in class: in the real one, a command named `list` would shadow the type.
             type("", (), {"__annotations__": _unresolved(thing), "__module__": module}),
             globalns=names,
             localns={thing.__name__: thing} if isinstance(thing, type) and thing.__name__ not in names else {},
@@ -110,7 +110,7 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
 def _unresolved(thing: Any) -> dict[str, Any]:
     """Return the annotations as they were written.
 
-    Since Python 3.14 they are evaluated lazily (PEP 649), so a method named `list` shadows the type even in the
+    Since Python 3.14 annotations are evaluated lazily (PEP 649), so a method named `list` shadows the type even in the
     annotations above it. Evaluate them without such class members.
     """
     annotate = getattr(thing, "__annotate__", None)
@@ -137,11 +137,11 @@ class Kinds:
     def __init__(self) -> None:
         self.latest = 1
         self._named: dict[type, Named] = {}
-        self._hashed: list[tuple[str, Kind]] = []  # collections, with the kind of the values that they hash
-        self._aliases: list[Any] = []  # currently being resolved
+        self._hashed: list[tuple[str, Kind]] = []  # sets and dicts, with the kind of their items or keys
+        self._aliases: list[Any] = []  # the aliases being resolved
 
     def of(self, annotation: Any, is_whole: bool = True) -> Kind:
-        """Return the kind of an annotation; `is_whole` if it describes a whole field, argument or result.
+        """Return the kind of an annotation; set `is_whole` if it describes a whole field, argument or result.
 
         Raises:
             InvalidMachine: values of this type cannot be serialized.
@@ -245,7 +245,7 @@ class Kinds:
             raise _impossible(text)
         kind, members = describe(cls)
         self._named[cls] = kind
-        aliases, self._aliases = self._aliases, []  # an alias may recur through a class
+        aliases, self._aliases = self._aliases, []  # an alias may refer to itself through a class
         fields = [self.field(cls.__name__, *member) for member in members]
         self._aliases = aliases
         for field in fields:

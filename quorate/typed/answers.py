@@ -1,4 +1,4 @@
-"""Answers other than results. Answers to commands are stored, so they must be identical on every member."""
+"""Encodes refusals and errors. Answers to commands are stored, so they must be identical on every member."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from .errors import InvalidMachine, Refused
 from .kinds import Kind
 from .packing import pack, pack_refusal
 
-REFUSED = "refused"  # the error's class, its message and, in encoding 2, its attributes
-TOO_EARLY = "version"  # the required version and the active one
-UNKNOWN = "unknown"  # the offending argument; empty if the command itself is unknown
-UNFIT = "result"  # what is wrong with the result; the command was applied
-RAISED = "raised"  # a second detail of `UNFIT`: 0.1.0 clients would read a new code as "nothing was changed"
+REFUSED = "refused"  # details: the error's class, its message and, in encoding 2, its attributes
+TOO_EARLY = "version"  # details: the required version and the active one
+UNKNOWN = "unknown"  # detail: the offending argument; empty if the command itself is unknown
+UNFIT = "result"  # detail: what is wrong with the result; the command was applied
+RAISED = "raised"  # a detail of `UNFIT`, not a code: 0.1.0 clients read unknown codes as "nothing was changed"
 
 FAILED = pack_refusal(UNFIT, "it raised an exception and may have had partial effect", RAISED)
-"""The answer to a command that raised. The exception itself may differ between Python versions."""
+"""The answer to a command that raised. It omits the exception, which may differ between Python versions."""
 
 
 def refused(refusal: Refused, encoding: Encoding) -> bytes:

@@ -1,4 +1,4 @@
-"""The commands and queries of a machine as methods of a client."""
+"""Exposes a machine's commands and queries as client methods."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ R = TypeVar("R")
 
 Send = Callable[[bytes, Any], Awaitable[Any]]  # takes a request and a timeout
 
-TIMEOUT_S = 5.0  # the default of all client calls
+TIMEOUT_S = 5.0  # the default timeout of all client calls
 
 
 class _Options(NamedTuple):
@@ -54,7 +54,7 @@ def _checked(consistency: str) -> str:
 class _Calls:
     """A proxy with a method for each command and query of a machine.
 
-    It closes the client only if `is_own` is set.
+    The proxy closes the client only if `is_own` is set.
     """
 
     _command: ClassVar[type[_Method]]
@@ -71,7 +71,7 @@ class _Calls:
             self.__getattr__(name)  # a command or query with this name takes precedence
 
     def options(self, *, timeout: float | None = None, consistency: Consistency | None = None) -> Self:
-        """Return a proxy with other defaults: `jobs.options(timeout=3).submit("wash")`.
+        """Return a proxy with different default options: `jobs.options(timeout=3).submit("wash")`.
 
         With `consistency="stale"`, any member answers queries from its local state, which may be out of date.
         """
@@ -103,7 +103,7 @@ class _Calls:
 
 
 class _AsyncStub:
-    """Makes the methods of a user's blocking stand-in for a client awaitable."""
+    """Wraps a user's blocking client stub to make its methods awaitable."""
 
     def __init__(self, stub: Any) -> None:
         self._stub = stub
@@ -116,7 +116,7 @@ class _AsyncStub:
 
 
 class _RealMethod(_Method):
-    """The calls on a real cluster, as coroutines. The subclasses await them or run them."""
+    """Calls to a real cluster, written as coroutines. Subclasses either await them or run them to completion."""
 
     def __init__(self, declared: Declared, client: Any, options: _Options) -> None:
         if isinstance(client, KeyValueCalls):
@@ -165,7 +165,7 @@ class _Query(_RealMethod):
         return run(self._send(self._reader(consistency), self._timeout if timeout is None else timeout, args, kwargs))
 
     def wait(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        """Wait until the query returns something other than None, and return that; None on timeout."""
+        """Wait until the query returns something other than None, and return that value; None on timeout."""
         return run(self._send(self._wait, timeout, args, kwargs))
 
 
@@ -205,7 +205,7 @@ class _AsyncQuery(_RealMethod):
         return await self._send(self._reader(consistency), self._timeout if timeout is None else timeout, args, kwargs)
 
     async def wait(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        """Wait until the query returns something other than None, and return that; None on timeout."""
+        """Wait until the query returns something other than None, and return that value; None on timeout."""
         return await self._send(self._wait, timeout, args, kwargs)
 
 
@@ -254,7 +254,7 @@ class _SimulatedQuery(_Method):
         return self._client.read(declared.encode(args, kwargs), consistency, timeout, convert=convert)
 
     def wait(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        """Wait until the query returns something other than None, and receive that; None on timeout."""
+        """Wait for a query result other than None. The process receives that result, or None on timeout."""
         declared = self._declared
         timeout = self._options.timeout if timeout is None else timeout
         return self._client.wait(declared.encode(args, kwargs), timeout, convert=declared.answer_or_none)

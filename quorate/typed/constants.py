@@ -1,4 +1,4 @@
-"""Checks the constants of a machine class, which all its instances in a process share."""
+"""Checks a machine's class attributes, which are shared by all its instances in a process."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ def example_of(cls: type) -> str | None:
 def check_constants(cls: type, annotated: Collection[str]) -> None:
     """Raise `InvalidMachine` if an unannotated class attribute is mutable.
 
-    It would look like a field, but all machines in the process would share it, and snapshots would omit it.
+    Such an attribute would look like a field, but all machines in the process would share it, and snapshots would omit
+    it.
     """
     for base in cls.__mro__:
         if "_typed" in vars(base):

@@ -92,7 +92,7 @@ class Items(Composite):
         if not self._is_sorted:
             return items
         if set(map(type, items)) in _COMPARABLE:
-            return sorted(items)  # three times as fast, and this blocks the member
+            return sorted(items)  # three times as fast, which matters because sorting blocks the member
         write = self._item.write
         return sorted(items, key=lambda item: pack_state(write(item, encoding)))
 
@@ -247,7 +247,7 @@ class OrNone(Kind):
 class OneOf(Kind):
     """A union. Each value is tagged with its type's name, so the alternatives may be reordered.
 
-    Members write canonical names and accept any spelling. Clients write the name as annotated, which is the only
+    Members write canonical type names and accept any spelling. Clients write the name as annotated, which is the only
     spelling that 0.1.0 accepts.
     """
 

@@ -24,7 +24,7 @@ class Command(Protocol[P, R_co]):
     """The static type of a command, on both the machine and its client.
 
     Python's typing cannot add a keyword to a `ParamSpec`, so calls with `timeout=` are not checked. Calls made through
-    `options` are.
+    `options` are checked.
     """
 
     @overload
@@ -54,7 +54,7 @@ class Query(Command[P, R_co], Protocol[P, R_co]):
 
 
 class Mark(NamedTuple):
-    """What the decorator records on a method."""
+    """The metadata that `@command` or `@query` attaches to a method."""
 
     is_command: bool
     since: int

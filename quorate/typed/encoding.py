@@ -1,8 +1,8 @@
 """Encoding rules, which differ between requests, results, snapshots and releases.
 
-Encoding 1 is that of release 0.1.0. Its bytes and its rejections are stored in logs and snapshots, so they must never
-change. Encoding 2 applies from feature level 5. It preserves time zones and shared objects, and limits what clients
-send.
+Encoding 1 is that of release 0.1.0. Its encoded values and rejection answers are stored in logs and snapshots, so they
+must never change. Encoding 2 applies from feature level 5. It preserves time zones and shared objects, and limits what
+clients send.
 """
 
 from __future__ import annotations
@@ -49,13 +49,16 @@ class Misfit(PortableError):
         return self
 
     def told(self, what: str, is_canonical: bool = False) -> str:
-        """Return the error message; `what` names the outermost value."""
+        """Return the error message; `what` is the name of the top-level value."""
         expected = canonical(self.expected) if is_canonical else self.expected
         return f"{what}{self.where} must be {expected}, not {self.given}"
 
 
 class Unacceptable(Misfit):
-    """A value has the right type but exceeds a limit or cannot be stored. `problem` follows its name in messages."""
+    """A value has the right type but exceeds a limit or cannot be stored.
+
+    Error messages consist of the value's name followed by `problem`.
+    """
 
     def __init__(self, problem: str) -> None:
         super().__init__(problem, None)
@@ -85,9 +88,9 @@ class Encoding:
     """How to write or read a value.
 
     Attributes:
-        max_depth: the limit of `depth`.
+        max_depth: the maximum `depth`.
         is_first: whether to use encoding 1.
-        is_request: whether the value comes from a client, so that unknown fields are rejected.
+        is_request: whether the value comes from a client, in which case unknown fields are rejected.
         has_zones: whether a datetime keeps its zone and fold, not just its offset.
         is_exact: whether to reject values that would lose information.
         version: if nonzero, the bytes depend only on the value and this machine version, not on field order, the
@@ -116,7 +119,7 @@ class Encoding:
         return self.is_request and not self.is_first
 
     def inside(self, value: object) -> Encoding:
-        """Return the encoding for the contents of a value.
+        """Return the encoding to use for a value's contents, one nesting level deeper.
 
         Raises:
             Misfit: the contents are nested too deeply.

@@ -15,11 +15,11 @@ class WrongArgument(UsageError, TypeError):
 
 
 class WrongState(UsageError, TypeError):
-    """A field holds a value that its annotation does not allow, so a snapshot of it could not be restored."""
+    """A field holds a value that its annotation does not allow, so a snapshot could not be restored."""
 
 
 class CommandFailed(TookEffect):
-    """The command raised an exception. Its earlier changes are not rolled back, on any member."""
+    """The command raised an exception. Changes made before the exception are not rolled back on any member."""
 
     def __init__(self, command: str) -> None:
         super().__init__(
@@ -30,8 +30,8 @@ class CommandFailed(TookEffect):
 class Refused(NoEffect):
     """The machine rejected a command or query; nothing was changed.
 
-    Raise it, or your own subclass, before the command changes anything. The caller receives it with its class, message
-    and attributes.
+    Raise it, or your own subclass, before the command changes anything. The caller receives the error with the same
+    class, message and attributes.
     """
 
 
@@ -53,7 +53,7 @@ class NeedsVersion(Refused):
 
 
 class UnknownCommand(Refused):
-    """The members do not know the command, or not with the arguments that this client sent.
+    """The members do not know the command, or do not accept the arguments that this client sent.
 
     Attributes:
         argument: the unexpected or missing argument; empty if the command itself is unknown.

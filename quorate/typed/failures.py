@@ -17,7 +17,7 @@ _ENVIRONMENTAL = (MemoryError, OSError, ImportError, RecursionError, SystemError
 
 
 def is_environmental(error: Exception) -> bool:
-    """Whether an exception may have hit this member alone, so that continuing could make replicas diverge."""
+    """Whether an exception may be specific to this member, so that continuing could make replicas diverge."""
     if isinstance(error, ExceptionGroup):
         return error.subgroup(_ENVIRONMENTAL) is not None
     return isinstance(error, _ENVIRONMENTAL)
@@ -27,7 +27,7 @@ class Failures:
     """The exceptions that one replica has caught. Each traceback is logged once.
 
     Attributes:
-        last: a description of the latest one.
+        last: a description of the latest exception.
         is_silent: whether logging is disabled.
     """
 

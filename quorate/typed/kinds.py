@@ -1,7 +1,8 @@
 """Serialization: each annotated type has a `Kind`, which converts its values to msgpack types and back.
 
 Writing has two steps. `take` quickly captures a value, isolated from later changes; `write` validates and converts the
-capture. A snapshot can therefore take everything at once, and write incrementally while the member keeps working.
+capture. A snapshot can therefore capture the whole state at once, then write it incrementally while the member keeps
+working.
 
 The bulk methods (`take_all` and so on) exist for speed.
 """
@@ -20,7 +21,7 @@ class Kind:
 
     Args:
         text: the type, as written in the source.
-        empty: returns the type's empty value; None if it has none.
+        empty: returns the type's empty value; None if the type has no empty value.
 
     Attributes:
         types: the exact types that need no conversion; empty if all values do.
@@ -59,7 +60,7 @@ class Kind:
         raise NotImplementedError
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        """Invert `write`. Data from any other source may raise any exception."""
+        """Decode the output of `write`. Any other input may raise an arbitrary exception."""
         raise NotImplementedError
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
@@ -67,7 +68,7 @@ class Kind:
         return 1
 
     def inner_at(self, version: int | None) -> Iterable[Kind]:
-        """Return the part of `inner` that exists in a machine version; all of it for None."""
+        """Return the `inner` kinds that exist in a machine version, or all of them if `version` is None."""
         return self.inner
 
     # Bulk methods
@@ -85,10 +86,10 @@ class Kind:
             return plain
         return each(self.read, plain, encoding)
 
-    # One value in parts, for snapshots
+    # Splitting a value into parts, for snapshots
 
     def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        """Split a taken value into parts that can be written in batches of even size."""
+        """Split a captured value into parts that can be written in batches of even size."""
         return [taken]
 
     def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
@@ -109,7 +110,9 @@ class Kind:
 
 
 class Composite(Kind):
-    """Values that contain others. A snapshot stores a shared value once, and a `Link` at each reference to it.
+    """A kind whose values contain other values.
+
+    A snapshot stores a shared value once, and a `Link` at each reference to it.
 
     Attributes:
         classes: the exact classes of the values.
@@ -152,7 +155,7 @@ def each(convert: Callable[[Any, Encoding], Any], values: Iterable[Any], encodin
 
 
 def reachable(kinds: Iterable[Kind], version: int | None = None) -> Iterator[Kind]:
-    """Yield the kinds and all kinds nested in them, each once. See `Kind.inner_at` for `version`."""
+    """Yield the given kinds and all nested kinds, each once. See `Kind.inner_at` for `version`."""
     seen, pending = set(), list(kinds)
     while pending:
         kind = pending.pop()

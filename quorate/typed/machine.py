@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 Args = TypeVarTuple("Args")
 
 _NOTHING = pack(None)  # the answer to most commands
-_NEVER_MS = 1 << 48  # thousands of years; a timer could not even be set to some later times
+_NEVER_MS = 1 << 48  # thousands of years; much later times would be out of range for a timer
 _SETTINGS = frozenset(("name", "version", "oldest", "comparable"))
 
 
@@ -50,13 +50,13 @@ class Machine:
     The annotated fields are the state. Each starts with its default, or else the empty value of its type. Snapshots
     contain exactly these fields, so setting any other attribute is an error.
 
-    An exception in a command or an alarm fails only that call. With `class Counters(Machine, stop_on_error=True)` it
-    stops every member instead.
+    An exception in a command or an alarm fails only that call. With `class Counters(Machine, stop_on_error=True)` the
+    exception stops every member instead.
 
     Attributes:
         name: identifies the machine; a cluster's members and clients must agree on it. Defaults to the class name.
         version: the newest version of the behaviour that this class implements.
-        oldest: the oldest version that it still implements.
+        oldest: the oldest version that this class still implements.
         comparable: whether members periodically compare their states to detect divergence.
     """
 
@@ -93,13 +93,13 @@ class Machine:
     def now_ms(self) -> int:
         """Log time in milliseconds since the cluster was created. Every member sees the same value for a command.
 
-        It advances only with commands and alarms, so a query may see the time of the last one.
+        Log time advances only with commands and alarms, so a query may see the time of the last command or alarm.
         """
         return self._inside.now_ms
 
     @property
     def version_in_force(self) -> int:
-        """The version that the cluster runs: the newest that all members implement. Gate new behaviour on it."""
+        """The version that the cluster runs: the newest one that all members implement. Gate new behaviour on it."""
         return self._inside.version
 
     def alarm(self, after_ms: int, method: Callable[[*Args], object], *args: *Args) -> None:
@@ -111,15 +111,16 @@ class Machine:
 
         Args:
             after_ms: the delay in milliseconds, at least 1.
-            method: later versions of the class must keep this method.
-            args: each None, bool, int, float, str or bytes.
+            method: the method to call; later versions of the class must keep it.
+            args: the method's arguments, each of them None, bool, int, float, str or bytes.
 
         Raises:
             OverflowError: a million alarms are already pending.
         """
         inside, alarm = self._inside, _alarm_of(self, method, args)
         due_ms = inside.now_ms + max(1, int(after_ms))
-        # To move an alarm, cancel it first: `set` would keep its old arguments for snapshots, where 1 equals 1.0.
+        # Cancel before rescheduling: `set` would keep the old arguments, which may be equal but differ in snapshots (1
+        # and 1.0).
         if not inside.is_first and not inside.alarms.cancel(alarm) and len(inside.alarms) >= MAX_ALARMS:
             raise OverflowError(f"{MAX_ALARMS:,} alarms are pending; cancel some, or let one alarm serve many items")
         inside.alarms.set(alarm, due_ms)
@@ -144,7 +145,7 @@ class Machine:
                 counters.add("visits", timeout=2.0)
 
         The arguments are those of `Client`. Each call takes the method's own arguments, plus `timeout` in seconds. Type
-        checkers treat the client as the machine; to have them check a call with a timeout in full, write
+        checkers treat the client as the machine; to get full type checking of a call with a timeout, write
         `counters.options(timeout=2.0).add("visits")`.
         """
         from quorate.client.client import Client
@@ -176,7 +177,7 @@ class Machine:
 
     @classmethod
     def on(cls, client: object) -> Any:
-        """Return this machine's commands and queries on a `LocalCluster` or a client created with `machine=cls`.
+        """Return a proxy for this machine's commands and queries on a `LocalCluster` or a `machine=cls` client.
 
         In a simulation, pass the process's client and yield each call.
         """
@@ -185,7 +186,7 @@ class Machine:
         return calls_on(cls, client)
 
     if TYPE_CHECKING:
-        # Of clients, which type checkers see as the machine.
+        # Client methods, declared here because type checkers treat the client as the machine.
 
         def __enter__(self) -> Self: ...
 
@@ -195,7 +196,7 @@ class Machine:
             """Close the client."""
 
         def options(self, *, timeout: float | None = None, consistency: Consistency | None = None) -> Self:
-            """Return a client with another default timeout, in seconds, or another consistency for queries."""
+            """Return a client with a different default timeout, in seconds, or query consistency."""
 
     else:
 
@@ -206,7 +207,7 @@ class Machine:
                 )
             super().__setattr__(name, value)
 
-    # The interface of state machines, see `raft.machines.protocols`
+    # The state machine interface; see `raft.machines.protocols`
 
     def apply(self, command: bytes) -> bytes:
         """Apply an encoded command and return its encoded result."""
@@ -217,7 +218,7 @@ class Machine:
         return self._inside.answer(self, self._typed.queries, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:
-        """Return a function that returns the query's encoded result, or None while that result is None."""
+        """Return a function that returns the query's encoded result, or None while the query returns None."""
 
         def tell() -> bytes | None:
             answer = self._inside.answer(self, self._typed.queries, query)
@@ -245,7 +246,7 @@ class Machine:
         return None if due_ms is None or due_ms > _NEVER_MS else due_ms
 
     def use_version(self, version: int) -> None:
-        """Switch to a version's behaviour, migrating the state if it is older."""
+        """Switch to a version's behaviour, migrating the state if an older version produced it."""
         inside = self._inside
         before, inside.made_by, inside.version = inside.made_by, version, version
         if before is not None and before < version:
@@ -256,7 +257,7 @@ class Machine:
         return self._inside.snapshot(self)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Replace the state with a snapshot's. Fields missing from the snapshot get their defaults."""
+        """Restore the state from a snapshot. Fields missing from the snapshot get their defaults."""
         self._inside.restore(self, chunks)
 
     @property

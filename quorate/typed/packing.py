@@ -1,4 +1,4 @@
-"""msgpack, with integers of any size, refusals, and links to shared objects."""
+"""msgpack, extended with integers of any size, refusals, and links to shared objects."""
 
 from __future__ import annotations
 
@@ -97,8 +97,8 @@ def unpack_request(body: bytes, max_values: int) -> Any:
     """Unpack a client's arguments.
 
     Raises:
-        Unacceptable: they exceed a limit.
-        ValueError, TypeError: they are malformed.
+        Unacceptable: the arguments exceed a limit.
+        ValueError, TypeError: the arguments are malformed.
     """
     if len(body) > max_values:
         _count_values(body, max_values)
@@ -164,8 +164,8 @@ def _integer(kind: int, data: bytes) -> int:
 def _refusal(data: bytes) -> Refusal:
     """Decode a refusal, and validate the refusals inside it without recursion: msgpack would overflow the C stack.
 
-    Only a malformed request nests them. Its answer is replicated state and depends on whether they are valid, so they
-    cannot simply be rejected.
+    Only a malformed request contains nested refusals. They cannot simply be rejected, because the request's answer is
+    replicated state and depends on whether they are valid.
     """
     nested: list[bytes] = []
 
@@ -186,7 +186,7 @@ def _refusal(data: bytes) -> Refusal:
 
 
 unpack: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_extended)
-"""Invert `pack`. Raises ValueError or TypeError for malformed input."""
+"""Decode the output of `pack`. Raises ValueError or TypeError for malformed input."""
 
 unpack_small: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_in_request)
 """`unpack_request` for a body of at most `SMALL_BYTES`."""

@@ -1,6 +1,6 @@
 """Kinds for dataclasses, named tuples, pydantic models and typed dicts.
 
-Each is encoded as a dict of its fields, so that later versions may add, drop and reorder fields.
+Each instance is encoded as a dict of its fields, so that later versions may add, drop and reorder fields.
 """
 
 from __future__ import annotations
@@ -27,9 +27,10 @@ class Field(NamedTuple):
 
     Attributes:
         default: the default factory, or None.
-        since: the version that added the field. It may be omitted while it equals its default.
-        is_marked_directly: whether `Since` is outermost in its annotation; encoding 1 ignores it elsewhere.
-        is_optional: whether a request may omit it. A factory such as `uuid4` would give each member a different value.
+        since: the version that added the field. The field may be omitted while it equals its default.
+        is_marked_directly: whether `Since` is outermost in its annotation; encoding 1 ignores a nested `Since`.
+        is_optional: whether a request may omit the field. A default factory such as `uuid4` would give each member a
+            different value.
     """
 
     name: str
@@ -44,14 +45,14 @@ class Field(NamedTuple):
         return self.since if self.is_marked_directly or not encoding.is_first else 1
 
     def may_be_omitted(self, encoding: Encoding) -> bool:
-        """Whether to omit the field while it equals its default, so that older machine versions write the same."""
+        """Whether to omit the field while it equals its default, to match the output of older machine versions."""
         if encoding.version:
             return self.since > encoding.version
         return self.since_in(encoding) > 1
 
 
 class _Layout:
-    """The fields of a record in one order."""
+    """One ordering of a record's fields."""
 
     def __init__(self, fields: Sequence[Field]) -> None:
         self.fields = fields
@@ -76,10 +77,10 @@ class Named(Composite):
 
     Attributes:
         is_mutable: whether object identity matters, so that sharing must be preserved.
-        is_recursive: whether values may contain others of this kind.
+        is_recursive: whether values may contain other values of this kind.
     """
 
-    is_dated = True  # until it is defined
+    is_dated = True  # assumed until `define` is called
     is_recursive = False
 
     def __init__(self, cls: type, empty: Callable[[], Any] | None, is_mutable: bool) -> None:
@@ -106,7 +107,7 @@ class Named(Composite):
         return [field.kind for field in self.fields if version is None or field.since <= version]
 
     def _inside(self, value: Any, encoding: Encoding) -> Encoding:
-        """Count two levels, because a record takes twice the stack of a list."""
+        """Count two nesting levels, because a record uses twice as much stack as a list."""
         return encoding.inside(value).inside(value)
 
     def _check_unknown(self, plain: dict[str, Any], missing: Sequence[Field], encoding: Encoding) -> None:
@@ -118,7 +119,7 @@ class Named(Composite):
 
 
 class Record(Named):
-    """Instances of one dataclass. They are restored field by field, bypassing `__init__`, so that they are exact."""
+    """Instances of one dataclass. Restoring sets each field directly, bypassing `__init__`, to get an exact copy."""
 
     def define(self, fields: Sequence[Field]) -> None:
         super().define(fields)
@@ -154,8 +155,8 @@ class Record(Named):
 
     def check_attributes(self, values: Collection[Any]) -> None:
         """Reject instances with attributes other than their fields, which a restore would lose."""
-        # Avoid `vars`, which materializes a permanent dict. Without one, an instance refers only to its values and its
-        # class.
+        # Avoid `vars`, which materializes a permanent dict. Without that dict, an instance refers only to its field
+        # values and its class.
         count = len(self.fields)
         if count > 1 and {count + 1}.issuperset(map(len, map(gc.get_referents, values))):
             return
@@ -246,7 +247,7 @@ class Models(Record):
     """Instances of one pydantic model. Validators ran when the instance was created, and do not run again."""
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        """Take the field values, and the names of the fields that were set explicitly."""
+        """Capture the field values, and the names of the fields that were set explicitly."""
         return super().take_inline(value, encoding), frozenset(value.model_fields_set)
 
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:

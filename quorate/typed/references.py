@@ -1,11 +1,12 @@
 """Shared references in snapshots.
 
-An object with several owners is stored once, in a numbered row, and each owner holds a `Link` to that row. So is every
-instance of a mutable recursive class, which lets cycles and long chains be stored without recursion.
+An object with several owners is stored once, in a numbered row, and each owner holds a `Link` to that row. Every
+instance of a mutable recursive class is stored the same way, which lets cycles and long chains be stored without
+recursion.
 
-Owners may know the same object under different annotations, or at different depths. Each combination has a row of its
-own, and a row begins with the number of the object's first row. So any owner can be read, and checked, without the
-others: a later version of the machine may have dropped them.
+Owners may refer to the same object with different annotations, or at different depths. Each combination has a row of
+its own, and a row begins with the number of the object's first row. Each owner can therefore be read and checked on its
+own, even if a later machine version has dropped the other owners.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ def _max_references(values: list[Any]) -> int:
     return max(map(sys.getrefcount, values))
 
 
-_ONE_OWNER = _max_references([[]]) + 1  # the reference count of an item that only its collection refers to
+_ONE_OWNER = _max_references([[]]) + 1  # the reference count of an item referenced only by its collection
 
 
 class Survey:
-    """Finds shared objects before a snapshot. It works in bulk, because it blocks the member.
+    """Finds shared objects before a snapshot. The search uses bulk operations, because it blocks the member.
 
     Args:
         state: the value of each field.
@@ -57,7 +58,7 @@ class Survey:
             self._walk(name, value, seen)
 
     def _walk(self, field: str, root: Any, seen: set[int]) -> None:
-        pending = [([root], False)]  # values, and whether they are the items of collections that are visited only once
+        pending = [([root], False)]  # (values, whether they are items of collections that are visited only once)
         while pending:
             values, are_items = pending.pop()
             classes = set(map(type, values))
@@ -87,7 +88,7 @@ class Survey:
 
 
 def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
-    """Return the values not seen before, and add the others to `shared`."""
+    """Return the values not seen before, and add the rest to `shared`."""
     if seen.isdisjoint(map(id, values)):
         before = len(seen)
         seen.update(map(id, values))
@@ -105,17 +106,17 @@ def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
 
 
 class Rows:
-    """Collects the rows of a snapshot while the state is taken.
+    """Collects the rows of a snapshot while the state is captured.
 
     Attributes:
-        shared: maps the id of each shared object to the link to its first row; None until it has one.
+        shared: maps the id of each shared object to its first row's link, or to None until it has a row.
     """
 
     def __init__(self, shared: Iterable[int]) -> None:
         self.shared: dict[int, Link | None] = dict.fromkeys(shared)
         self._further: dict[tuple[int, Composite, int], Link] = {}
-        self._rows: list[tuple[Link, Composite, int, Any]] = []  # first row, kind, depth, what was taken
-        self._pending: list[tuple[int, Any]] = []  # rows of recursive classes, with the instance to take
+        self._rows: list[tuple[Link, Composite, int, Any]] = []  # first row, kind, depth, captured value
+        self._pending: list[tuple[int, Any]] = []  # rows of recursive classes, with the instance to capture
         self._returned = 0
 
     def link(self, value: Any, kind: Composite, encoding: Encoding) -> Link:
@@ -169,7 +170,7 @@ def write_rows(rows: Iterable[tuple[Link, Composite, int, Any]], encoding: Encod
 
 
 class Objects:
-    """Turns the rows of a snapshot into objects, each when its first owner is read.
+    """Builds objects from snapshot rows, lazily, when each object's first owner is read.
 
     Attributes:
         rows: the rows read so far.

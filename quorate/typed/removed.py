@@ -1,4 +1,4 @@
-"""Snapshot fields that the class lacks. Their data is dropped only if the class allows it."""
+"""Handles snapshot fields that the class no longer has. Their data is dropped only if the class allows it."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ if TYPE_CHECKING:
 
 
 class RemovedFields:
-    """Checks such fields during one restore.
+    """Checks, during one restore, the snapshot fields that the class no longer has.
 
     Args:
         oldest: the oldest machine version that the class supports.
-        version: the active version at the snapshot; 0 if the snapshot may omit fields of that version.
+        version: the version that was active when the snapshot was taken; 0 if the snapshot may omit fields of that
+            version.
         since: the version that added each snapshot field, if above 1.
 
     Attributes:
@@ -30,10 +31,10 @@ class RemovedFields:
         self._since = since
 
     def check(self, name: str, plain: object, missing: Iterable[Field]) -> None:
-        """Check that a field can be dropped; `missing` are its siblings in the class that the snapshot lacks.
+        """Check that a field can be dropped. `missing` lists the class's fields that the snapshot lacks.
 
         Raises:
-            Unacceptable: it holds data that a supported version still uses, or it appears to have been renamed.
+            Unacceptable: the field holds data that a supported version still uses, or it appears to have been renamed.
         """
         if plain is None or plain == []:
             return

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class Replica:
-    """A machine's state other than its fields.
+    """A machine's internal state, apart from its user-defined fields.
 
     Attributes:
         version: the active machine version.
@@ -51,7 +51,7 @@ class Replica:
 
     def answer(self, machine: Machine, known: Requests, request: bytes) -> bytes:
         """Run a command or a query, and return its encoded answer."""
-        is_first = self.is_first and known.are_commands  # queries are not replicated, so can always use encoding 2
+        is_first = self.is_first and known.are_commands  # queries are not replicated, so they can always use encoding 2
         try:
             shape, arguments = known.parse(request, self.version, REQUEST_1 if is_first else REQUEST_2)
         except Rejected as rejected:
@@ -94,10 +94,10 @@ class Replica:
     # Snapshots
 
     def snapshot(self, machine: Machine, is_exact: bool = True) -> Iterator[bytes]:
-        """Serialize the state; without `is_exact`, in the form that members compare.
+        """Serialize the state. If `is_exact` is false, use the form that members compare to detect divergence.
 
         That form has no time zones and, outside recursive classes, no shared references. Correct replicas may differ in
-        both: after restoring an encoding 1 snapshot, or if commands store a module constant.
+        both respects, after restoring an encoding 1 snapshot, or if commands store a module constant.
         """
         specification, name = machine._typed, type(machine).__name__
         values = {each: getattr(machine, each) for each in specification.fields}
@@ -122,7 +122,7 @@ class Replica:
         return snapshots.checked(name, chunks, survey)
 
     def restore(self, machine: Machine, chunks: Iterable[bytes]) -> None:
-        """Replace the state with a snapshot's. If this raises, the state is unchanged."""
+        """Restore the state from a snapshot. If this raises, the state is unchanged."""
         specification, name = machine._typed, type(machine).__name__
         found = snapshots.read(chunks, {snapshots.ALARMS: specification.alarms, **specification.fields}, machine.oldest)
         alarms = Alarms()
@@ -174,7 +174,7 @@ class Hooks:
             text = problem.told("the command")
             raise EntryTooLarge.received(text, {"size_bytes": len(command), "limit_bytes": len(command) - 1}) from None
         except (ValueError, TypeError):
-            pass  # every member rejects it, cheaply
+            pass  # malformed: every member rejects it cheaply on apply
 
     # For the simulator
 
@@ -195,7 +195,7 @@ class Hooks:
         return first_difference({name: getattr(machine, name) for name in machine._typed.fields}, vars(copy))
 
     def checksums(self, content: bytes) -> dict[str, int]:
-        """Return a checksum of each field in a snapshot. Shared rows count towards the field that follows them."""
+        """Return a checksum of each field in a snapshot. Shared rows are included in the next field's checksum."""
         checksums: dict[str, int] = {}
         rows = 0
         for batch in unpacker([content]):

@@ -4,7 +4,8 @@ A request consists of the lowest version that the call needs, the call's name an
 msgpack list. So `claim("w1")` becomes `1 claim(worker,lease_ms)` and `["w1", 5000]`. Later machine versions may add and
 reorder arguments.
 
-A leading zero, as in `01 claim(…)`, means that the client reads answers in encoding 2. Members of 0.1.0 ignore it.
+A leading zero, as in `01 claim(…)`, means that the client can read answers in encoding 2. Members running 0.1.0 ignore
+the zero.
 
 A rejected request gets the same answer from every member, even from one whose class is newer than the active version.
 """
@@ -30,13 +31,13 @@ from .kinds import Kind
 from .packing import SMALL_BYTES, Refusal, pack, pack_refusal, unpack, unpack_request, unpack_small
 
 MAX_COMMAND_VALUES = 1 << 20
-MAX_QUERY_VALUES = 1 << 17  # lower, because only decoding limits the rate of queries
+MAX_QUERY_VALUES = 1 << 17  # lower, because decoding time is the only limit on the query rate
 
 _WITHOUT_ZONES = replace(REQUEST_2, has_zones=False)
 
 OWN_ARGUMENTS = frozenset(("timeout", "consistency"))  # reserved for the client's own use
 MAX_SHAPES = 1000  # cached per machine
-MAX_NAME_LENGTH = 100  # of an unknown argument quoted in an answer
+MAX_NAME_LENGTH = 100  # maximum length of an unknown argument name quoted in an answer
 MAX_NAMES = 1000  # argument names; the rest of a longer list counts as one unknown name
 MAX_NUMBER_LENGTH = 9  # digits in a version
 
@@ -45,7 +46,7 @@ class Parameter(NamedTuple):
     """An argument of a command or a query.
 
     Attributes:
-        since: the version that added it.
+        since: the version that added the argument.
         first_since: `since` for encoding 1, which only sees an outermost `Since`.
     """
 
@@ -65,7 +66,7 @@ class Declared:
 
     Attributes:
         place: `Class.method`, for messages.
-        stable_place: the same with the machine's `name`, which all its versions share.
+        stable_place: like `place`, but with the machine's `name`, which is the same in all its versions.
         call: calls the method on a machine, with all arguments positional.
     """
 
@@ -90,7 +91,8 @@ class Declared:
         self._types = tuple(each.kind.types for each in parameters)
         self._by_place = sum(each.kind is not each.KEYWORD_ONLY for each in given)
         self.call = function if self._by_place == len(given) else self._calling_by_name(function)
-        # Indexed by the number of positional arguments: the defaults of the rest, or None if any is required.
+        # Indexed by the number of positional arguments: the defaults of the remaining parameters, or None if any of
+        # them is required.
         self._others = [
             None
             if any(each.is_required for each in parameters[count:])
@@ -195,7 +197,7 @@ class Declared:
             Refused: the machine rejected the request.
             CommandFailed: the command raised an exception.
             ResultNotKept: the command was applied, but its result does not match its annotation.
-            NotAnswerable: the same for a query.
+            NotAnswerable: a query's result does not match its annotation.
         """
         plain = unpack(data)
         if type(plain) is Refusal:
@@ -208,7 +210,7 @@ class Declared:
             problem = f"this client does not know {unknown.value}"
         except Misfit as misfit:
             problem = f"this client cannot read it: {misfit.told('the result')}"
-        except Exception:  # each type has its own errors
+        except Exception:  # each type raises its own kinds of exception
             problem = f"this client cannot read it: the result must be {self.result.text}"
         machine = self._machine
         raise self._without_result(
@@ -216,7 +218,7 @@ class Declared:
         )
 
     def answer_or_none(self, data: bytes | None) -> Any:
-        """Like `answer`, but pass on None, which means that a wait timed out."""
+        """Like `answer`, but pass None through; it means that a wait timed out."""
         return None if data is None else self.answer(data)
 
     def _error(self, refusal: Refusal) -> Exception:
@@ -289,7 +291,7 @@ class Shape:
     def arrange(self, values: list[Any]) -> list[Any]:
         """Return all arguments in order."""
         given = dict(zip(self._places, values, strict=True))
-        # Copy mutable defaults, or the state would share one object between commands.
+        # Copy mutable defaults, or several commands would store the same object in the state.
         others = {place: parameter.kind.copy(parameter.default) for place, parameter in self._others}
         return [value for _, value in sorted((given | others).items())]
 
@@ -299,7 +301,7 @@ class Shape:
             value = kind.read(plain, encoding)
         except Unacceptable as problem:
             raise Rejected(REFUSED, Refused.__name__, problem.told(parameter.name)) from None
-        except Exception as error:  # each type has its own errors, and none may stop a member
+        except Exception as error:  # each type raises its own exceptions, and none may stop a member
             if is_environmental(error) and not encoding.is_first:
                 raise
             raise Rejected(UNKNOWN, parameter.name) from None
@@ -347,7 +349,7 @@ class Requests:
         return shape, values if shape.is_usual else shape.arrange(values)
 
     def name(self, request: bytes) -> str | None:
-        """Return the name of what a request calls; None if it is unknown."""
+        """Return the name of the command or query that a request calls; None if it is unknown."""
         declared = self._declared.get(request.partition(b"(")[0].partition(b" ")[2])
         return None if declared is None else declared.name
 
@@ -363,7 +365,7 @@ class Requests:
             return None
 
     def answered(self, request: bytes, answer: bytes) -> Any:
-        """Return what the caller of a request gets: the result, or the error."""
+        """Return the result or error that the caller of a request receives."""
         name = request.partition(b"(")[0].partition(b" ")[2]
         declared = self._declared.get(name)
         if declared is None:
@@ -377,14 +379,14 @@ class Requests:
         """Parse the head of a request.
 
         Raises:
-            Rejected: it needs a later version, or the active version has no such name.
+            Rejected: the request needs a later version, or the active version has no such command or query.
         """
         call, _, listed = head.partition(b"(")
         number, _, name = call.partition(b" ")
         if not number.isdigit() or len(number) > MAX_NUMBER_LENGTH:
             raise Rejected(UNKNOWN, "")
         needs = int(number)
-        if needs > version:  # check this first: older classes know nothing else about the call
+        if needs > version:  # check this first: it is the only check that an older class can make
             raise Rejected(TOO_EARLY, needs, version)
         declared = self._declared.get(name)
         if declared is None or declared.mark.since > version:

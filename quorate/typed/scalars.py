@@ -16,7 +16,7 @@ from .kinds import Kind
 MAX_DECIMAL_DIGITS = 4000  # also limits the exponent: int(Decimal("1e999999999")) takes minutes
 
 _MICROSECOND = timedelta(microseconds=1)
-# Excludes keys that depend on the host.
+# Excludes time zone keys whose meaning depends on the host.
 _ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){0,3}", re.ASCII)
 
 
@@ -61,7 +61,7 @@ class Converted(Kind):
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
         value = self._read(plain)
-        if encoding.is_bounded and self._write(value) != plain:  # other spellings vary by Python version
+        if encoding.is_bounded and self._write(value) != plain:  # Python versions differ on other spellings
             raise Misfit(self.text, plain)
         return value
 
@@ -103,7 +103,7 @@ class Datetimes(Converted):
         if not encoding.has_zones:
             return text
         zone = self._zone(taken, encoding)
-        is_plain_offset = type(zone) is list and zone[1] is None and not zone[0] % 1_000_000  # else Python may round it
+        is_plain_offset = type(zone) is list and zone[1] is None and not zone[0] % 1_000_000  # Python may round others
         if not taken.fold and (zone is None or is_plain_offset):
             return text
         return [taken.replace(tzinfo=None).isoformat(), taken.fold, zone]

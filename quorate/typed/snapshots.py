@@ -1,7 +1,7 @@
-"""Snapshots of typed machines: a header, then batches. A batch is a list of a field's name and parts of its value.
+"""Snapshots of typed machines: a header, then batches. Each batch lists a field's name and parts of its value.
 
 Batches are of similar size, so that a member can do other work between them. An empty list ends the snapshot. In
-encoding 2, fields are sorted by name, and each follows the rows that it adds; see `references.py`.
+encoding 2, fields are sorted by name, and each field comes after the shared rows that it adds; see `references.py`.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ FIRST_PARTS = 16
 MAX_PARTS = 4096
 
 ALARMS = ""  # the name of the field that holds the alarms
-ROWS = "#"  # instead of a name: rows of shared objects
-LINKED = "@"  # instead of a name: a field that is itself shared; its name and link follow
+ROWS = "#"  # replaces the field name in a batch of shared object rows
+LINKED = "@"  # replaces the field name if the field's value is shared; the name and link follow
 _END = pack([])
 
 
@@ -47,7 +47,7 @@ def write(
     """
     taken = []
     collects = gc.isenabled()
-    gc.disable()  # a collection would scan the whole state several times and find no garbage
+    gc.disable()  # a garbage collection would scan the whole state several times and find no garbage
     try:
         for field, value in values:
             try:
@@ -112,12 +112,12 @@ def _wrong(machine: str, name: str, misfit: Misfit) -> WrongState:
 
 
 class Contents(NamedTuple):
-    """What a snapshot holds.
+    """The decoded contents of a snapshot.
 
     Attributes:
-        is_first: whether it uses encoding 1.
+        is_first: whether the snapshot uses encoding 1.
         version, now_ms: the active version and the log time.
-        values: by field name.
+        values: the field values, by name.
         dropped: the fields whose data was dropped, because the class no longer has them.
     """
 
@@ -129,10 +129,10 @@ class Contents(NamedTuple):
 
 
 def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> Contents:
-    """Read a snapshot for a class with these fields that supports versions from `oldest` on.
+    """Read a snapshot for a class that has the given fields and supports version `oldest` and later.
 
     Raises:
-        ValueError: it is malformed, does not match the fields, or holds data that would be lost.
+        ValueError: the snapshot is malformed, does not match the fields, or holds data that would be lost.
     """
     batches = _unpacked(chunks)
     match next(batches, None):

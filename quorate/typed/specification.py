@@ -19,7 +19,7 @@ from .snapshots import ALARMS
 from .strangers import Strangers
 from .type_names import written
 
-_ALARMS = list[tuple[int, str, tuple[None | bool | int | float | str | bytes, ...]]]  # when, method, arguments
+_ALARMS = list[tuple[int, str, tuple[None | bool | int | float | str | bytes, ...]]]  # due time, method, args
 _WITHOUT_FIELDS = frozenset(("quorate.typed.machine", "builtins", "abc", "typing"))
 
 
@@ -88,11 +88,11 @@ class Specification:
             )
 
     def since(self, version: int) -> dict[str, int]:
-        """Return the version that added each field of `version`, if above 1."""
+        """Map each field of `version` to the version that added it, omitting fields from version 1."""
         return {name: since for name, since in self._names(version) if since > 1}
 
     def layout(self, version: int) -> int:
-        """Return a checksum of the names of the fields that this version has."""
+        """Return a checksum of this version's field names."""
         return binascii.crc32(" ".join(sorted({name for name, _ in self._names(version)})).encode())
 
     def _names(self, version: int) -> list[tuple[str, int]]:

@@ -1,7 +1,7 @@
-"""Logs commands that a class does not know although they claim the active version.
+"""Logs commands that this class does not know, even though they claim to need only the active version.
 
-Another member may know them, if someone changed its class without raising the version. The replicas then diverge with
-no other sign. A member must not stop over it, because any client could send such a command.
+Another member may know such a command if someone changed its class without bumping the version. The replicas then
+diverge with no other sign. A member must not stop because of this, because any client could send such a command.
 """
 
 from __future__ import annotations

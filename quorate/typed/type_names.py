@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any, get_args
 
-# Limits, because clients send names too.
+# Type names are untrusted input, because clients send them too.
 _MAX_LENGTH = 2000
 _MAX_BRACKETS = 32
 
@@ -16,7 +16,7 @@ _TOKEN = re.compile(r"""'(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+"|[][(){},|]""")
 
 
 def written(annotation: Any) -> str:
-    """Return an annotation as this Python prints it, without modules."""
+    """Return an annotation as this Python prints it, without module names."""
     if annotation is type(None):
         return "None"
     if isinstance(annotation, type) and not get_args(annotation):
