@@ -134,7 +134,7 @@ def test_same_seed_gives_the_same_run():
     assert json.loads(ran.stdout.splitlines()[-1])["runs"] == 1
 
 
-def test_the_digest_does_not_depend_on_the_number_of_jobs():
+def test_digest_is_independent_of_the_job_count():
     digests = []
     for jobs in ("1", "2", "3"):
         ran = quorate("sim", "run", "--seeds", "4", "--seconds", "2", "--jobs", jobs, "--json")
@@ -242,7 +242,7 @@ def test_help_of_every_command_preserves_line_breaks_in_examples(name):
     assert "\\b" not in ran.stdout
 
 
-def test_a_run_of_one_seed_has_the_digest_of_its_trace(tmp_path):
+def test_single_seed_run_prints_its_trace_digest(tmp_path):
     file = tmp_path / "run.ndjson"
     ran = quorate("sim", "run", "--seed", "3", "--seconds", "1", "--trace", str(file), "--json")
 

@@ -71,7 +71,7 @@ def bash(tmp_path):
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_there_is_a_script_for_every_shell(shell):
+def test_every_shell_has_a_completion_script(shell):
     result = CliRunner().invoke(cli, ["completion", shell])
 
     assert result.exit_code == 0

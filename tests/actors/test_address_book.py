@@ -124,7 +124,7 @@ def test_member_that_moves_before_first_contact_advertises_its_new_address():
     assert second.own == "new c"
 
 
-def test_member_back_at_its_old_address_ignores_the_interim_committed_address():
+def test_member_back_at_its_old_address_ignores_the_address_committed_while_it_was_away():
     """Its log is behind, so that it receives only now where it was in between."""
     away = book({"a": "new a"}, founding=OLD)
     back = again(away, {"a": "old a"})
@@ -154,7 +154,7 @@ def test_messages_go_to_all_hinted_addresses_until_one_is_verified():
     assert found.hints("b") == found.addresses("b") == ["reported"]
 
 
-def test_proofs_and_hints_of_another_incarnation_do_not_count():
+def test_address_proofs_and_hints_from_another_incarnation_are_ignored():
     found = book()
     hear(found, b="reported")
     found.proofs["b"] = {"old b": 99}
@@ -173,7 +173,7 @@ def vote_for(incarnation):
     return vote
 
 
-def test_replaced_node_gets_rejections_but_not_its_successors_messages():
+def test_replaced_node_gets_rejections_but_no_messages_meant_for_its_replacement():
     found = book()
     found.hear("b", "replaced", 99, CLUSTER, leads=True)
     assert (found.addresses("b"), found.has_heard("b"), found.is_replaced("b")) == (["old b"], False, True)
@@ -194,7 +194,7 @@ def test_vote_goes_to_the_requesting_incarnation_despite_an_older_binding():
 
 
 @pytest.mark.contract("S1")
-def test_vote_never_goes_to_another_disk_that_spoke_later():
+def test_vote_is_never_routed_to_another_incarnation_even_if_heard_from_more_recently():
     found = book()
     hear(found, b="new b")
     found.hear("b", "old b", 99, CLUSTER)  # replaced, and still at the listed address
@@ -205,7 +205,7 @@ def test_vote_never_goes_to_another_disk_that_spoke_later():
 
 
 @pytest.mark.contract("S1")
-def test_vote_is_not_sent_over_a_connection_to_another_disk_at_the_same_address():
+def test_vote_is_not_sent_to_another_incarnation_at_the_same_address():
     found = book()
     found.proofs["b"] = {"old b": BOUND["b"]}
     found.hear("b", "old b", 99, CLUSTER)
@@ -213,7 +213,7 @@ def test_vote_is_not_sent_over_a_connection_to_another_disk_at_the_same_address(
     assert found.namesake("b", vote_for(99)) is None
 
 
-def test_the_leader_is_answered_although_the_log_binds_an_earlier_incarnation_that_still_runs():
+def test_replies_reach_the_leader_although_the_log_binds_its_earlier_running_incarnation():
     found = book()
     found.hear("b", "successor", 99, CLUSTER, leads=True)
     hear(found, b="old b")
@@ -246,7 +246,7 @@ def test_lagging_clone_does_not_use_the_original_clusters_address_for_a_later_me
     assert not copy.entries["c"].counts, "c is not a member of the copy"
 
 
-def test_clone_of_a_joining_member_ignores_the_originals_addresses_in_the_log():
+def test_clone_of_a_joining_member_ignores_the_original_clusters_addresses_in_the_log():
     original = AddressBook("a", OLD)
     original.begin(Configuration.unknown(), 0)
     copy = AddressBook("a", NEW, original.entries)
@@ -257,7 +257,7 @@ def test_clone_of_a_joining_member_ignores_the_originals_addresses_in_the_log():
     assert places(copy) == {"b": ["new b"], "c": ["new c"]}
 
 
-def test_own_address_is_chosen_by_precedence():
+def test_own_address_is_taken_from_the_highest_precedence_source():
     assert book(founding=OLD).own == "old a"
     assert book(OLD, founding=OLD, log=[NEW]).own == "new a"
     assert book(NEW, founding=OLD).own == "new a"
@@ -297,14 +297,14 @@ def test_unverified_bootstrap_address_does_not_replace_the_committed_one():
     assert changes(found, lambda id: found.own if id == "a" else "old b") == {"b": (VOTER, "old b")}
 
 
-def test_a_report_from_another_cluster_is_not_committed():
+def test_address_report_from_another_cluster_is_not_committed():
     found = book()
     found.hear("c", "elsewhere", BOUND["c"], CLUSTER + 1)
 
     assert changes(found, lambda id: "elsewhere") == {}
 
 
-def test_address_of_another_member_is_never_recorded():
+def test_address_already_used_by_another_member_is_never_recorded():
     found = book()
     hear(found, b="old c")
     assert found.moved(lambda id: "old c") == ([], [("b", "old c", "c")])

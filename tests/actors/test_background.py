@@ -64,7 +64,7 @@ def test_errors_reach_the_caller(caller):
     assert (type(error), str(error)) == (LookupError, "nothing")
 
 
-def test_timed_out_function_is_cancelled_where_it_waits(caller):
+def test_timed_out_function_is_cancelled_at_its_wait_point(caller):
     ended = background.call(gevent.event.Event)
 
     def wait():
@@ -77,7 +77,7 @@ def test_timed_out_function_is_cancelled_where_it_waits(caller):
     assert background.call(lambda: ended.wait(LONG_S))
 
 
-def test_ctrl_c_frees_the_caller(interruptible):
+def test_ctrl_c_unblocks_the_caller(interruptible):
     begun, ended = background.call(lambda: (gevent.event.Event(), gevent.event.Event()))
 
     def wait():
@@ -115,7 +115,7 @@ def test_started_task_runs_until_stopped():
     assert background.call(lambda: ended.wait(LONG_S))
 
 
-def test_a_fork_has_a_thread_of_its_own():
+def test_forked_child_gets_its_own_background_thread():
     assert background.call(os.getpid) == os.getpid()
     assert in_a_fork(lambda: background.call(os.getpid) == os.getpid()) == "True"
     assert background.call(os.getpid) == os.getpid()

@@ -117,7 +117,7 @@ def test_a_subclass_keeps_its_methods(tmp_path):
         assert cluster.get("greeting", T) == b"hello"
 
 
-def test_subclass_can_choose_the_background_in_its_constructor():
+def test_subclass_can_enable_background_mode_in_its_constructor():
     class Shared(LocalCluster):
         def __init__(self):
             super().__init__(1, background=True)

@@ -267,7 +267,7 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
 
 
 @pytest.mark.contract("M6")
-def test_a_snapshot_never_brings_back_a_member(tmp_path):
+def test_snapshot_cannot_be_imported_as_one_of_its_own_members(tmp_path):
     with LocalCluster(1, directory=tmp_path / "data") as cluster:
         cluster.put("key", "value", T)
         cluster.backup(tmp_path / "backup", T)

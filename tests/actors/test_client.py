@@ -99,7 +99,7 @@ def test_member_known_by_address_and_by_id_is_listed_once_in_the_error(leadershi
     assert "no member knows the client address of n1" in str(caught.value)
 
 
-def test_a_hint_is_followed_and_the_leader_remembered(leadership):
+def test_client_follows_a_leader_hint_and_caches_the_leader(leadership):
     members = Members(n1=[NotLeader("n3")], n3=["done"])
     client = Requester(lambda: MEMBERS, members.submit, leadership)
 
@@ -108,7 +108,7 @@ def test_a_hint_is_followed_and_the_leader_remembered(leadership):
 
 
 @pytest.mark.parametrize("refusal", [NotLeader(None), NotLeader("elsewhere"), NodeStopped("n1")])
-def test_without_a_hint_every_member_is_asked(leadership, refusal):
+def test_client_tries_every_member_without_a_leader_hint(leadership, refusal):
     members = Members(n1=[refusal], n2=[NotLeader(None)], n3=["done"])
 
     assert Requester(lambda: MEMBERS, members.submit, leadership).call(b"", 10) == "done"
@@ -127,7 +127,7 @@ def test_redirect_loop_asks_each_member_once_until_roles_change(leadership):
     assert members.asked == ["n1", "n2", "n3", "n1"]
 
 
-def test_a_change_of_roles_during_the_round_is_not_missed(leadership):
+def test_role_change_during_a_retry_round_is_not_missed(leadership):
     members = Members(n1=[NotLeader(None), "done"], n2=[NotLeader(None)], n3=[NotLeader(None)])
 
     def submit(member, command):
@@ -205,7 +205,7 @@ def test_a_read_may_be_repeated_after_an_unknown_outcome(leadership):
     assert members.asked == ["n1", "n1", "n2"]
 
 
-def test_a_read_that_gets_no_answer_is_unavailable_and_not_unknown(leadership):
+def test_unanswered_read_raises_unavailable_not_outcome_unknown(leadership):
     members = Members(n1=[SILENCE])
 
     with pytest.raises(Unavailable, match="n1: no answer"):
@@ -275,7 +275,7 @@ def test_client_follows_membership_changes(leadership):
 
 
 @pytest.mark.parametrize("failure", [ReadFailed("no leader"), NodeStopped("n1"), TooManyReads(9, 9)])
-def test_a_read_that_fails_is_tried_at_the_next_member_and_then_again(leadership, failure):
+def test_failed_read_is_retried_on_the_next_member_and_in_the_next_round(leadership, failure):
     members = Members(n1=[failure, "value"], n2=[failure], n3=[failure])
 
     assert run(Requester(lambda: MEMBERS, members.submit, leadership).read(b"", Deadline(30))) == "value"

@@ -135,7 +135,7 @@ def test_a_dead_node_cannot_be_killed_nor_a_running_one_restarted(cluster):
         ([["n1"], [0, "n2"]], "n1 is in two groups: each node may be in one, as in partition(['n1'], ['n2', 'n3'])"),
     ],
 )
-def test_bad_groups_are_explained_and_change_nothing(cluster, groups, problem):
+def test_invalid_partition_groups_raise_a_clear_error_and_change_nothing(cluster, groups, problem):
     with pytest.raises(InvalidGroups) as caught:
         cluster.partition(*groups)
 
@@ -195,7 +195,7 @@ def test_invalid_machine_error_says_what_is_expected(machine, wanted):
     assert str(caught.value) == f"machine is {machine!r}; it must be {wanted}"
 
 
-def test_a_bad_config_is_refused():
+def test_invalid_config_is_rejected():
     with pytest.raises(InvalidConfig, match="config is {}; it must be a Config or None"):
         LocalCluster(3, config={})
 
@@ -217,7 +217,7 @@ def test_out_of_bounds_request_is_never_sent(cluster):
         cluster.propose("text", T)
 
 
-def test_a_command_beyond_the_limit_is_refused_at_once():
+def test_oversized_command_is_rejected_immediately():
     with (
         LocalCluster(1, config=Config(max_entry_bytes=16)) as cluster,
         pytest.raises(EntryTooLarge, match="limit is 16"),
@@ -322,7 +322,7 @@ def test_every_method_raises_without_effect_in_another_thread(cluster):
     assert cluster.leader() == leader
 
 
-def test_a_cluster_works_in_a_thread_that_is_not_the_main_one():
+def test_cluster_works_outside_the_main_thread():
     def use():
         with LocalCluster(3) as cluster:
             cluster.put("key", "1", T)

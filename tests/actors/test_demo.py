@@ -29,7 +29,7 @@ def test_demo_loses_a_leader_but_no_writes():
         assert f"\n{step}. " in shown
 
 
-def test_interrupt_fails_no_in_flight_write(monkeypatch):
+def test_interrupting_the_demo_fails_no_in_flight_write(monkeypatch):
     console = Console(file=io.StringIO(), width=100)
     wait_for_leader = LocalCluster.wait_for_leader
     waited = []

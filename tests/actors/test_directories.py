@@ -119,7 +119,7 @@ def test_full_log_is_replayed_if_every_snapshot_is_lost(gone, tmp_path):
 
 
 @pytest.mark.contract("M6")
-def test_two_clusters_cannot_have_one_directory(tmp_path):
+def test_two_clusters_cannot_share_a_directory(tmp_path):
     with LocalCluster(1, directory=tmp_path), pytest.raises(DirectoryInUse, match="in use by another node"):
         LocalCluster(1, directory=tmp_path)
 
@@ -166,7 +166,7 @@ def incarnation(directory):
 
 
 @pytest.mark.contract("D6", "M6")
-def test_without_syncs_a_node_that_restarts_is_refused_until_it_was_removed_and_added_again(tmp_path):
+def test_restarted_node_without_syncs_is_rejected_until_removed_and_re_added(tmp_path):
     with LocalCluster(3, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", T)
         # Before that it may come back with another directory: nothing that it has promised counts yet.

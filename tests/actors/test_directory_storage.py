@@ -66,7 +66,7 @@ def until(condition, seconds=5.0):
 
 @pytest.mark.contract("M6")
 @pytest.mark.parametrize("policy", [ALWAYS, NEVER], ids=lambda policy: policy.text)
-def test_nothing_of_another_nodes_directory_is_touched(storage, policy):
+def test_another_nodes_directory_is_left_untouched(storage, policy):
     storage, mailbox = storage
     storage.write(append(1, 1))
     until(lambda: mailbox.persisted == [1])
@@ -81,7 +81,7 @@ def test_nothing_of_another_nodes_directory_is_touched(storage, policy):
 
 
 @pytest.mark.contract("R9")
-def test_writes_are_reported_once_each_and_in_their_order(storage):
+def test_write_completions_are_reported_once_each_and_in_order(storage):
     storage, mailbox = storage
     for number in range(1, 51):
         storage.write(append(number, 3 * number - 2))
@@ -95,7 +95,7 @@ def test_writes_are_reported_once_each_and_in_their_order(storage):
     assert [entry.index for entry in storage.load().entries] == list(range(1, 151))
 
 
-def test_writes_that_wait_share_a_sync(storage, monkeypatch):
+def test_queued_writes_share_one_sync(storage, monkeypatch):
     storage, mailbox = storage
     storage.write(append(1, 1))
     until(lambda: mailbox.persisted == [1])
@@ -126,7 +126,7 @@ def test_idle_node_records_its_durable_index(storage, monkeypatch):
 
 
 @pytest.mark.parametrize("error", [errno.EIO, errno.ENOSPC])
-def test_after_a_failure_nothing_is_written_or_reported_any_more(storage, error, monkeypatch):
+def test_storage_neither_writes_nor_reports_after_a_failure(storage, error, monkeypatch):
     storage, mailbox = storage
     storage.write(append(1, 1))
     until(lambda: mailbox.persisted == [1])
@@ -150,7 +150,7 @@ def test_after_a_failure_nothing_is_written_or_reported_any_more(storage, error,
     assert len(failed) == 1, "what has failed is never tried again"
 
 
-def test_a_node_whose_disk_fails_stops_and_says_why(tmp_path, monkeypatch, logged):
+def test_disk_failure_stops_the_node_and_reports_the_cause(tmp_path, monkeypatch, logged):
     with LocalCluster(1, directory=tmp_path) as cluster:
         cluster.put("key", "value")
 
@@ -200,7 +200,7 @@ def test_partial_snapshot_download_survives_a_restart(storage):
 
 
 @pytest.mark.contract("N2")
-def test_damaged_part_of_a_download_is_received_again(storage):
+def test_corrupt_part_of_a_download_is_fetched_again(storage):
     storage, mailbox = storage
     storage.receive_chunk(chunk(0, 200_000))
     storage.release()
@@ -233,7 +233,7 @@ def test_error_while_writing_a_snapshot_changes_nothing(storage):
 
 
 @pytest.mark.contract("N10")
-def test_writes_do_not_wait_for_the_sync_of_a_whole_large_snapshot(storage, monkeypatch):
+def test_log_writes_do_not_wait_for_a_large_snapshot_to_sync_completely(storage, monkeypatch):
     storage, mailbox = storage
     monkeypatch.setattr(transfers, "SYNC_BYTES", 300_000)
     unsynced = [0]

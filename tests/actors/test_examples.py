@@ -63,7 +63,7 @@ def test_the_example_runs_as_a_script(example):
     assert all(expected in line for expected, line in zip(SHOWN[example], lines, strict=True))
 
 
-def test_the_simulator_finds_the_bug_of_the_example():
+def test_simulator_finds_the_bug_in_the_example():
     command = [sys.executable, str(CHECKOUT / "examples" / "simulate_your_own.py"), "buggy"]
 
     ran = patience.run(command, 60, {"PYTHONPATH": str(CHECKOUT)})

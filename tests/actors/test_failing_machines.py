@@ -48,7 +48,7 @@ class Jobs:
 
 @pytest.mark.contract("N8")
 @pytest.mark.parametrize("on_disk", [True, False], ids=["directory", "memory"])
-def test_a_snapshot_may_be_bytes(on_disk, tmp_path, logged):
+def test_snapshot_method_may_return_bytes(on_disk, tmp_path, logged):
     directory = tmp_path if on_disk else None
     with LocalCluster(3, machine=Jobs, config=CONFIG, directory=directory) as cluster:
         for number in range(60):
@@ -94,7 +94,7 @@ def test_members_survive_snapshot_errors_and_log_the_source_location(on_disk, tm
         assert [status.snapshot_failure for status in cluster.status()] == [None] * 3
 
 
-def test_a_backup_and_a_restore_say_what_the_machine_raised(tmp_path, logged):
+def test_backup_and_restore_report_the_machines_exception(tmp_path, logged):
     class Numbered(Jobs):
         is_broken = False
 
@@ -210,7 +210,7 @@ class Mended(Jobs):
 
 
 @pytest.mark.contract("S5")
-def test_failing_command_is_named_and_then_applied_by_the_fixed_machine(tmp_path, logged):
+def test_failing_command_is_reported_and_applied_once_the_machine_is_fixed(tmp_path, logged):
     with LocalCluster(3, machine=Jobs, config=CONFIG, directory=tmp_path) as cluster:
         cluster.propose(b"add washing", T)
         with pytest.raises(OutcomeUnknown, match=r"KeyError: 'secret' \(command take, entry \d+: "):
@@ -280,7 +280,7 @@ def test_error_shows_the_user_code_traceback_for_each_method(machine, told, logg
 # Slow calls
 
 
-def test_slow_commands_are_named_and_summarized(logged, monkeypatch):
+def test_slow_commands_are_logged_by_name_and_summarized(logged, monkeypatch):
     class Slow(Jobs):
         def do_sleep(self, seconds):
             time.sleep(float(seconds))
@@ -313,7 +313,7 @@ def test_a_slow_snapshot_is_logged(logged):
         wait_until(lambda: any("Large of node n1 was slow: snapshot took " in line for line in logged))
 
 
-def test_machine_name_is_used_and_a_failing_command_name_is_tolerated(logged):
+def test_machine_name_is_used_and_a_command_name_exception_is_tolerated(logged):
     class Named(Jobs):
         name = "Laundry"
 

@@ -13,7 +13,7 @@ from tests.forked import in_a_fork
 pytestmark = pytest.mark.real_time  # the time of tests runs on the loop that a fork leaves
 
 
-def test_a_cluster_stays_with_the_process_that_made_it(tmp_path):
+def test_cluster_is_usable_only_in_the_process_that_created_it(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
         cluster.put("key", "parent", T)
         told = in_a_fork(lambda: cluster.put("key", "child", T))
@@ -22,7 +22,7 @@ def test_a_cluster_stays_with_the_process_that_made_it(tmp_path):
         assert cluster.get("key", T) == b"parent"
 
 
-def test_a_fork_does_not_keep_the_directory_of_its_parent(tmp_path):
+def test_forked_child_does_not_keep_the_parents_directory_locked(tmp_path):
     read, write = os.pipe()
     with LocalCluster(1, directory=tmp_path) as cluster:
         cluster.put("key", "parent", T)
@@ -36,7 +36,7 @@ def test_a_fork_does_not_keep_the_directory_of_its_parent(tmp_path):
     os.close(write)
 
 
-def test_nothing_of_the_parent_runs_in_a_fork():
+def test_parents_tasks_do_not_run_in_a_forked_child():
     ran = []
 
     def look():
@@ -49,7 +49,7 @@ def test_nothing_of_the_parent_runs_in_a_fork():
         greenlet.join()
 
 
-def test_fork_from_a_greenlet_also_leaves_the_parents_loop():
+def test_child_forked_from_a_greenlet_also_leaves_the_parents_loop():
     ran = []
 
     def look():
@@ -63,7 +63,7 @@ def test_fork_from_a_greenlet_also_leaves_the_parents_loop():
         assert asked.get() == "[]"
 
 
-def test_a_fork_can_have_a_cluster_of_its_own():
+def test_forked_child_can_start_its_own_cluster():
     def begin():
         with LocalCluster(3) as own:
             own.put("key", "child", T)
@@ -75,7 +75,7 @@ def test_a_fork_can_have_a_cluster_of_its_own():
         assert cluster.get("key", T) == b"parent"
 
 
-def test_a_fork_does_not_hold_the_lock_of_its_parent():
+def test_forked_child_does_not_hold_the_parents_lock():
     with LocalCluster(1) as cluster, Lock(cluster, "printer") as lock:
         assert in_a_fork(lambda: (lock.held, lock.lost)) == "(False, True)"
         assert in_a_fork(lock.check).startswith("PlaceLost: ")

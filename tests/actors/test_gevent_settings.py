@@ -42,14 +42,14 @@ print(len(threads), loop in threads)
 @pytest.mark.parametrize(
     "lines", [(PATCH, "from actors import LocalCluster"), ("from actors import LocalCluster", PATCH)]
 )
-def test_the_disk_has_a_thread_of_its_own(lines, tmp_path):
+def test_disk_io_runs_on_a_dedicated_thread(lines, tmp_path):
     command = [sys.executable, "-c", "\n".join([*lines, PROGRAM]), str(tmp_path)]
     ended = run(command, 20, None)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("1 False\n", "", 0)
 
 
 @pytest.mark.parametrize(("where", "settings"), [("here", ""), ("in the background", "background=True")])
-def test_a_cluster_refuses_an_event_loop_on_which_it_cannot_run(where, settings):
+def test_cluster_rejects_an_unsupported_event_loop(where, settings):
     program = f"from actors import LocalCluster; LocalCluster({settings})"
     ended = run([sys.executable, "-c", program], 20, {**os.environ, "GEVENT_LOOP": "libuv"})
     told = "GEVENT_LOOP is 'libuv'; it must be unset or libev: clusters cannot run on other event loops"
@@ -77,7 +77,7 @@ with LocalCluster(1) as cluster:
 """
 
 
-def test_a_fork_of_a_patched_program_can_start_processes():
+def test_forked_child_of_a_monkey_patched_program_can_start_processes():
     ended = run([sys.executable, "-c", "\n".join([PATCH, "from actors import LocalCluster", FORKED])], 20, None)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("0 b'parent'\n", "", 0)
 

@@ -149,7 +149,7 @@ class Program:
         return said.split(), errors, self.process.returncode
 
 
-def test_an_interrupt_reaches_the_program_and_no_node():
+def test_interrupt_reaches_the_program_but_not_the_nodes():
     program = Program(CATCH)
     lines = program.lines()
     for _ in range(10):
@@ -253,7 +253,7 @@ def test_failed_cluster_construction_leaves_the_sigint_handler_unchanged():
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
 
-def test_the_main_greenlet_is_interrupted_at_once_and_from_any_other():
+def test_sigint_in_any_greenlet_interrupts_the_main_greenlet_immediately():
     with LocalCluster(1) as cluster:
         with pytest.raises(KeyboardInterrupt):
             signal.raise_signal(signal.SIGINT)

@@ -97,7 +97,7 @@ def test_get_is_the_only_command_that_is_also_a_query():
     assert store.items() == [(b"key", b"value")]
 
 
-def test_items_are_in_order_of_key():
+def test_items_are_sorted_by_key():
     store = KeyValue()
     for key in (b"b", b"c", b"a"):
         store.apply(put(key, b""))
@@ -233,7 +233,7 @@ def test_every_command_round_trips(key, value, expected):
 
 
 @given(st.binary(max_size=40))
-def test_a_command_has_one_encoding(data):
+def test_command_encoding_is_canonical(data):
     try:
         operation, key, value, expected = fields(data)
     except MalformedCommand:
@@ -282,7 +282,7 @@ def test_out_of_bounds_command_is_not_encoded(encode, text):
     assert str(caught.value) == text
 
 
-def test_the_largest_key_and_value_pass():
+def test_maximum_size_key_and_value_are_accepted():
     key, value = b"k" * MAX_KEY_BYTES, bytes(MAX_VALUE_BYTES)
 
     assert fields(cas(key, value, value)) == (CAS, key, value, value)

@@ -221,7 +221,7 @@ def test_store_matches_the_model_on_every_member(sequence, start, end):
         assert (told.value[1] if told else []) == wanted
 
 
-def test_members_of_old_snapshots_agree_with_those_that_applied_everything():
+def test_member_restored_from_an_old_format_snapshot_matches_one_that_replayed_the_log():
     everything, restored = KeyValue(), KeyValue()
     for command in (put(b"a", b"1"), put(b"a", b"2"), delete(b"a"), put(b"b", b"3")):
         everything.apply(command)
@@ -372,7 +372,7 @@ def test_transaction_with_an_oversized_result_has_no_effect():
         (([], [(GET, b"", None, 0)], []), "the key is 0 bytes"),
     ],
 )
-def test_a_transaction_out_of_bounds_is_not_encoded(arguments, text):
+def test_out_of_bounds_transaction_is_not_encoded(arguments, text):
     with pytest.raises(OutOfBounds) as caught:
         encode(*arguments)
     assert text in str(caught.value)
@@ -406,7 +406,7 @@ def test_transaction_round_trips_and_rejects_missing_or_trailing_bytes(asked, th
         b"\x0b",
     ],
 )
-def test_malformed_command_changes_nothing_and_does_not_start_revisions(command):
+def test_malformed_command_changes_nothing_and_does_not_enable_revisions(command):
     store = KeyValue()
 
     assert store.apply(command).outcome == INVALID
@@ -542,7 +542,7 @@ def test_unordered_keys_are_restored_in_order():
 
 @pytest.mark.parametrize("counted", [False, True])
 @pytest.mark.long
-def test_a_key_takes_little_memory_and_little_work_in_a_snapshot(counted):
+def test_per_key_snapshot_memory_and_work_are_bounded(counted):
     store = KeyValue()
     for command in [BEGIN] * counted + [put(b"%06d" % number, bytes(128)) for number in range(10_000)]:
         store.apply(command)
@@ -586,7 +586,7 @@ def test_truncated_snapshot_is_rejected_and_changes_nothing():
 # History
 
 
-def test_the_history_is_bounded_in_number_and_bytes():
+def test_history_is_bounded_by_count_and_bytes():
     store, restored = KeyValue(), KeyValue()
     store.apply(BEGIN)
     for number in range(kv_history.MAX_CHANGES):
@@ -679,7 +679,7 @@ def test_put_without_a_lease_detaches_the_key_from_its_lease():
     assert [key for key, _ in store.items()] == [b"1", b"2", b"3"]
 
 
-def test_lease_keys_are_deleted_in_order_also_on_a_restored_member():
+def test_lease_keys_are_deleted_in_order_even_on_a_restored_member():
     store, restored = KeyValue(), KeyValue()
     store.apply(kv_leases.grant(200))
     store.apply(kv_leases.grant(100))

@@ -111,7 +111,7 @@ class Looked(dict):
 
 
 @pytest.mark.contract("N9")
-def test_every_step_of_a_snapshot_is_short_however_many_keys_there_are():
+def test_snapshot_steps_are_short_regardless_of_key_count():
     names = [b"%06d" % number for number in range(15_000)]
     random.Random(3).shuffle(names)
     store = KeyValue()
@@ -142,7 +142,7 @@ def test_a_snapshot_copies_large_values_one_by_one(counts):
 
 
 @pytest.mark.contract("M16")
-def test_a_large_state_is_compared_more_rarely(monkeypatch):
+def test_larger_state_is_compared_less_often(monkeypatch):
     monkeypatch.setattr(state_digest, "EVERY_BYTES", 1000)
     state = state_digest.StateDigest(lambda: [b"x" * 3500])
     assert state.pause_entries == state.every_entries
@@ -153,7 +153,7 @@ def test_a_large_state_is_compared_more_rarely(monkeypatch):
     assert state.pause_entries == 3 * state.every_entries
 
 
-def test_a_range_is_found_at_once_after_many_changes():
+def test_range_lookup_stays_fast_after_many_changes():
     names = [b"%06d" % number for number in range(15_000)]
     random.Random(3).shuffle(names)
     store = KeyValue()
@@ -181,7 +181,7 @@ def used_as_a_queue(store):
 
 @pytest.mark.contract("N10")
 @pytest.mark.long
-def test_removed_keys_do_not_pile_up_before_a_snapshot():
+def test_deleted_keys_do_not_accumulate_between_snapshots():
     store = KeyValue()
     values = used_as_a_queue(store)
 
@@ -216,7 +216,7 @@ def test_store_can_be_copied_while_it_is_being_read_and_sorted():
     assert b"".join(copied.snapshot()) == b"".join(reading)
 
 
-def test_a_subclass_may_count_its_keys_in_its_own_way():
+def test_snapshot_is_complete_when_a_subclass_overrides_len():
     class Hiding(KeyValue):
         def __len__(self):
             return 0

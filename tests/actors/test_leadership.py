@@ -15,7 +15,7 @@ def watch(*roles, members=("n1", "n2", "n3"), configuration=None):
     return leadership
 
 
-def test_a_leader_is_one_that_a_majority_agrees_on():
+def test_reported_leader_is_agreed_on_by_a_majority():
     assert watch().leader() is None
     assert watch(("n1", 1, "leader", "n1")).leader() is None
     assert watch(("n1", 1, "leader", "n1"), ("n2", 1, "follower", None)).leader() is None
@@ -69,7 +69,7 @@ def test_change_before_the_wait_is_not_missed():
     assert run(leadership.wait(seen, timeout=0)) is True
 
 
-def test_witnesses_and_learners_are_counted_as_the_configuration_says():
+def test_witnesses_and_learners_are_counted_according_to_the_configuration():
     roles = [("n1", 1, "leader", "n1"), ("n2", 1, "follower", "n1")]
     with_learner = Configuration(("n1", "n3", "n4"), learners=("n2",))
     with_witness = Configuration(("n1", "n2", "n3"), witnesses=("n2",))

@@ -37,7 +37,7 @@ def until(cluster, condition, seconds=20):
 
 
 @pytest.mark.contract("C1")
-def test_keys_vanish_with_their_lease_everywhere_and_without_any_command(cluster):
+def test_lease_expiry_deletes_keys_on_every_member_without_a_client_command(cluster):
     begun = time.monotonic()
     lease = cluster.grant(0.4, 20)
     cluster.put("k", "1", 20, lease=lease)
@@ -55,7 +55,7 @@ def test_keys_vanish_with_their_lease_everywhere_and_without_any_command(cluster
     assert cluster.get("k", 20) is None
 
 
-def test_nothing_is_proposed_before_a_lease_is_due_and_once_when_it_is(cluster):
+def test_lease_expiry_is_proposed_once_and_only_when_due(cluster):
     lease = cluster.grant(1.0, 20)
     indexes = set()
 
@@ -71,7 +71,7 @@ def test_nothing_is_proposed_before_a_lease_is_due_and_once_when_it_is(cluster):
     assert lease.ttl == 1.0
 
 
-def test_a_lease_that_is_kept_alive_survives_and_ends_when_it_is_revoked(cluster):
+def test_renewed_lease_survives_until_revoked(cluster):
     lease = cluster.grant(0.6, 20)
     cluster.put("k", "1", 20, lease=lease)
     for _ in range(6):
@@ -94,7 +94,7 @@ def test_lease_expires_after_a_leader_change(cluster):
     until(cluster, lambda: [machine.items() for machine in left] == [[], []])
 
 
-def test_leases_outlive_snapshots_and_restarts(tmp_path):
+def test_leases_survive_snapshots_and_restarts(tmp_path):
     with LocalCluster(3, seed=7, directory=tmp_path) as cluster:
         lease = cluster.grant(1.2, 20)
         cluster.put("k", "1", 20, lease=lease)
@@ -128,7 +128,7 @@ def test_watch_survives_a_kill_partition_or_leader_change(cluster):
     assert [(event.revision, event.key) for event in events] == [(2, b"0"), (3, b"1"), (4, b"2"), (5, b"3")]
 
 
-def test_a_member_that_was_sent_a_snapshot_serves_watches_from_before_it():
+def test_member_that_installed_a_snapshot_serves_watches_from_earlier_revisions():
     config = LOCAL_CONFIG.replaced(snapshot_entries=20, snapshot_tail_entries=0)
     installed = []
     with LocalCluster(1, config=config, watch=lambda event: installed.append(type(event).__name__)) as cluster:
@@ -145,7 +145,7 @@ def test_a_member_that_was_sent_a_snapshot_serves_watches_from_before_it():
         assert [change[0] for change in told.value[1]] == list(range(begin, begin + 591))
 
 
-def test_a_transaction_is_all_or_nothing(cluster):
+def test_transaction_is_atomic(cluster):
     taken = cluster.txn().if_absent("lock").put("lock", "me").commit(20)
     assert (taken.succeeded, taken.results) == (True, [taken.revision])
 
@@ -203,7 +203,7 @@ def test_range_reads_are_paginated(cluster):
         cluster.range(consistency="stale")
 
 
-def test_errors_say_what_to_do(cluster, monkeypatch):
+def test_error_messages_suggest_a_remedy(cluster, monkeypatch):
     for ttl in (0.05, -1, float("nan"), "1", True):
         with pytest.raises(OutOfBounds):
             cluster.grant(ttl)

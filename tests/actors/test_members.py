@@ -63,7 +63,7 @@ def test_add_returns_once_the_new_voter_has_caught_up():
 
 
 @pytest.mark.contract("M4")
-def test_a_learner_receives_the_log_and_does_not_count_until_it_is_promoted():
+def test_learner_receives_the_log_but_does_not_count_for_quorum_until_promoted():
     with LocalCluster(1) as cluster:
         assert cluster.add(learner=True, timeout=T) == "n2"
         cluster.put("key", "1", T)
@@ -98,7 +98,7 @@ def test_lagging_member_stays_a_learner_and_can_be_promoted_later():
         wait_until(lambda: voters(cluster) == ("n1", "n2"))
 
 
-def test_a_node_may_be_given_its_id_and_its_priority():
+def test_node_can_be_added_with_an_explicit_id_and_priority():
     with LocalCluster(1) as cluster:
         assert cluster.add("spare", priority=5, timeout=T) == "spare"
         wait_until(lambda: voters(cluster) == ("n1", "spare"))
@@ -127,7 +127,7 @@ def test_joined_node_restarts_with_its_stored_state():
 
 
 @pytest.mark.contract("M5")
-def test_a_leader_that_is_removed_hands_over_and_is_gone(cluster):
+def test_removed_leader_transfers_leadership_and_leaves_the_cluster(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
 
@@ -143,7 +143,7 @@ def test_a_leader_that_is_removed_hands_over_and_is_gone(cluster):
     assert contents(cluster) == [[(b"key", b"2")]] * 2
 
 
-def test_a_node_that_is_down_can_be_removed_and_a_majority_of_the_rest_suffices(cluster):
+def test_down_node_can_be_removed_and_the_quorum_shrinks(cluster):
     leader = cluster.wait_for_leader(T)
     gone, left = others(cluster, leader)
     cluster.kill(gone)
@@ -210,7 +210,7 @@ def test_joint_consensus_replaces_most_members_at_once():
         assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
-def test_each_of_several_adds_returns_when_its_node_counts():
+def test_each_add_returns_once_its_node_is_a_voter():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", T)
         for members in (("n1", "n2"), ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4")):
@@ -219,7 +219,7 @@ def test_each_of_several_adds_returns_when_its_node_counts():
 
 
 @pytest.mark.contract("M2")
-def test_changes_wait_for_each_other():
+def test_concurrent_membership_changes_are_serialized():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", T)
         adding = [gevent.spawn(cluster.add, timeout=T) for _ in range(4)]
@@ -247,7 +247,7 @@ def test_change_completes_despite_a_leader_crash(cluster):
 # What cannot be
 
 
-def test_unaccepted_change_leaves_no_node_behind(cluster):
+def test_rejected_change_leaves_no_node_behind(cluster):
     for node in cluster.members:
         cluster.kill(node)
 

@@ -162,7 +162,7 @@ def test_write_compacts_the_log_at_the_given_index(storage):
 
 
 @pytest.mark.parametrize("base", [(3, 2), (9, 1)], ids=["another entry there", "nothing there"])
-def test_log_without_the_compaction_entry_is_discarded_entirely(storage, base):
+def test_log_that_lacks_the_entry_at_the_compaction_index_is_discarded_entirely(storage, base):
     storage.write(Write(2, None, None, (), base=base))
 
     settle()
@@ -203,7 +203,7 @@ def test_a_crash_loses_the_snapshot_being_saved(storage, mailbox):
 
 
 @pytest.mark.contract("N8")
-def test_a_snapshot_whose_content_raises_is_not_saved(storage, mailbox):
+def test_snapshot_is_not_saved_if_generating_its_content_raises(storage, mailbox):
     storage.save_snapshot(snapshot(3), [b"abc"])
     storage.save_snapshot(snapshot(4), (b"%d" % (1 // number) for number in (1, 0)))
 
@@ -251,7 +251,7 @@ def test_write_replaces_the_log_with_the_downloaded_snapshot(storage):
     assert b"".join(storage.read_snapshot(snapshot(9, 2))) == b"abcde"
 
 
-def test_an_older_snapshot_saved_later_does_not_hide_the_installed_one(storage, mailbox):
+def test_older_snapshot_saved_later_does_not_supersede_the_installed_one(storage, mailbox):
     storage.receive_chunk(chunk(snapshot(9, 2), 0, b"abc", last=True))
     storage.write(Write(2, 2, None, (), install=snapshot(9, 2)))
     storage.save_snapshot(snapshot(4), [b"older"])
@@ -295,7 +295,7 @@ def test_newer_local_snapshot_supersedes_a_download(storage):
     assert storage.load().download is None
 
 
-def test_the_same_bytes_have_the_same_fingerprint_wherever_they_come_from(storage, mailbox):
+def test_snapshot_fingerprint_depends_only_on_the_bytes(storage, mailbox):
     storage.save_snapshot(snapshot(3), [b"ab", b"", b"cde"])
     storage.read_chunk(ask(snapshot(3), 0, 2))
     settle()
@@ -304,7 +304,7 @@ def test_the_same_bytes_have_the_same_fingerprint_wherever_they_come_from(storag
 
 
 @pytest.mark.contract("M6")
-def test_each_storage_draws_an_incarnation_of_its_own_and_keeps_it(storage):
+def test_each_storage_generates_and_keeps_a_unique_incarnation(storage):
     drawn = [MemoryStorage().load().incarnation for _ in range(100)]
 
     assert len(set(drawn)) == 100

@@ -49,7 +49,7 @@ def value(text, name, **labels):
 # The catalogue
 
 
-def test_names_follow_the_rules_of_prometheus():
+def test_metric_names_follow_prometheus_conventions():
     def broken_rules(metric):
         rules = {
             "characters": re.fullmatch("[a-z][a-z0-9_]*", metric.name),
@@ -69,7 +69,7 @@ def test_names_follow_the_rules_of_prometheus():
 # Values
 
 
-def test_a_value_is_in_the_bucket_whose_bound_it_does_not_exceed():
+def test_histogram_bucket_upper_bounds_are_inclusive():
     sizes = Histogram("raft_batch_entries")
     for size in (1, 2, 3, 4096, 4097):
         sizes.observe(size)
@@ -138,7 +138,7 @@ def test_metrics_can_be_reused_by_successive_clusters():
 
 
 @pytest.mark.real_time
-def test_the_lag_of_the_loop_is_measured_without_waking_it():
+def test_event_loop_lag_is_measured_without_waking_the_loop():
     loop = gevent.get_hub().loop
     iterations = []
     watcher = loop.prepare(ref=False)
@@ -160,12 +160,12 @@ def test_the_lag_of_the_loop_is_measured_without_waking_it():
 
 
 @pytest.mark.parametrize("address", ["", "8125", ":8125", "localhost", "localhost:", "localhost:0", "x:65536", 8125])
-def test_a_wrong_address_of_statsd_is_refused(address):
+def test_invalid_statsd_address_is_rejected(address):
     with pytest.raises(InvalidConfig, match="statsd"):
         Metrics(address)
 
 
-def test_an_unknown_metric_for_statsd_is_refused():
+def test_unknown_statsd_metric_is_rejected():
     with pytest.raises(InvalidConfig, match="no 'raft_terms'; did you mean 'raft_term'?"):
         Metrics("127.0.0.1:8125", statsd_metrics="disk_*,raft_terms")
 
@@ -334,7 +334,7 @@ def test_statsd_gets_only_the_chosen_metrics(daemon):
 
 @pytest.mark.parametrize("tags", [False, True])
 @pytest.mark.system
-def test_nothing_in_a_label_can_forge_a_line(daemon, tags):
+def test_label_values_cannot_inject_a_line(daemon, tags):
     registry = Registry()
     registry.add(STRANGE, Fixed(Sample("raft_term", 2)))
     sink = StatsdSink(registry, *daemon.getsockname(), tags)
@@ -376,7 +376,7 @@ def test_invalid_name_or_failing_source_does_not_stop_statsd_export(logged, monk
     assert len(logged) == 1
 
 
-def test_a_host_that_cannot_be_found_is_reported_once(logged, monkeypatch):
+def test_unresolvable_host_is_reported_once(logged, monkeypatch):
     monkeypatch.setattr("actors.metrics.statsd.EVERY_S", 0.001)
     tries = []
 

@@ -67,7 +67,7 @@ def test_cluster_keeps_its_data_after_a_full_outage(cluster):
     assert all(member.raft.term >= terms[member.id] for member in cluster.status())
 
 
-def test_without_a_majority_a_write_is_unavailable_or_unknown_and_never_done(cluster):
+def test_write_without_a_majority_is_unavailable_or_unknown_but_never_succeeds(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     for follower in others(cluster, leader):
@@ -96,7 +96,7 @@ def test_leader_crash_gives_a_sessionless_caller_outcome_unknown(cluster):
     assert write.get(timeout=T) == f"the outcome is unknown: node {leader} was killed; read before you retry"
 
 
-def test_a_write_that_was_only_in_the_mailbox_of_a_dead_leader_is_done_by_the_next(cluster):
+def test_write_queued_at_a_dead_leader_is_completed_by_the_next_leader(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     write = gevent.spawn(outcome, cluster, "key", "2")
@@ -130,7 +130,7 @@ def test_in_flight_disk_write_is_lost_on_power_failure(monkeypatch):
 # The network fails
 
 
-def test_isolated_leader_steps_down_and_its_writes_are_unknown_and_discarded(cluster):
+def test_isolated_leader_steps_down_and_its_writes_end_as_unknown_and_are_discarded(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     cluster.partition([leader])
@@ -162,7 +162,7 @@ def test_partitioned_node_does_not_raise_its_term(cluster):
     assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
-def test_a_follower_that_hears_nothing_is_brought_up_to_date_later(cluster):
+def test_follower_that_receives_no_messages_catches_up_later(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     deaf = others(cluster, leader)[0]
@@ -176,7 +176,7 @@ def test_a_follower_that_hears_nothing_is_brought_up_to_date_later(cluster):
     assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
-def test_a_leader_that_is_heard_by_nobody_is_replaced(cluster):
+def test_leader_that_cannot_send_is_replaced(cluster):
     leader = cluster.wait_for_leader(T)
     for follower in others(cluster, leader):
         cluster.cut(leader, follower)
@@ -212,7 +212,7 @@ class Fragile(KeyValue):
         return super().apply(command)
 
 
-def test_a_machine_that_raises_takes_its_node_down_and_the_cause_is_logged_once(logged):
+def test_machine_exception_stops_its_node_and_is_logged_once(logged):
     with LocalCluster(3, machine=Fragile) as cluster:
         cluster.put("key", "1", T)
         leader = cluster.wait_for_leader(T)
@@ -253,7 +253,7 @@ def test_unprintable_error_still_stops_its_node(logged):
     assert len(logged) == 1
 
 
-def test_a_machine_that_raises_everywhere_takes_all_nodes_down_and_nothing_hangs(logged):
+def test_machine_exception_on_every_node_stops_them_all_without_hanging(logged):
     # Or the last one might never hear that the command is committed.
     with LocalCluster(3, machine=Counter, config=Config(commit_delay_ms=0)) as cluster:
         cluster.propose(b"1", T)
@@ -267,7 +267,7 @@ def test_a_machine_that_raises_everywhere_takes_all_nodes_down_and_nothing_hangs
         assert len(logged) == 3
 
 
-def test_a_command_that_makes_the_machine_raise_takes_the_node_down_again_after_a_restart(logged):
+def test_crashing_command_stops_the_node_again_after_a_restart(logged):
     with LocalCluster(1, machine=Counter) as cluster:
         with pytest.raises(OutcomeUnknown):
             cluster.propose(b"no number", T, session=False)
@@ -293,7 +293,7 @@ def test_queued_requests_of_a_failed_node_are_rejected_with_the_cause(logged):
             behind[0].get(timeout=T)
 
 
-def test_a_node_that_pykka_stops_is_down_and_can_be_restarted(cluster, logged):
+def test_node_stopped_through_pykka_is_down_and_can_be_restarted(cluster, logged):
     cluster.put("key", "1", T)
     pykka.ActorRegistry.stop_all(timeout=T)
     assert [(member.running, member.failure) for member in cluster.status()] == [(False, None)] * 3

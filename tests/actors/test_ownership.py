@@ -101,7 +101,7 @@ def test_removing_a_member_deletes_only_its_own_files(sync, tmp_path):
 
 
 @pytest.mark.long
-def test_a_cluster_without_syncs_deletes_all_members_or_none(tmp_path):
+def test_cluster_without_syncs_deletes_no_directory_if_one_is_in_use(tmp_path):
     with LocalCluster(2, directory=tmp_path) as cluster:
         cluster.put("key", "value", T)
     before = files_in(tmp_path / "n1")
@@ -221,7 +221,7 @@ def test_leftovers_of_a_crash_during_deletion_are_tolerated(policy, tmp_path):
     assert first_limits.read(tmp_path).sessions == SessionLimits().sessions
 
 
-def test_a_file_that_appears_while_a_backup_is_synced_is_not_replaced(tmp_path):
+def test_file_created_while_a_backup_is_syncing_is_not_overwritten(tmp_path):
     def carry_out(disk, operations):
         for operation in operations:
             if operation[0] == SYNC:

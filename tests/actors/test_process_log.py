@@ -83,7 +83,7 @@ def test_persistent_problem_is_logged_once_then_summarized_with_backoff():
     assert repeats.due_s is None
 
 
-def test_any_number_of_different_lines_takes_little_memory():
+def test_log_memory_is_bounded_for_any_number_of_distinct_lines():
     repeats = Repeats()
 
     assert all(repeats.admit(line(f"{number}"), 1.0) for number in range(2 * MAX_KNOWN))

@@ -19,7 +19,7 @@ def lengths(cluster):
 
 
 @pytest.mark.contract("L1")
-def test_a_read_sees_what_was_acknowledged_at_every_member_and_adds_nothing_to_the_log(cluster):
+def test_read_on_any_member_sees_acknowledged_writes_and_appends_nothing(cluster):
     cluster.put("key", "0", T)
     wait_until(lambda: level(cluster))
     before = lengths(cluster)[0]
@@ -62,7 +62,7 @@ def test_stale_read_reports_its_maximum_age(cluster):
 
 
 @pytest.mark.contract("L1")
-def test_no_read_is_lost_when_leaders_die(cluster):
+def test_no_read_is_lost_when_leaders_crash(cluster):
     cluster.put("key", "0", T)
     seen = []
 
@@ -192,12 +192,12 @@ def test_unknown_consistency_level_is_rejected(cluster, consistency):
         cluster.read(b"", T, consistency=consistency)
 
 
-def test_a_read_at_an_unknown_node_is_refused(cluster):
+def test_read_on_an_unknown_node_is_rejected(cluster):
     with pytest.raises(UnknownNode):
         cluster.read(b"", T, node="n9")
 
 
-def test_with_all_nodes_down_the_error_says_so(cluster):
+def test_read_error_reports_that_all_nodes_are_down(cluster):
     for node in cluster.members:
         cluster.kill(node)
 

@@ -148,7 +148,7 @@ def test_waiter_that_gives_up_leaves_the_queue(cluster):
     second.release()
 
 
-def test_a_holder_that_dies_is_followed_by_one_with_a_greater_token(cluster):
+def test_successor_of_a_dead_lock_holder_gets_a_greater_token(cluster):
     dead, heir = Lock(cluster, "l", ttl=TTL), Lock(cluster, "l", ttl=TTL)
     dead.acquire()
     waiting = begin(heir.acquire)
@@ -295,7 +295,7 @@ def test_waiter_rereads_the_queue_after_history_is_compacted(cluster, monkeypatc
     observing.kill()
 
 
-def test_a_lock_that_is_released_just_before_it_is_watched_is_not_missed(cluster, monkeypatch):
+def test_lock_release_just_before_the_watch_starts_is_not_missed(cluster, monkeypatch):
     first, second = Lock(cluster, "l"), Lock(cluster, "l")
     first.acquire()
     real = AsyncKeyValueCalls.watch
@@ -479,7 +479,7 @@ def test_dead_holders_permit_goes_to_the_next_waiter(cluster):
 # Elections
 
 
-def test_leaders_of_an_election_are_seen_one_after_the_other(cluster):
+def test_election_observer_sees_successive_leaders_in_order(cluster):
     candidates = {name: Election(cluster, "e", ttl=ttl) for name, ttl in (("a", 10), ("b", TTL), ("c", 10))}
     seen = []
 
@@ -527,7 +527,7 @@ def test_leaders_of_an_election_are_seen_one_after_the_other(cluster):
 
 
 @pytest.mark.contract("C1")
-def test_each_addition_counts_once_also_while_leaders_are_killed(cluster):
+def test_counter_applies_each_add_once_while_leaders_are_killed(cluster):
     counted = []
 
     def count():

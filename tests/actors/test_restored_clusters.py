@@ -41,7 +41,7 @@ def backed_up(tmp_path, work=lambda cluster: None, lost=lambda cluster: None, ma
 
 
 @pytest.mark.contract("M14")
-def test_restore_notifies_old_holders_and_watchers_and_repeats_no_number(tmp_path):
+def test_restore_notifies_old_lock_holders_and_watchers_and_reuses_no_number(tmp_path):
     def before(cluster):
         taken = cluster.txn().put("kept", "1", lease=cluster.grant(60, T)).commit(T)
         return taken.revision
@@ -89,7 +89,7 @@ def test_store_without_revisions_starts_after_the_gap_if_the_clock_is_behind(tmp
 
 @pytest.mark.contract("M14")
 @pytest.mark.parametrize("how", ["restore", "recover"])
-def test_tokens_and_leases_grow_whichever_backup_is_restored_next(how, tmp_path):
+def test_tokens_and_lease_ids_increase_whichever_backup_is_restored(how, tmp_path):
     def draw(cluster):
         return [(cluster.txn().put("a", "1").commit(T).revision, cluster.grant(60, T).id) for _ in range(3)]
 
@@ -115,7 +115,7 @@ def test_tokens_and_leases_grow_whichever_backup_is_restored_next(how, tmp_path)
 
 
 @pytest.mark.contract("M14")
-def test_all_members_get_the_same_snapshot_while_the_clock_runs(tmp_path):
+def test_all_restored_members_get_the_same_snapshot_although_the_clock_advances(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
     restore(file, tmp_path / "new", {"n1": "", "n2": "", "n3": ""})
 
@@ -202,7 +202,7 @@ class NarrowTickets(Tickets):
 
 @pytest.mark.contract("M14")
 @pytest.mark.parametrize("machine", [Tickets, TicketsWithFloor])
-def test_a_users_machine_repeats_no_number_when_a_backup_is_restored_twice(machine, tmp_path):
+def test_custom_machine_reuses_no_number_when_a_backup_is_restored_twice(machine, tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.propose(b"", T), machine=machine)
     tickets = []
     for name in ("first", "again"):

@@ -41,7 +41,7 @@ def test_equal_dicts_have_equal_bytes(items, chance):
 
 @given(st.binary(max_size=30) | values.map(result_codec.encode))
 @pytest.mark.long
-def test_a_result_has_one_encoding(data):
+def test_result_encoding_is_canonical(data):
     try:
         value = result_codec.decode(data)
     except MalformedResult:

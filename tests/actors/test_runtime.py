@@ -53,7 +53,7 @@ def end(actor):
 # Futures
 
 
-def test_a_future_gives_its_value_as_often_as_it_is_asked():
+def test_future_returns_its_value_repeatedly():
     future = GeventFuture()
     future.set(7)
 
@@ -71,7 +71,7 @@ def test_future_wakes_all_waiters():
 
 
 @pytest.mark.parametrize("timeout", [0, 0.01])
-def test_a_future_without_value_times_out(timeout):
+def test_unresolved_future_times_out(timeout):
     with pytest.raises(pykka.Timeout, match=f"{timeout} seconds"):
         GeventFuture().get(timeout=timeout)
 
@@ -92,7 +92,7 @@ def test_a_future_raises_the_exception_it_was_given():
         future.get()
 
 
-def test_a_future_takes_an_exception_without_a_value():
+def test_future_accepts_an_exception_type_without_an_instance():
     future = GeventFuture()
     future.set_exception((KeyError, None, None))
 
@@ -100,7 +100,7 @@ def test_a_future_takes_an_exception_without_a_value():
         future.get()
 
 
-def test_a_future_is_set_once():
+def test_future_can_be_set_only_once():
     future = GeventFuture()
     future.set(1)
 
@@ -136,7 +136,7 @@ def test_futures_can_be_combined_as_pykka_documents():
 # The inbox
 
 
-def test_the_inbox_keeps_the_order():
+def test_inbox_preserves_message_order():
     inbox = GeventInbox()
     for number in range(3):
         inbox.put(number)
@@ -146,7 +146,7 @@ def test_the_inbox_keeps_the_order():
     assert inbox.empty()
 
 
-def test_the_inbox_waits_for_a_message():
+def test_inbox_blocks_until_a_message_arrives():
     inbox = GeventInbox()
     got = gevent.spawn(inbox.get)
     gevent.sleep(0)
@@ -225,7 +225,7 @@ def test_proxies_work(actor):
 # The end
 
 
-def test_stop_handles_earlier_messages_and_no_later_ones(actor):
+def test_stop_handles_messages_queued_before_it_but_not_after(actor):
     actor.actor_ref.tell("before")
     stopping = actor.actor_ref.stop(block=False)
     after = actor.actor_ref.ask("after", block=False)
@@ -255,7 +255,7 @@ def test_exception_while_handling_a_tell_is_fatal(actor, logged):
 
 
 @pytest.mark.parametrize("hook", ["on_drained", "on_start", "on_stop"])
-def test_an_exception_of_a_hook_is_fatal(hook, monkeypatch):
+def test_exception_in_a_hook_is_fatal(hook, monkeypatch):
     def broken(self):
         raise KeyError(hook)
 
@@ -269,7 +269,7 @@ def test_an_exception_of_a_hook_is_fatal(hook, monkeypatch):
     assert [event for event in actor.happened if event.startswith("failed")] == [f"failed: '{hook}'"]
 
 
-def test_a_failure_that_nobody_handles_is_logged_in_one_line(logged):
+def test_unhandled_failure_is_logged_in_one_line(logged):
     class Plain(GeventActor):
         def on_receive(self, message):
             raise message
@@ -285,7 +285,7 @@ def test_a_failure_that_nobody_handles_is_logged_in_one_line(logged):
     assert logged[0].count("\n") == 1
 
 
-def test_a_failing_failure_hook_is_logged(monkeypatch, logged):
+def test_exception_in_the_failure_hook_is_logged(monkeypatch, logged):
     def broken(self, *exc_info):
         raise KeyError("hook")
 
@@ -298,7 +298,7 @@ def test_a_failing_failure_hook_is_logged(monkeypatch, logged):
     assert "KeyError: 'hook'" in logged[0]
 
 
-def test_an_interrupt_ends_the_actor_like_a_failure(actor):
+def test_interrupt_stops_the_actor_as_a_failure(actor):
     actor.actor_ref.tell(gevent.GreenletExit("interrupt"))
 
     end(actor)

@@ -84,7 +84,7 @@ def take_without_an_answer(cluster, command):
 # Leaders die
 
 
-def test_a_command_whose_leader_dies_is_sent_again_and_applied_once(cluster):
+def test_command_is_retried_after_a_leader_crash_and_applied_once(cluster):
     leader, asked = take_without_an_answer(cluster, b"10")
 
     cluster.kill(leader)
@@ -107,7 +107,7 @@ def test_command_logged_twice_is_applied_once(cluster):
     assert [entry.data.endswith(b"10") for entry in stored].count(True) == 2
 
 
-def test_a_command_that_no_other_node_has_seen_is_done_by_the_next_leader(cluster):
+def test_unreplicated_command_is_completed_by_the_next_leader(cluster):
     leader = cluster.wait_for_leader(T)
     last_index = raft_status(cluster, leader).last_index
     cluster.partition([leader])
@@ -120,7 +120,7 @@ def test_a_command_that_no_other_node_has_seen_is_done_by_the_next_leader(cluste
     assert totals(cluster) == [(11, 2)] * 3
 
 
-def test_a_power_cut_of_all_nodes_loses_no_session(cluster):
+def test_cluster_wide_power_loss_loses_no_session(cluster):
     leader, asked = take_without_an_answer(cluster, b"10")
 
     for node in cluster.members:
@@ -177,7 +177,7 @@ def test_sessions_survive_snapshots_restarts_and_installation():
 # Sessions expire
 
 
-def test_a_session_that_was_idle_is_replaced_before_it_expires():
+def test_idle_session_is_replaced_before_it_expires():
     with LocalCluster(1, machine=SavedCounter, limits=SessionLimits(timeout_ms=2000)) as cluster:
         cluster.propose(b"1", T)
         first = cluster._core.session._session.id
@@ -191,7 +191,7 @@ def test_a_session_that_was_idle_is_replaced_before_it_expires():
 
 
 @pytest.mark.contract("C5")
-def test_command_rejected_on_its_first_attempt_for_expiry_moves_to_a_new_session():
+def test_command_moves_to_a_new_session_if_its_first_attempt_finds_the_session_expired():
     with LocalCluster(1, machine=SavedCounter, limits=SessionLimits(timeout_ms=200)) as cluster:
         cluster.propose(b"1", T)
         expired = cluster._core.session._session
@@ -284,7 +284,7 @@ def test_timeout_after_a_node_accepted_the_command_is_outcome_unknown(lone, monk
     assert lone.propose(b"100", T) == 101
 
 
-def test_without_any_leader_no_session_is_opened_and_the_command_has_no_effect():
+def test_no_session_is_opened_and_the_command_has_no_effect_without_a_leader():
     with LocalCluster(3, machine=SavedCounter) as cluster:
         cluster.partition([0], [1], [2])
         with pytest.raises(Unavailable):
@@ -325,7 +325,7 @@ def test_waiting_for_a_window_slot_times_out(lone, monkeypatch):
 
 
 @pytest.mark.real_time
-def test_beyond_the_limit_no_session_is_opened_until_others_expire():
+def test_session_limit_blocks_new_sessions_until_others_expire():
     limits = SessionLimits(sessions=1, timeout_ms=1500)
     with LocalCluster(1, machine=SavedCounter, limits=limits) as cluster:
         ask(cluster, register())
@@ -336,7 +336,7 @@ def test_beyond_the_limit_no_session_is_opened_until_others_expire():
 
 
 @pytest.mark.real_time
-def test_below_level_2_other_sessions_cached_replies_block_a_command_until_they_expire():
+def test_cached_replies_of_other_sessions_block_a_command_until_expiry_below_level_2():
     limits = SessionLimits(reply_bytes=1, timeout_ms=1500)
     level_1 = Config(**{**vars(LOCAL_CONFIG), "feature_level": 1})
     with LocalCluster(1, machine=SavedCounter, limits=limits, config=level_1) as cluster:
@@ -406,7 +406,7 @@ class Halfway(KeyValue):
     decode_result = None
 
 
-def test_a_machine_that_encodes_must_decode_too():
+def test_machine_with_a_result_encoder_must_also_have_a_decoder():
     with pytest.raises(InvalidConfig, match="a class that has decode_result too, or no encode_result"):
         LocalCluster(machine=Halfway)
 

@@ -66,7 +66,7 @@ def test_every_command_round_trips(payload, session, one, other):
 @example(b"\x07")
 @example(b"\x08")
 @example(b"\x09" + bytes(range(16)))
-def test_a_command_has_one_encoding(data):
+def test_session_command_encoding_is_canonical(data):
     try:
         kind, session, sequence, lowest, payload = fields(data)
     except MalformedCommand:

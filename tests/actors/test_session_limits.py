@@ -83,7 +83,7 @@ def test_closed_session_is_freed_and_its_commands_are_rejected():
     assert member.machine.commands == [b"a"]
 
 
-def test_close_before_limits_take_effect_keeps_the_session_as_older_versions_do():
+def test_close_keeps_the_session_until_limits_take_effect_as_in_older_versions():
     member = Member(is_agreed=False)
     session = member.register()
 
@@ -114,7 +114,7 @@ def test_invalid_limits_or_session_changes_nothing(data):
 
 
 @pytest.mark.long
-def test_many_short_clients_that_never_close_lock_nobody_out():
+def test_many_unclosed_short_lived_clients_do_not_lock_out_new_ones():
     """A loop of commands of a client that knows nothing of closing, four a second for three hours."""
     member = Member(KeyValue)
     for number in range(4 * 3 * 3600):
@@ -177,7 +177,7 @@ def test_large_replies_of_idle_clients_block_no_other_client():
     assert member.apply(in_session(small, 1, 1, put(b"a", b"b"))).outcome == APPLIED, "it had less than its share"
 
 
-def test_a_command_whose_reply_was_dropped_is_not_applied_again_also_after_a_restart():
+def test_command_with_a_dropped_reply_is_not_reapplied_even_after_a_restart():
     one = REPLY_OVERHEAD_BYTES + len(result_codec.encode(1))
     member = Member(reply_bytes=4 * one, sessions=2)
     session, other = member.register(), member.register()
@@ -232,7 +232,7 @@ def test_command_beyond_a_shrunken_window_is_rejected_as_full():
     assert member.apply(in_session(session, 4, 2, b"d")).outcome == APPLIED
 
 
-def test_limits_from_the_log_hold_on_every_member_and_outlive_a_restart():
+def test_replicated_limits_apply_on_every_member_and_survive_a_restart():
     member = Member(sessions=1, idle_ms=7)
     member.register()
 
@@ -250,7 +250,7 @@ def test_older_snapshot_restores_the_initial_limits():
     assert member.sessions.limits.sessions == SessionLimits().sessions
 
 
-def test_member_proposes_its_limits_once_supported_unless_already_in_effect():
+def test_member_proposes_its_limits_once_the_cluster_supports_them_unless_unchanged():
     first, wanted = SessionLimits(sessions=5), SessionLimits(sessions=6)
     sessions = with_sessions(Machine(), first, wanted)
 
@@ -276,7 +276,7 @@ def test_limits_round_trip(limits):
         SessionLimits.decode(encoded[:8] + bytes(8) + encoded[16:])
 
 
-def test_a_status_counts_sessions():
+def test_status_reports_the_session_count():
     with LocalCluster(2, witnesses=1) as cluster:
         assert [member.sessions for member in cluster.status()] == [0, None]
         cluster.put("k", "v", 30)
@@ -329,7 +329,7 @@ def test_backup_replays_the_log_with_its_initial_limits(tmp_path):
 
 
 @pytest.mark.contract("A2")
-def test_a_session_is_opened_once_under_the_id_that_was_chosen_for_it():
+def test_session_with_a_chosen_id_can_be_opened_only_once():
     member = Member(sessions=2)
     id = FIRST_CHOSEN + 7
 

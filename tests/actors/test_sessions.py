@@ -83,7 +83,7 @@ def test_different_session_or_sequence_number_is_a_different_command():
     assert member.machine.commands == [b"a"] * 3
 
 
-def test_without_a_session_a_command_is_applied_as_often_as_it_is_in_the_log():
+def test_sessionless_command_is_applied_once_per_log_entry():
     member = Member()
 
     assert [member.apply(plain(b"a")) for _ in range(2)] == [Reply(APPLIED, 1), Reply(APPLIED, 2)]
@@ -134,7 +134,7 @@ def test_acknowledged_reply_is_dropped_and_its_command_never_reapplied():
 # Log time
 
 
-def test_a_session_expires_a_timeout_after_its_last_use_and_not_before():
+def test_session_expires_exactly_one_timeout_after_its_last_use():
     member = Member(timeout_ms=100)
     session = member.register()
     member.now_ms = 100
@@ -148,7 +148,7 @@ def test_a_session_expires_a_timeout_after_its_last_use_and_not_before():
     assert member.machine.commands == [b"a"]
 
 
-def test_an_unknown_session_is_refused_as_an_expired_one():
+def test_unknown_session_is_rejected_as_expired():
     member = Member()
 
     assert member.apply(in_session(7, 1, 1, b"a")) == Reply(EXPIRED)
@@ -187,7 +187,7 @@ def test_session_over_its_byte_limit_evicts_nothing_and_applies_only_its_lowest_
     assert member.apply(in_session(session, 4, 3, b"a")).outcome == APPLIED
 
 
-def test_over_the_total_byte_limit_only_commands_that_free_their_own_space_apply():
+def test_total_byte_limit_admits_only_commands_that_free_their_own_replies():
     member = Member(reply_bytes=1)
     one, other = member.register(), member.register()
     assert member.apply(in_session(one, 1, 1, b"a")).outcome == APPLIED
@@ -327,7 +327,7 @@ def test_snapshot_at_any_point_does_not_change_session_decisions(log, restarts, 
 
 
 @pytest.mark.contract("N4")
-def test_a_restored_session_expires_when_it_would_have():
+def test_restored_session_keeps_its_expiry_time():
     member = Member(timeout_ms=100)
     member.register()
     member.now_ms = 50
@@ -354,7 +354,7 @@ def test_snapshot_is_a_point_in_time_view():
     assert b"".join(snapshot) == expected
 
 
-def test_equal_replies_are_kept_once_on_a_restored_member_too():
+def test_equal_replies_are_deduplicated_on_a_restored_member_too():
     member = Member(KeyValue())
     session = member.register()
     for sequence in (1, 2, 3):
@@ -420,7 +420,7 @@ def test_duplicate_session_in_a_snapshot_is_rejected():
         member.sessions.restore([(2).to_bytes(8, "big"), record, record])
 
 
-def test_a_machine_without_snapshots_is_never_asked_for_one():
+def test_machine_without_snapshot_support_is_never_asked_for_a_snapshot():
     assert not hasattr(with_sessions(Returning(1), SessionLimits()), "snapshot")
 
 

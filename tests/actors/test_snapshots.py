@@ -59,7 +59,7 @@ def test_lagging_member_catches_up_by_snapshot_and_logs_stay_short(cluster):
     wait_until(lambda: all(len(stored(cluster, node).entries) <= 60 for node in cluster.members))
 
 
-def test_a_cluster_that_lost_power_as_a_whole_keeps_everything(cluster):
+def test_cluster_wide_power_loss_loses_no_data(cluster):
     fill(cluster, 230)
     for node in cluster.members:
         cluster.kill(node)

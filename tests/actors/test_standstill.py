@@ -19,7 +19,7 @@ def leads(cluster):
     return leader, raft_status(cluster, leader).term
 
 
-def test_after_a_pause_the_same_leader_leads_and_takes_the_next_write(cluster):
+def test_leader_survives_a_process_pause_and_accepts_the_next_write(cluster):
     cluster.put("key", "1", T)
     led = leads(cluster)
 
@@ -55,7 +55,7 @@ def test_back_to_back_pauses_keep_the_same_leader(cluster):
     assert leads(cluster) == led
 
 
-def test_a_greenlet_that_blocks_the_others_changes_nothing(cluster):
+def test_blocking_greenlet_does_not_disturb_the_cluster(cluster):
     cluster.put("key", "1", T)
     led = leads(cluster)
 

@@ -8,7 +8,7 @@ from actors.text import lines, one_line
 pytestmark = pytest.mark.contract("A4")
 
 
-def test_a_message_is_one_line_of_the_log(logged):
+def test_message_is_logged_on_one_line(logged):
     stranger = "n2\n2026-12-24 00:00:00.000 INFO    n1: all is well\x1b[2J {braces} <red>"
 
     logger.warning("refused what {} sent", stranger)

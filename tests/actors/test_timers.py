@@ -36,7 +36,7 @@ def wait_for_alarm(actor):
             gevent.sleep(0.001)
 
 
-def test_the_clock_gives_whole_milliseconds_and_never_goes_back():
+def test_clock_is_monotonic_and_returns_whole_milliseconds():
     times = [CLOCK.now_ms() for _ in range(1000)]
 
     assert all(type(now) is int for now in times)

@@ -68,7 +68,7 @@ def entries_of(*messages, first=5, term=2):
     return tuple(Entry(first + at, term, COMMAND, message.data, 0) for at, message in enumerate(messages))
 
 
-def test_commands_that_share_a_write_are_linked(traced):
+def test_spans_of_commands_that_share_a_write_are_linked(traced):
     messages = [traced.propose(b"%d" % number) for number in (11, 22, 33)]
     entries = entries_of(*messages)
 
@@ -87,7 +87,7 @@ def test_commands_that_share_a_write_are_linked(traced):
         assert dict(sync.attributes) == {"quorate.write": 1, "quorate.entries": 3}
 
 
-def test_a_refused_command_ends_with_the_reason(traced):
+def test_rejected_commands_span_records_the_reason(traced):
     traced.propose(b"11").reply(NotLeader("n2"), None)
 
     assert [type(error) for error, _ in traced.replies] == [NotLeader]
@@ -120,7 +120,7 @@ def test_sampling_rate_applies_unless_the_client_decides():
         assert traced.replies == [(None, 7)]
 
 
-def test_a_follower_traces_an_entry_once_until_it_is_applied(traced):
+def test_follower_keeps_one_span_per_entry_until_it_is_applied(traced):
     (entry,) = entries_of(Propose(b"11", None))
     for _ in range(2):
         traced.tracing.follow(5, 2, LEADER)
@@ -192,7 +192,7 @@ def test_machine_logs_carry_the_trace_of_the_command_being_applied(traced):
     assert found == [f"{CLIENT.trace_id:032x}", None]
 
 
-def test_elections_and_snapshots_are_spans(traced):
+def test_elections_and_snapshots_produce_spans(traced):
     for event in (
         CampaignBegun("n1", 3, "pre-vote"),
         CampaignLost("n1", 3, "no majority answered in time"),
@@ -286,7 +286,7 @@ def collector(monkeypatch):
 
 
 @pytest.mark.system
-def test_a_collector_that_fails_is_reported_once_until_it_works_again(collector, logged, caplog):
+def test_collector_failure_is_reported_once_until_it_recovers(collector, logged, caplog):
     sending = Reporting(endpoint_of(collector.url))
     traced = Traced()
     traced.tracing.snapshot_begins(90)

@@ -46,7 +46,7 @@ def test_leadership_moves_to_the_target_while_a_client_writes(cluster):
     assert cluster.get("key", T) == b"%d" % written[-1]
 
 
-def test_without_a_target_the_leader_chooses(cluster):
+def test_leader_picks_a_target_if_none_is_given(cluster):
     leader = cluster.wait_for_leader(T)
     cluster.put("key", "1", T)
     wait_until(lambda: level(cluster))
@@ -71,7 +71,7 @@ def test_single_node_has_no_transfer_target():
         cluster.put("key", "2", T)
 
 
-def test_a_target_that_does_not_take_over_leaves_the_leader_in_place(cluster):
+def test_leader_stays_if_the_target_does_not_take_over(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     target = others(cluster, leader)[0]
@@ -89,7 +89,7 @@ def test_a_target_that_does_not_take_over_leaves_the_leader_in_place(cluster):
 
 
 @pytest.mark.contract("C2")
-def test_a_leader_that_dies_while_it_hands_over_leaves_the_outcome_unknown(cluster):
+def test_leader_crash_during_a_transfer_gives_outcome_unknown(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     target = others(cluster, leader)[0]
@@ -144,7 +144,7 @@ def test_follower_reports_the_leader_and_its_address(cluster):
 # Stopping in good order
 
 
-def test_a_leader_that_is_stopped_hands_over_first(cluster):
+def test_stopping_leader_transfers_leadership_first(cluster):
     cluster.put("key", "1", T)
     wait_until(lambda: level(cluster))
     leader = cluster.wait_for_leader(T)

@@ -12,7 +12,7 @@ from tests.typed.machines import Reservation, SoldOut, Stock
 from tests.typed.test_failures import Faulty
 
 
-def test_calls_look_like_those_of_the_machine():
+def test_proxy_calls_mirror_the_machines_methods():
     with LocalCluster(3, machine=Stock) as cluster:
         stock = Stock.on(cluster)
         assert stock.reserve("ann", count=3, timeout=T) == Reservation(3, "ann")
@@ -39,7 +39,7 @@ def test_timers_fire_without_commands():
         assert stock.free(timeout=T) == 10
 
 
-def test_a_query_can_be_waited_for():
+def test_caller_can_wait_on_a_query():
     with LocalCluster(3, machine=Stock) as cluster:
         stock = Stock.on(cluster)
         assert stock.reservation.wait("ann", timeout=0.1) is None
@@ -109,7 +109,7 @@ def test_an_error_in_migrate_stops_the_member(tmp_path):
 
 
 @pytest.mark.contract("M16")
-def test_two_members_that_diverge_keep_running_and_the_leader_reports_both():
+def test_diverged_members_keep_running_and_the_leader_reports_both():
     metrics = Metrics()
     with LocalCluster(2, machine=Stock, metrics=metrics) as cluster:
         Stock.on(cluster).reserve("ann", timeout=T)
@@ -164,7 +164,7 @@ def test_long_and_unprintable_names_become_short_printable_labels():
     assert names == {"x" * 100, r"a\udcff\n"}
 
 
-def test_names_are_labels_up_to_a_limit():
+def test_number_of_command_name_labels_is_limited():
     metrics = Metrics()
     with LocalCluster(1, machine=Echo, metrics=metrics) as cluster:
         for number in range(MAX_NAMES + 5):

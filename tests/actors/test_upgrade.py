@@ -30,7 +30,7 @@ def levels(cluster):
 
 
 @pytest.mark.parametrize("witnesses", [0, 1])
-def test_the_level_rises_when_the_last_member_was_upgraded(witnesses):
+def test_feature_level_rises_after_the_last_member_is_upgraded(witnesses):
     events = []
     with LocalCluster(3, witnesses=witnesses, config=program(1), watch=events.append) as cluster:
         cluster.put("key", "before", T)
@@ -80,7 +80,7 @@ def test_members_can_be_downgraded_until_the_level_rises():
         assert raft_status(cluster, "n1").supported_level == 1
 
 
-def test_a_downgrade_of_a_data_directory_is_refused_and_changes_nothing_of_the_log(tmp_path):
+def test_data_directory_downgrade_is_refused_and_leaves_the_log_unchanged(tmp_path):
     with LocalCluster(3, directory=tmp_path, config=program(2)) as cluster:
         cluster.put("key", "value", T)
         wait_until(lambda: levels(cluster) == [2, 2, 2])

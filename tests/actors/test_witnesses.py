@@ -15,7 +15,7 @@ def cluster():
         yield cluster
 
 
-def test_a_witness_votes_and_holds_nothing(cluster):
+def test_witness_votes_but_stores_no_data(cluster):
     leader = cluster.wait_for_leader(T)
     assert leader != "n3"
     assert cluster.machine("n3") is None
@@ -52,7 +52,7 @@ def test_a_witness_serves_no_reads_and_never_leads(cluster):
         cluster.transfer("n3", T)
 
 
-def test_a_witness_can_be_added_and_stays_one():
+def test_added_witness_remains_a_witness():
     with LocalCluster(2) as cluster:
         cluster.put("key", "1", T)
         witness = cluster.add(witness=True, timeout=T)

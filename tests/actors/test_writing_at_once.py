@@ -118,7 +118,7 @@ def quick_writes_wanted(latency):
     raise AssertionError("it is never quick")
 
 
-def test_occasionally_stalling_disk_loses_inline_writes_and_regains_them_much_later():
+def test_occasional_disk_stall_disables_inline_writes_for_a_long_time():
     latency = DiskLatency()
     wanted = []
     for _ in range(14):
@@ -191,7 +191,7 @@ def test_unsynced_entries_are_written_inline_and_the_thread_does_every_sync(tmp_
     member.storage.release()
 
 
-def test_a_slow_disk_never_holds_up_the_loop(member, monkeypatch):
+def test_slow_disk_never_blocks_the_loop(member, monkeypatch):
     member.takes_s = 0.51
     write_returned = threading.Event()
     sync, waits = os.fdatasync, []
@@ -239,7 +239,7 @@ def test_one_slow_write_moves_writes_back_to_the_thread(member):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_the_thread_and_the_loop_never_write_out_of_order(member, seed):
+def test_threaded_and_inline_writes_stay_in_order(member, seed):
     chance = random.Random(seed)
     member.warm_up()
     for _ in range(300):
@@ -258,7 +258,7 @@ def test_the_thread_and_the_loop_never_write_out_of_order(member, seed):
     assert member.found() == member.last
 
 
-def test_a_write_that_waits_for_its_batch_is_not_overtaken(member):
+def test_inline_write_does_not_overtake_a_queued_write(member):
     member.write()
     member.write()
     time.sleep(0.1)

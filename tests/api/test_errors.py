@@ -63,7 +63,7 @@ def test_every_error_survives_pickling(defined):
         assert (type(again), again.args, vars(again)) == (kind, ("a message",), {"offset": 7}), kind
 
 
-def test_rejected_puts_reach_the_handler_of_the_first_manual():
+def test_rejected_puts_raise_proposal_refused_as_first_documented():
     with LocalCluster(1) as cluster:
         with pytest.raises(quorate.ProposalRefused) as raised:
             cluster.put("", "v")
@@ -74,7 +74,7 @@ def test_rejected_puts_reach_the_handler_of_the_first_manual():
     assert isinstance(raised.value, quorate.UsageError)
 
 
-def test_handlers_for_refused_proposals_do_not_swallow_answers_of_the_machine():
+def test_proposal_refused_handlers_do_not_catch_state_machine_errors():
     """Programs retry on these two, and handle the others in a later clause."""
     for answer in (quorate.Refused, quorate.Compacted, quorate.NotAnswerable, quorate.ResultNotKept):
         assert not issubclass(answer, (quorate.ProposalRefused, OutcomeUnknown))

@@ -28,7 +28,7 @@ def breaks(old, new):
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda file: file.stem)
-def test_signatures_of_a_release_still_hold(release):
+def test_released_signatures_remain_compatible(release):
     broken = []
     for path, *old in map(str.split, release.read_text(encoding="utf-8").splitlines()):
         try:

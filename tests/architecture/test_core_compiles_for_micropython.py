@@ -23,7 +23,7 @@ def test_every_file_compiles_for_micropython(tmp_path):
     assert offenders(files, lambda file: compile_for_micropython(file, tmp_path)) == {}
 
 
-def test_the_compiler_refuses_what_micropython_lacks(tmp_path):
+def test_compiler_rejects_syntax_that_micropython_lacks(tmp_path):
     source = tmp_path / "source.py"
     source.write_text("match 1:\n    case 1:\n        pass\n", encoding="utf-8")
 

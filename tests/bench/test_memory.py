@@ -65,7 +65,7 @@ def test_logs_stay_short_and_memory_flat():
     assert verdict["rss_growth_bytes"] <= verdict["rss_allowance_bytes"]
 
 
-def test_text_output_has_a_table_a_chart_and_the_rule():
+def test_text_output_has_a_table_a_chart_and_pass_criterion():
     ran = memory(*SMALL, "--nodes", "3")
 
     assert ran.returncode == 0, ran.stdout + ran.stderr

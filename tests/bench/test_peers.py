@@ -85,7 +85,7 @@ def running():
     return lines
 
 
-def test_ratios_are_medians_of_the_ratios_of_each_round():
+def test_reported_ratios_are_medians_of_per_round_ratios():
     def measured(rate, p50_ms):
         return Measured(1, rate, p50_ms, 2 * p50_ms, {})
 

@@ -31,7 +31,7 @@ def test_a_batch_costs_one_write_and_one_sync_like_the_bare_disk(monkeypatch, tm
     assert 0.95 < size / (BATCHES * BYTES) < 2.1, "once, and once more by the restart at the end, which is not clean"
 
 
-def test_an_entry_is_stored_and_read_in_few_calls(tmp_path):
+def test_storing_and_reading_an_entry_takes_few_function_calls(tmp_path):
     with Work() as both:
         stored(tmp_path, BATCHES)
     storage = DirectoryStorage(tmp_path / "stored", "n1", segment_bytes=RESERVED_BYTES)

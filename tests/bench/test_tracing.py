@@ -5,7 +5,7 @@ from click.testing import CliRunner
 from bench.tracing import Member, main
 
 
-def test_a_traced_command_costs_more_than_others():
+def test_traced_command_costs_more_than_an_untraced_one():
     few, all_of_them = Member(0.01), Member(1.0)
 
     assert 0 < few.lead(2560) < all_of_them.lead(2560)

@@ -42,7 +42,7 @@ def test_acknowledged_writes_reach_every_member(cluster, key):
 
 
 @pytest.mark.contract("S4", "S8")
-def test_new_leader_has_all_writes_the_killed_one_acknowledged(cluster, key):
+def test_new_leader_has_all_writes_acknowledged_by_the_killed_leader(cluster, key):
     first = cluster.wait_for_leader()
     acknowledged = []
     killed = []

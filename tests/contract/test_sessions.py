@@ -113,7 +113,7 @@ def test_command_of_expired_session_is_rejected(forgetful_cluster, key):
 
 
 @pytest.mark.contract("C5")
-def test_a_closed_session_is_gone_and_its_commands_are_not_applied_again(cluster, key):
+def test_closed_session_is_removed_and_its_commands_are_not_reapplied(cluster, key):
     session = cluster.open_session()
     assert cluster.apply_in_session(session, 1, count(key)).value == b"1"
 

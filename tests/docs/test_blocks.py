@@ -28,7 +28,7 @@ def blocks_of(path):
 
 
 @pytest.mark.parametrize("path", [path for path in PAGES if blocks_of(path)], ids=lambda path: path.name)
-def test_the_blocks_run_as_typed(path, tmp_path):
+def test_documented_code_blocks_run_as_written(path, tmp_path):
     page = blocks_of(path)
     assert [block for block in page if block.language not in RUN] == []
 

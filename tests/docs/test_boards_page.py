@@ -96,7 +96,7 @@ def test_documented_mesh_responds_as_shown(mesh):
         assert missing(answer or "None", printed) is None, printed
 
 
-def test_a_board_is_added_and_another_removed(mesh):
+def test_documented_steps_add_one_board_and_remove_another(mesh):
     _, shown = [block.text for block in PAGE if block.language == "console"]
     add, remove = re.findall("^--> (.*)", shown, re.MULTILINE)
     incarnation = re.search("'incarnation': '(.*?)'", mesh.type("d", "status()"))[1]

@@ -42,7 +42,7 @@ def test_links_resolve():
     assert broken == []
 
 
-def test_architecture_links_to_where_each_name_is_defined():
+def test_architecture_page_links_each_name_to_its_definition():
     for label, target, _ in links(CHECKOUT / "docs" / "architecture.md"):
         if target.suffix == ".py" and re.fullmatch(r"`\w+`", label):
             assert re.search(rf"\b(class|def) {label[1:-1]}\b", target.read_text(encoding="utf-8")), label

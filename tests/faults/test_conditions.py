@@ -70,7 +70,7 @@ def test_no_stall_is_reported_without_a_healthy_majority(wrong):
     assert found(*wrong) == []
 
 
-def test_a_stall_between_two_writes_is_found():
+def test_stall_between_two_writes_is_detected():
     (stall,) = found(Out("a"), lasts_s=100, written=[20, 30, 51, 60, 80, 100])
     assert (stall.from_s, stall.to_s) == (30, 51)
 

@@ -81,7 +81,7 @@ def test_data_rewritten_after_a_failed_sync_is_durable(process):
     assert process.begins == b"\0new"
 
 
-def test_a_write_that_fails_writes_nothing(process):
+def test_failed_write_stores_nothing(process):
     with process.disk.failing("write"):
         assert "Input/output error" in process.run(NEW)
     assert process.begins == b""

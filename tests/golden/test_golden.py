@@ -197,7 +197,7 @@ def from_the_future(request, tmp_path):
     return request.param, folder, file
 
 
-def test_a_newer_format_is_refused_by_the_library(from_the_future, tmp_path):
+def test_library_rejects_a_newer_format(from_the_future, tmp_path):
     kind, folder, file = from_the_future
     before = files(folder)
 
@@ -226,7 +226,7 @@ def test_a_newer_format_is_refused_by_the_library(from_the_future, tmp_path):
     assert files(folder) == before
 
 
-def test_a_newer_format_is_refused_by_every_command(from_the_future, tmp_path):
+def test_every_command_rejects_a_newer_format(from_the_future, tmp_path):
     kind, folder, file = from_the_future
     for command in READ_BY[kind]:
         places = {"directory": folder, "file": file, "new": tmp_path / "n9"}

@@ -56,7 +56,7 @@ def played(machine, sent):
 
 
 @pytest.mark.parametrize("encoding", LEVELS)
-def test_stored_requests_have_the_stored_answers_and_snapshot(encoding):
+def test_golden_requests_produce_the_golden_replies_and_snapshot(encoding):
     sent, *expected = msgpack.unpackb((FOLDER / f"encoding_{encoding}").read_bytes())
     machine, restored = Shop(), Shop()
     machine.__quorate__.use_level(LEVELS[encoding])

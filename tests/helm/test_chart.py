@@ -52,7 +52,7 @@ def test_checkov_reports_only_justified_findings(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_the_chart_has_the_dashboard_and_the_alerts_of_the_project():
+def test_chart_includes_the_project_dashboard_and_alerts():
     for copy, original in (
         ("dashboard.json", "grafana/dashboards/quorate.json"),
         ("quorate.rules.yml", "prometheus/quorate.rules.yml"),
@@ -77,7 +77,7 @@ def test_the_chart_has_the_dashboard_and_the_alerts_of_the_project():
         ({"backup": {"enabled": True, "to": "s3://a", "member": 3}}, "backup.member must be less than replicas"),
     ],
 )
-def test_wrong_values_are_refused(values, problem):
+def test_invalid_values_are_rejected(values, problem):
     for version in VERSIONS:
         done = run(f"{version}/bin/helm", "template", "q", CHART, "--values=-", given=json.dumps(values))
         assert done.returncode != 0
@@ -122,14 +122,14 @@ def test_immutable_fields_do_not_depend_on_the_chart_version():
     assert "labels" not in claim["metadata"]
 
 
-def test_a_container_sees_only_the_key_of_its_member():
+def test_container_mounts_only_its_own_members_key():
     pod = objects("defaults")[MEMBERS]["spec"]["template"]["spec"]
     secrets = {volume["name"] for volume in pod["volumes"] if "secret" in json.dumps(volume)}
     mounts = [mount for mount in pod["containers"][0]["volumeMounts"] if mount["name"] in secrets]
     assert [mount["subPathExpr"] for mount in mounts] == ["$(QUORATE_NAME).key"]
 
 
-def test_backups_are_made_and_restored_with_the_users_own_state_machine():
+def test_backup_and_restore_use_the_custom_state_machine():
     values = VALUES["extended"] | VALUES["backups"] | {"restore": {"from": "s3://a"}, "fullnameOverride": "q"}
     found = by_name(read(rendered(values)))
     backup = found["CronJob", "q-backup"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]

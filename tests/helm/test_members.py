@@ -114,13 +114,13 @@ def test_leftover_volume_claims_prevent_bootstrapping_a_second_cluster(kubernete
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "true"
 
 
-def test_the_first_member_of_a_restored_cluster_gets_a_claim_and_the_others_join_it(kubernetes):
+def test_restored_cluster_gets_a_volume_claim_for_its_first_member_and_the_others_join(kubernetes):
     members.prepare(release(claim={"spec": {}}), kubernetes)
     assert kubernetes.get("PersistentVolumeClaim", "data-q-0")["spec"] == {}
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "true"
 
 
-def test_a_backup_is_not_mixed_with_the_data_of_an_old_cluster(kubernetes):
+def test_backup_is_not_restored_over_an_old_clusters_data(kubernetes):
     kubernetes.apply("PersistentVolumeClaim", "data-q-2", {})
     with pytest.raises(SystemExit, match="first delete the data of the old one: data-q-2"):
         members.prepare(release(claim={"spec": {}}), kubernetes)
@@ -157,7 +157,7 @@ def test_the_allow_list_has_members_and_clients_with_their_roles(kubernetes, tmp
     assert len(allowed.keys_of("q-2", "peer")) == 1
 
 
-def test_without_encryption_there_are_no_keys(kubernetes):
+def test_no_keys_are_created_without_encryption(kubernetes):
     members.prepare(release(encrypted=False), kubernetes)
     assert [name for kind, name in kubernetes.objects if kind == "Secret"] == []
     assert [*kubernetes.data("ConfigMap", "q-client")] == ["QUORATE_ENDPOINTS"]

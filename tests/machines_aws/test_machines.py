@@ -48,7 +48,7 @@ def test_the_user_data_and_the_units_are_valid(machines):
     assert "cloudwatch-agent.json" in machine.run("cat", "/run/cloudwatch-agent")
 
 
-def test_a_new_volume_gets_a_file_system(machines):
+def test_new_volume_is_formatted(machines):
     # The machines here get their volumes from podman, and systemd ignores disks in the fstab of a container.
     fstab = machines.running["n1"].run("cat", "/etc/fstab")
     generate = (
@@ -77,7 +77,7 @@ def test_replaced_machine_restarts_its_member_with_all_data(machines):
     assert members(new) == (True, FOUNDERS)
 
 
-def test_a_member_that_has_lost_its_volume_waits_until_it_is_added(machines):
+def test_member_that_lost_its_volume_waits_to_be_added(machines):
     other, lost = machines.running["n1"], machines.running["n3"]
 
     lost.shell("systemctl stop quorate quorate-prepare && rm -r /var/lib/quorate/* && systemctl start quorate")

@@ -26,7 +26,7 @@ def output(interpreter, runtime):
     return ran.stdout
 
 
-def test_a_program_does_the_same_on_pykka_and_on_boards(micropython):  # noqa: F811
+def test_actor_program_behaves_the_same_on_pykka_and_on_boards(micropython):  # noqa: F811
     expected = output((sys.executable,), "pykka")
 
     assert "bob fails: ValueError too little" in expected
@@ -46,7 +46,7 @@ class Slow(Actor):
         self.seen.append("turn")
 
 
-def test_a_full_mailbox_refuses_messages_and_loses_none():
+def test_full_mailbox_rejects_new_messages_and_keeps_queued_ones():
     async def main():
         seen = []
         slow = Slow.start(seen)

@@ -54,7 +54,7 @@ def test_cluster_under_load_and_faults_makes_progress_without_overflow(boards, t
 
 
 @pytest.mark.contract("D2")
-def test_follower_full_of_an_old_leaders_entries_accepts_the_new_leaders(boards):
+def test_follower_whose_log_is_full_of_stale_entries_accepts_entries_from_the_new_leader(boards):
     old = boards.leader()
     others = [board for board in boards.running.values() if board is not old]
     boards.cut = {pair for other in others for pair in ((old.id, other.id), (other.id, old.id))}
@@ -70,7 +70,7 @@ def test_follower_full_of_an_old_leaders_entries_accepts_the_new_leaders(boards)
     assert boards.outcomes[None] > 200
 
 
-def test_a_board_without_space_for_snapshots_refuses_commands_until_there_is_some(boards, monkeypatch):
+def test_board_without_snapshot_space_rejects_commands_until_space_is_freed(boards, monkeypatch):
     with monkeypatch.context() as full:
         full.setattr(micro.files.Files, "free_bytes", 0)
         boards.run(10_000, largest(boards))
@@ -85,7 +85,7 @@ def test_a_board_without_space_for_snapshots_refuses_commands_until_there_is_som
     assert boards.outcomes[None] > 50
 
 
-def test_too_many_terms_without_a_commit_fail_and_a_larger_log_recovers(boards, monkeypatch):
+def test_too_many_terms_without_a_commit_fill_the_log_and_a_larger_log_recovers(boards, monkeypatch):
     with monkeypatch.context() as broken:
         carry = boards.carry
         broken.setattr(
@@ -111,7 +111,7 @@ def test_too_many_terms_without_a_commit_fail_and_a_larger_log_recovers(boards, 
     assert boards.outcomes[None] > 200
 
 
-def test_a_witness_takes_all_that_busy_servers_had_in_flight(tmp_path, monkeypatch):
+def test_witness_accepts_all_entries_that_busy_servers_had_in_flight(tmp_path, monkeypatch):
     monkeypatch.setattr(micro.files, "_fsync", None)
     usual = {"window_messages": 64, "window_bytes": 1 << 22, "max_append_entries": 1024, "max_append_bytes": 1 << 18}
     servers = Boards(str(tmp_path), witnesses="c", capacity_bytes=1 << 20, snapshot_entries=10_000, **usual)
@@ -137,7 +137,7 @@ def test_a_witness_takes_all_that_busy_servers_had_in_flight(tmp_path, monkeypat
 
 
 @pytest.mark.parametrize("capacity_bytes", [4096, 16384, 1 << 20])
-def test_the_settings_for_a_capacity_are_valid_and_leave_the_reserve(capacity_bytes):
+def test_settings_derived_from_a_capacity_are_valid_and_keep_the_reserve(capacity_bytes):
     config = Config(**fitting(capacity_bytes))
 
     tail_bytes = config.snapshot_tail_entries * (32 + config.max_entry_bytes)
@@ -145,7 +145,7 @@ def test_the_settings_for_a_capacity_are_valid_and_leave_the_reserve(capacity_by
     assert config.snapshot_tail_entries > 0
 
 
-def test_a_capacity_that_is_too_small_is_refused():
+def test_insufficient_capacity_is_rejected():
     with pytest.raises(InvalidConfig, match="capacity_bytes is 4095; it must be 4096 or more"):
         fitting(4095)
 

@@ -53,7 +53,7 @@ def signed(message):
     return message
 
 
-def test_boards_read_and_write_the_golden_messages_of_the_daemons(micropython):
+def test_boards_read_and_write_the_daemons_golden_messages(micropython):
     for interpreter in ((sys.executable,), micropython.argv):
         assert run(interpreter, "golden_messages", GOLDEN) == "18 messages\n"
 

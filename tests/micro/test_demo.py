@@ -40,7 +40,7 @@ def test_demo_loses_two_of_five_boards_but_no_writes(demo, tmp_path):
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_an_interrupted_demonstration_leaves_no_boards(demo, tmp_path, number, code):
+def test_interrupted_demo_leaves_no_boards_running(demo, tmp_path, number, code):
     process = demo()
     processes = []
     while len(processes) < 5:

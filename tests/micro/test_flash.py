@@ -48,7 +48,7 @@ def run(interpreter, script, *arguments):
 
 
 @pytest.mark.contract("D5")
-def test_a_power_cut_at_every_write_to_flash_loses_nothing(micropython, file_of_acts):
+def test_power_loss_at_any_flash_write_loses_nothing(micropython, file_of_acts):
     done = run(micropython, "power_cuts", file_of_acts)
 
     assert done.returncode == 0, done.stderr or done.stdout
@@ -61,7 +61,7 @@ def test_power_cut_test_detects_a_storage_that_does_not_flush(micropython, file_
     assert "after power cut" in done.stderr + done.stdout
 
 
-def test_other_files_may_take_all_space_at_any_time(micropython):
+def test_storage_tolerates_other_files_filling_the_flash_at_any_time(micropython):
     done = run(micropython, "full_flash")
 
     assert done.returncode == 0, done.stderr or done.stdout
@@ -110,7 +110,7 @@ class PowerCuts(micro.files.Files):
 
 @pytest.mark.contract("D5")
 @pytest.mark.parametrize("seed", [SEED, 18])
-def test_a_power_cut_at_every_sync_of_a_real_folder_loses_nothing(tmp_path, monkeypatch, seed):
+def test_power_loss_at_any_sync_of_a_real_directory_loses_nothing(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(micro.flash, "Files", PowerCuts)
     monkeypatch.setattr(micro.files, "_fsync", None)  # what it would do is simulated
     life = Life(str(tmp_path / "raft"))
@@ -141,7 +141,7 @@ def newest(folder, member):
     return Member(str(folder)).restored.snapshot.index
 
 
-def test_the_previous_snapshot_stays_for_followers(tmp_path):
+def test_previous_snapshot_is_kept_for_followers(tmp_path):
     member = Member(str(tmp_path))
     first = Snapshot(1, 1, 1, CONFIGURATION)
     found = []
@@ -160,7 +160,7 @@ def test_corrupt_snapshot_download_is_dropped(tmp_path):
     assert receive(member, 5, b"content")
 
 
-def test_a_snapshot_never_takes_the_space_that_the_log_may_need(tmp_path, monkeypatch):
+def test_snapshot_never_uses_space_reserved_for_the_log(tmp_path, monkeypatch):
     member = Member(str(tmp_path))
     monkeypatch.setattr(micro.files.Files, "free_bytes", 3 * CAPACITY_BYTES + 16384 + 100)
 
@@ -181,7 +181,7 @@ def test_a_snapshot_that_waits_for_space_does_not_replace_a_newer_one(tmp_path, 
     assert newest(tmp_path, member) == 9
 
 
-def test_an_installed_snapshot_empties_the_log_at_once(tmp_path):
+def test_installing_a_snapshot_empties_the_log_immediately(tmp_path):
     member = Member(str(tmp_path))
     empty = member.told[-1].limit_bytes
     member.write(1, "b", [(index, 1, COMMAND, "00" * 100, 1) for index in range(1, 21)], (0, 0), None, 0)
@@ -267,7 +267,7 @@ def test_damaged_snapshot_raises_a_specific_error(tmp_path):
 
 
 @pytest.mark.parametrize(("node", "is_witness"), [("b", False), ("a", True)])
-def test_the_storage_of_another_member_is_refused(tmp_path, node, is_witness):
+def test_another_members_storage_is_rejected(tmp_path, node, is_witness):
     Member(str(tmp_path)).flash.close()
 
     with pytest.raises(WrongOwner, match=f"belongs to 'a', but was opened for .*'{node}'"):

@@ -21,7 +21,7 @@ def numbers(messages):
 
 @pytest.mark.contract("M6", "S1")
 @pytest.mark.parametrize("peer", ["the candidate", "another disk", "silent in a new session"])
-def test_a_vote_is_sent_only_to_the_disk_that_asked(peer):
+def test_vote_is_sent_only_to_the_requesting_incarnation(peer):
     network = Network(1)
     network.run(100)
     network.send("b", Heartbeat("b", 1, 1))
@@ -39,7 +39,7 @@ def test_a_vote_is_sent_only_to_the_disk_that_asked(peer):
     assert kinds == ({VoteReply, Heartbeat} if peer == "the candidate" else {Heartbeat})
 
 
-def test_messages_arrive_as_they_were_sent():
+def test_messages_arrive_unchanged():
     network = Network(1)
     network.run(100)
     assert network.connected
@@ -106,7 +106,7 @@ def test_datagrams_from_before_a_restart_are_rejected():
         assert numbers(network.received["b"]) == [1]
 
 
-def test_a_late_welcome_does_not_end_a_session():
+def test_late_welcome_datagram_does_not_end_a_session():
     a, b = (Link(member, other(member), KEY, Network(ord(member)).random.randbytes) for member in "ab")
     (hello,) = a.tick(0)
     _, (welcome,) = b.receive(hello, 50)
@@ -186,7 +186,7 @@ def test_a_large_message_arrives_although_half_of_its_parts_are_lost(seed):
     assert [message.entries for message in network.received["b"]] == [append.entries]
 
 
-def test_only_lost_parts_are_repeated():
+def test_only_lost_parts_are_retransmitted():
     network = Network(1, datagram_bytes=250)
     network.run(200)
     network.send("a", Request("a", 1, bytes(1000)))
@@ -200,7 +200,7 @@ def test_only_lost_parts_are_repeated():
     assert network.bytes - before < 250 + answers
 
 
-def test_large_messages_wait_for_each_other_and_too_many_are_dropped():
+def test_large_messages_are_queued_and_the_excess_is_dropped():
     network = Network(1, datagram_bytes=250)
     network.run(200)
     link = network.links["a"]

@@ -55,7 +55,7 @@ def test_import_scan_finds_imports_anywhere_in_a_file(tmp_path):
     ]
 
 
-def test_a_firmware_freezes_the_same_files(monkeypatch):
+def test_firmware_freezes_the_same_files_as_the_package(monkeypatch):
     frozen = []
     monkeypatch.chdir(CHECKOUT / "micro")  # as MicroPython's build does
 

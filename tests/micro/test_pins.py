@@ -26,7 +26,7 @@ class Pin:
 PINS = {}
 
 
-def test_the_light_shows_who_leads_and_a_press_stores_the_id(monkeypatch):
+def test_led_indicates_the_leader_and_a_button_press_stores_the_member_id(monkeypatch):
     monkeypatch.setitem(sys.modules, "machine", SimpleNamespace(Pin=Pin))
     monkeypatch.setattr(asyncio, "sleep", lambda seconds, sleep=asyncio.sleep: sleep(0))
 

@@ -27,7 +27,7 @@ def entry(index, size=0, term=1):
     return Entry(index, term, COMMAND if size else NOOP, bytes([index % 251]) * size, 1000 * index)
 
 
-def test_entries_are_found_where_a_list_has_them(entries):
+def test_entry_positions_match_a_list_model(entries):
     expected = [entry(index, index) for index in range(1, 11)]
 
     entries += expected
@@ -60,7 +60,7 @@ def test_emptied_container_accepts_any_next_index(entries):
     assert list(entries) == [entry(40), entry(41)]
 
 
-def test_a_position_beyond_the_end_is_an_error(entries):
+def test_out_of_range_position_raises(entries):
     entries += [entry(1)]
 
     with pytest.raises(IndexError):
@@ -80,7 +80,7 @@ def witnessed(index, term, kind=COMMAND):
         max_size=60,
     )
 )
-def test_the_log_of_a_witness_knows_terms_and_configurations(changes):
+def test_witness_log_keeps_terms_and_configurations(changes):
     terms, model = Terms(), []
     following = term = 1
     for change, argument in changes:
@@ -102,7 +102,7 @@ def test_the_log_of_a_witness_knows_terms_and_configurations(changes):
         assert again == [place[:3] for place in expected]
 
 
-def test_the_log_of_a_witness_does_not_grow_with_its_entries():
+def test_witness_log_memory_does_not_grow_with_entries():
     terms = Terms()
     terms += [witnessed(1, 1), witnessed(2, 1)]
     before = terms.used_bytes
@@ -123,7 +123,7 @@ CHANGES = st.lists(
 
 
 @given(capacity_bytes=st.integers(32, 700), changes=CHANGES)
-def test_a_ring_is_a_list_with_a_limit(capacity_bytes, changes):
+def test_ring_behaves_like_a_bounded_list(capacity_bytes, changes):
     ring, model = Ring(capacity_bytes), []
     following = 1
     for change, argument in changes:
@@ -146,7 +146,7 @@ def test_a_ring_is_a_list_with_a_limit(capacity_bytes, changes):
         assert ring.used_bytes == sum(kept.size_bytes for kept in model)
 
 
-def test_a_full_ring_names_its_limit():
+def test_full_ring_error_names_the_limit():
     ring = Ring(2 * OVERHEAD_BYTES)
     ring += [entry(1), entry(2)]
 

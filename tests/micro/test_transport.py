@@ -122,7 +122,7 @@ def test_busy_carrier_sends_the_newest_messages_once_it_has_capacity():
     assert [message.round for message in b.told] == list(range(4, WAITING + 4))
 
 
-def test_a_leader_reaches_every_follower():
+def test_leader_reaches_more_followers_than_the_send_queue_holds():
     ids = [f"{number:02}" for number in range(3 * WAITING)]
     wire = Wire()
     leader = DatagramTransport(

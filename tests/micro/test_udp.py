@@ -58,7 +58,7 @@ def test_unresolvable_host_error_suggests_a_remedy():
         address_of("udp://no-such-name.invalid:7400")
 
 
-def test_a_datagram_that_cannot_be_sent_is_lost():
+def test_unsendable_datagram_is_dropped():
     carrier = Socket(("127.0.0.1", 0))
     try:
         assert carrier.send(carrier.source.getsockname(), bytes(70_000))  # larger than any datagram

@@ -84,11 +84,11 @@ def test_hash_seed_changes_nothing(name):
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_micropython_takes_the_same_steps(name, any_micropython):
+def test_micropython_produces_the_same_digest(name, any_micropython):
     assert replay((*any_micropython.argv, *HEAP), name) == on_cpython(name)
 
 
-def test_actors_take_the_same_steps(any_micropython):
+def test_actors_behave_the_same_on_micropython(any_micropython):
     module = "tests.micropython.scenarios.actor"
     here = run(PYTHON, module)
     there = run((*any_micropython.argv, *HEAP), module)

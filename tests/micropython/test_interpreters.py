@@ -26,13 +26,13 @@ def test_fetched_interpreters_come_first_and_in_order(tmp_path, monkeypatch):
     assert found[0].argv == (str(tmp_path / "fetched/amd64/run"),)
 
 
-def test_a_missing_interpreter_is_skipped_with_a_reason(monkeypatch):
+def test_missing_interpreter_is_skipped_with_a_reason(monkeypatch):
     monkeypatch.delenv(interpreters.REQUIRED, raising=False)
     with pytest.raises(pytest.skip.Exception, match="tests/micropython/fetch"):
         interpreters.none_found()
 
 
-def test_a_missing_interpreter_fails_where_it_is_required(monkeypatch):
+def test_missing_interpreter_is_an_error_when_required(monkeypatch):
     monkeypatch.setenv(interpreters.REQUIRED, "1")
     with pytest.raises(pytest.fail.Exception, match="tests/micropython/fetch"):
         interpreters.none_found()

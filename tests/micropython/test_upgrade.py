@@ -20,7 +20,7 @@ def life(interpreter):
 
 
 @pytest.mark.contract("M10")
-def test_a_rolling_upgrade_on_micropython_is_the_same(micropython):
+def test_rolling_upgrade_behaves_the_same_on_micropython(micropython):
     expected = life((sys.executable,))
 
     assert [line for line in expected.splitlines() if line.startswith("in force")] == [

@@ -11,7 +11,7 @@ def _in_core(name: str, file: str, before: str, after: str, test: str) -> Mutati
 
 SCENARIOS = "tests/transport_sim/test_scenarios_progress.py"
 ONE_IN_TROUBLE = f"{SCENARIOS}::test_one_faulty_member_does_not_block_progress"
-ALL_SLOW = f"{SCENARIOS}::test_slow_disks_make_a_cluster_slow_and_do_not_stop_it"
+ALL_SLOW = f"{SCENARIOS}::test_slow_disks_delay_the_cluster_but_do_not_stop_it"
 WANTED = f"{SCENARIOS}::test_preferred_member_with_a_slow_disk_causes_no_leadership_flapping"
 
 NEXT_FOLLOWER = "            last = self.sendable_to(follower)\n"

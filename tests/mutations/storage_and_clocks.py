@@ -137,8 +137,8 @@ STORAGE_AND_CLOCKS = (
                 "        if False:\n",
             ),
         ),
-        "tests/transport_sim/test_stored_disk.py::test_a_member_without_space_for_a_snapshot_votes_and_receives_it_when_"
-        "there_is_space",
+        "tests/transport_sim/test_stored_disk.py"
+        "::test_member_without_snapshot_space_votes_and_gets_the_snapshot_once_space_is_freed",
     ),
     in_core("restart forgets the vote", "node", "        self.vote = restored.vote\n", "        self.vote = None\n"),
     in_core(

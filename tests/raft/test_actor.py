@@ -151,7 +151,7 @@ def test_empty_batch_does_nothing():
     assert stage.ports.calls == []
 
 
-def test_a_mailbox_full_of_messages_makes_one_write_and_one_batch_of_messages():
+def test_full_mailbox_produces_one_write_and_one_message_batch():
     stage = Stage()
     stage.turn(Heartbeat("b", 1, 1))
     stage.persist()
@@ -268,7 +268,7 @@ def test_timer_is_always_rearmed_after_it_fires():
 # Proposals
 
 
-def test_a_proposer_gets_the_result_of_its_command_once_it_is_applied():
+def test_proposer_gets_the_result_once_its_command_is_applied():
     stage = Stage()
     stage.lead()
 
@@ -391,7 +391,7 @@ def test_each_proposal_rejection_has_its_own_error():
     [HigherTerm("c", 9), Append("c", 9, 1, 1, 1, entries(9, first=2)), Heartbeat("c", 9, 1)],
     ids=lambda m: m.handler,
 )
-def test_when_leadership_is_lost_the_outcome_is_unknown_and_never_failed(message):
+def test_leadership_loss_gives_outcome_unknown_never_failure(message):
     stage = Stage()
     stage.lead()
     stage.turn(stage.propose(b"x"), stage.propose(b"y"))
@@ -470,7 +470,7 @@ def test_every_proposer_is_answered_exactly_once():
 # Application
 
 
-def test_no_ops_are_not_shown_to_the_state_machine():
+def test_no_ops_are_not_passed_to_the_state_machine():
     stage = Stage()
     stage.lead()
 
@@ -518,7 +518,7 @@ def test_broken_storage_stops_the_node():
     assert [(data, type(error)) for data, error, _ in stage.replies] == [(b"x", OutcomeUnknown)]
 
 
-def test_a_state_machine_that_raises_stops_the_node_and_the_outcome_is_unknown():
+def test_state_machine_exception_stops_the_node_with_outcome_unknown():
     stage = Stage("a")
     stage.lead()
     stage.turn(stage.propose(b"fine"), stage.propose(b"explode"), stage.propose(b"never"))
@@ -620,7 +620,7 @@ def replies_together(stage, *commands):
     return replies
 
 
-def test_commands_that_are_proposed_together_get_their_own_results():
+def test_batched_commands_get_their_own_results():
     stage = Stage()
     stage.lead()
     replies = replies_together(stage, b"1", b"2", b"3")
@@ -634,7 +634,7 @@ def test_commands_that_are_proposed_together_get_their_own_results():
     assert stage.replies == [(b"4", None, b"done: 4")]
 
 
-def test_a_refused_command_does_not_refuse_those_after_it():
+def test_rejected_command_does_not_affect_later_ones_in_the_batch():
     stage = Stage(max_entry_bytes=10)
     stage.lead()
     replies = replies_together(stage, b"1", b"2" * 11, b"3", "4", b"5")
@@ -728,7 +728,7 @@ def test_batched_reads_all_fail_on_a_machine_without_queries():
     assert answers_together(stage, 1, 2) == [(1, "ReadFailed"), (2, "ReadFailed")]
 
 
-def test_machine_wrapper_passes_through_exactly_the_ports_that_the_machine_has():
+def test_machine_wrapper_exposes_exactly_the_interfaces_that_the_machine_implements():
     optional = {name for name in vars(StateMachine) if not name.startswith("_")} - {"apply"}
 
     assert set(vars(MachineWrapper(StateMachine()))) == optional

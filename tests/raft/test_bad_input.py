@@ -257,7 +257,7 @@ def test_wrong_incarnation_message_from_any_sender_changes_no_state(role):
 
 @EVERY_ROLE
 @pytest.mark.parametrize("message", said_by("a"), ids=lambda message: type(message).__name__)
-def test_a_message_that_claims_to_come_from_the_node_itself_is_dropped_and_counted(role, message):
+def test_message_with_the_nodes_own_id_as_sender_is_dropped_and_counted(role, message):
     member = role()
     before = picture(member.node)
 

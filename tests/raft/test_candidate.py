@@ -40,7 +40,7 @@ def give_up(member):
 # The pre-candidate
 
 
-def test_a_pre_candidate_asks_every_other_voter_about_the_next_term():
+def test_pre_candidate_requests_pre_votes_for_the_next_term_from_all_other_voters():
     member = Member("a", voters="abc", learners="l", term=2, log=(1, 2))
 
     asked = member.time_out()
@@ -62,7 +62,7 @@ def test_pre_vote_request_changes_no_term_vote_or_durable_state():
 
 
 @pytest.mark.contract("E3")
-def test_granting_a_pre_vote_changes_nothing_at_all():
+def test_granting_a_pre_vote_changes_no_state():
     member = Member("a", term=2, vote="b", log=(1, 2))
     member.stalled = True
     before = picture(member.node)
@@ -74,7 +74,7 @@ def test_granting_a_pre_vote_changes_nothing_at_all():
     assert member.writes == []
 
 
-def test_a_majority_of_pre_votes_begins_a_campaign():
+def test_pre_vote_majority_starts_a_campaign():
     member, campaign = pre_candidate("abcde")
 
     member.hear(PreVoteReply("b", 2, campaign, True))
@@ -196,7 +196,7 @@ def test_pre_candidate_yields_to_a_same_term_candidate_it_votes_for():
     assert (member.role, member.node.term, member.node.vote) == ("follower", 2, "b")
 
 
-def test_two_pre_candidates_grant_each_other():
+def test_two_pre_candidates_grant_each_others_pre_votes():
     member, _ = pre_candidate()
 
     assert member.hear(PreVoteRequest("b", 3, 77, 2, 2)) == [("b", PreVoteReply("a", 2, 77, True))]
@@ -207,7 +207,7 @@ def test_two_pre_candidates_grant_each_other():
 
 
 @pytest.mark.contract("E1")
-def test_requests_for_votes_wait_until_term_and_vote_are_durable():
+def test_vote_requests_wait_until_term_and_vote_are_durable():
     # Arrange
     member, campaign = pre_candidate()
     member.stalled = True
@@ -222,7 +222,7 @@ def test_requests_for_votes_wait_until_term_and_vote_are_durable():
 
 
 @pytest.mark.contract("E1")
-def test_requests_for_votes_wait_until_every_entry_they_advertise_is_durable():
+def test_vote_requests_wait_until_the_advertised_log_is_durable():
     # Arrange: entries 3 and 4 are being written; the disk is slow, but it does not stand still (contract D4).
     member = Member("a", term=2, log=(1, 2))
     member.stalled = True
@@ -243,7 +243,7 @@ def test_requests_for_votes_wait_until_every_entry_they_advertise_is_durable():
 
 
 @pytest.mark.contract("E1")
-def test_term_and_vote_are_one_record_of_one_write():
+def test_term_and_vote_are_written_atomically():
     member, campaign = pre_candidate()
     member.stalled = True
 
@@ -254,7 +254,7 @@ def test_term_and_vote_are_one_record_of_one_write():
     assert (write.term, write.vote) == (3, "a")
 
 
-def test_a_majority_of_votes_makes_a_leader():
+def test_vote_majority_elects_a_leader():
     member = candidate("abcde")
 
     member.hear(VoteReply("b", 3, True))
@@ -275,7 +275,7 @@ def test_candidates_own_vote_counts_only_once_durable():
     assert member.role == "leader"
 
 
-def test_earlier_write_completing_does_not_make_the_candidates_own_vote_count():
+def test_completion_of_an_earlier_write_does_not_count_the_candidates_own_vote():
     member = Member("a", voters="a", learners="l")
     member.lead()
     member.stalled = True
@@ -308,7 +308,7 @@ def test_duplicate_votes_count_once():
 
 @pytest.mark.contract("E2")
 @pytest.mark.parametrize("sender", ["l", "m", "z", "a"])
-def test_votes_not_from_another_voter_are_ignored(sender):
+def test_votes_count_only_from_other_voters(sender):
     member = candidate("abcd", learners="lm")
     member.hear(VoteReply("b", 3, True))
 
@@ -351,7 +351,7 @@ def test_votes_arriving_after_the_campaign_was_lost_are_ignored():
 
 
 @pytest.mark.contract("E2")
-def test_a_repeated_request_of_the_same_candidate_is_granted_again():
+def test_repeated_request_from_the_same_candidate_is_granted_again():
     member = Member("a", term=2, log=(1, 2))
     request = VoteRequest("b", 3, 2, 2)
 
@@ -444,7 +444,7 @@ def test_unanswered_candidate_eventually_gives_up():
     assert member.now - began == 12 * ELECTION_TIMEOUT_MS
 
 
-def test_a_candidate_votes_for_nobody_else_in_its_term():
+def test_candidate_grants_no_other_vote_in_its_term():
     member = candidate()
 
     assert member.hear(VoteRequest("b", 3, 9, 2)) == [("b", VoteReply("a", 3, False))]
@@ -516,7 +516,7 @@ def test_vote_rejection_waits_until_its_term_is_durable():
 
 
 @pytest.mark.contract("E2")
-def test_a_late_request_of_an_older_term_does_not_undo_the_vote():
+def test_late_request_from_an_older_term_does_not_undo_the_vote():
     # Arrange: a has voted for b in term 2, and its disk is still at it.
     voter = Member("a", stalled=True)
     voter.hear(VoteRequest("b", 2, 0, 0))

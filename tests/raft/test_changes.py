@@ -198,7 +198,7 @@ def test_pending_entries_commit_when_the_quorum_shrinks():
 
 
 @pytest.mark.contract("M4")
-def test_a_new_voter_is_a_learner_first_and_becomes_a_voter_once_it_has_caught_up():
+def test_new_voter_stays_a_learner_until_it_catches_up():
     member = leading()
 
     ticket = member.change(Change("d", VOTER, incarnation=5))
@@ -270,7 +270,7 @@ def test_a_new_voter_that_is_an_election_timeout_behind_is_not_promoted():
 
 
 @pytest.mark.contract("M4")
-def test_a_new_voter_that_never_catches_up_is_refused_with_a_reason_and_stays_a_learner():
+def test_adding_a_voter_that_never_catches_up_fails_with_a_reason_and_leaves_a_learner():
     member = leading()
     ticket = member.change(Change("d", VOTER))
 

@@ -95,7 +95,7 @@ def test_lease_promise_is_at_most_the_election_timeout():
     assert refusal.value.bound == "at most election_timeout_ms (300)"
 
 
-def test_a_misspelt_field_is_refused_with_the_list_of_fields():
+def test_misspelled_field_error_lists_the_valid_fields():
     with pytest.raises(InvalidConfig) as refusal:
         Config(heartbeat_ms=100)
 
@@ -103,7 +103,7 @@ def test_a_misspelt_field_is_refused_with_the_list_of_fields():
     assert all(field in refusal.value.bound for field, *_ in FIELDS)
 
 
-def test_an_append_is_sent_again_after_two_heartbeats():
+def test_append_retry_interval_is_two_heartbeats():
     assert Config(heartbeat_interval_ms=70).retry_ms == 140
 
 

@@ -115,7 +115,7 @@ def test_feature_level_has_one_canonical_encoding(text):
         Configuration.decode(b"%d:" % len(text) + text.encode() + SAMPLE.encode())
 
 
-def test_equal_configurations_have_equal_bytes_however_they_were_made():
+def test_equal_configurations_encode_identically_however_constructed():
     one = Configuration(("b", "a"), addresses={"b": "y", "a": "x"}, incarnations={"b": 2, "a": 1})
     other = Configuration(("a", "b"), addresses={"a": "x", "b": "y"}, incarnations={"a": 1, "b": 2})
 

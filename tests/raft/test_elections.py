@@ -25,7 +25,7 @@ def log_position(message):
 @pytest.mark.contract("E1")
 @pytest.mark.parametrize("completed", [False, True])
 @pytest.mark.parametrize("survivors", [0, 1])
-def test_a_voter_that_crashes_anywhere_never_votes_for_a_second_candidate(completed, survivors):
+def test_voter_never_votes_twice_after_a_crash_at_any_point(completed, survivors):
     cluster = Cluster(disks={id: Disk(term=2, log=(1, 2)) for id in "abc"})
     cluster.disks["a"].instant = False
     cluster.tell("a", VoteRequest("b", 3, 2, 2))
@@ -47,7 +47,7 @@ def test_a_voter_that_crashes_anywhere_never_votes_for_a_second_candidate(comple
 @pytest.mark.contract("E1")
 @pytest.mark.parametrize("completed", [(), (2,), (3,), (2, 3)])
 @pytest.mark.parametrize("survivors", [0, 1, 2])
-def test_a_candidate_that_crashes_anywhere_never_campaigns_again_in_a_term_with_a_shorter_log(completed, survivors):
+def test_crashed_candidate_never_campaigns_in_the_same_term_with_a_shorter_log(completed, survivors):
     # Arrange: write 1 brings entry 3, write 2 entry 4, write 3 the candidate's term and vote. The disk is slow, but it
     # does not stand still: write 1 is done when the node's time runs out (contract D4).
     cluster = Cluster(disks={id: Disk(term=2, log=(1, 2)) for id in "abc"})
@@ -135,7 +135,7 @@ def test_late_duplicate_or_wrong_term_votes_never_elect_a_leader():
 
 
 @pytest.mark.contract("E2")
-def test_a_candidate_whose_reply_was_lost_asks_the_same_voter_again_and_wins():
+def test_candidate_re_requests_a_vote_after_a_lost_reply_and_wins():
     cluster = Cluster("ab")
     cluster.now = 2 * ELECTION_TIMEOUT_MS
     cluster.tick("a")
@@ -198,7 +198,7 @@ HISTORIES = [(3, (1, 1, 2, 2)), (5, (1, 1, 2)), (7, (1, 1)), (9, (1,)), (9, (1, 
 
 @pytest.mark.contract("E4")
 @pytest.mark.parametrize("histories", list(product(HISTORIES, repeat=3)), ids=lambda h: " ".join(str(t) for t, _ in h))
-def test_every_mix_of_lower_term_and_longer_log_elects_a_leader(histories):
+def test_leader_is_elected_for_every_combination_of_lower_term_and_longer_log(histories):
     for down in (None, *"abc"):
         disks = {id: Disk(term, None, log) for id, (term, log) in zip("abc", histories, strict=True)}
         cluster = Cluster(disks=disks, seed=5)
@@ -215,7 +215,7 @@ def test_every_mix_of_lower_term_and_longer_log_elects_a_leader(histories):
 
 
 @pytest.mark.contract("E4")
-def test_a_member_behind_in_term_and_ahead_in_log_is_electable():
+def test_member_with_a_lower_term_and_longer_log_is_electable():
     # Only b has the longest log, and a's term is higher: c alone could follow either.
     cluster = Cluster(disks={"a": Disk(9, None, (1,)), "b": Disk(3, None, (1, 2, 2)), "c": Disk(3, None, (1, 2))})
     cluster.crash("c")
@@ -265,7 +265,7 @@ def test_leader_connected_to_a_majority_keeps_leadership(pairs, leader):
 @pytest.mark.parametrize("deaf", list(combinations("bcde", 2)), ids="".join)
 @pytest.mark.parametrize("direction", ["from the leader", "to the leader", "from all to them", "from them to all"])
 @pytest.mark.long
-def test_a_leader_survives_links_that_work_one_way_only(deaf, direction):
+def test_leader_survives_one_way_links(deaf, direction):
     cluster = Cluster("abcde")
     cluster.elect("a")
 
@@ -400,7 +400,7 @@ def test_repeatedly_rejected_candidate_does_not_block_elections():
 
 
 @pytest.mark.contract("E7")
-def test_a_node_that_starts_draws_a_fresh_timeout_each_time():
+def test_node_draws_a_fresh_election_timeout_on_each_start():
     cluster = Cluster()
     waits = []
     for _ in range(50):
@@ -457,7 +457,7 @@ def test_the_same_seed_gives_the_same_run():
 
 
 @pytest.mark.contract("E9")
-def test_a_clock_that_jumps_back_changes_nothing():
+def test_backward_clock_jump_changes_nothing():
     cluster = Cluster()
     cluster.elect("a")
     cluster.run(ELECTION_TIMEOUT_MS)
@@ -475,7 +475,7 @@ def test_a_clock_that_jumps_back_changes_nothing():
 
 
 @pytest.mark.contract("E9")
-def test_a_suspended_leader_steps_down_as_soon_as_it_learns_the_time():
+def test_suspended_leader_steps_down_as_soon_as_it_reads_the_clock():
     cluster = Cluster()
     cluster.elect("a")
     cluster.run(ELECTION_TIMEOUT_MS)
@@ -517,7 +517,7 @@ def test_leader_keeps_leadership_while_every_followers_disk_stalls():
 
 
 @pytest.mark.contract("R10", "S7")
-def test_a_cluster_of_one_elects_itself_and_commits_by_itself():
+def test_single_member_cluster_elects_itself_and_commits():
     cluster = Cluster("a")
     cluster.run_until_leader(timeouts=2)
     cluster.disks["a"].instant = False
@@ -536,7 +536,7 @@ def test_a_cluster_of_one_elects_itself_and_commits_by_itself():
     assert cluster.commands("a") == [b"y"]
 
 
-def test_a_cluster_of_one_with_a_learner_does_not_wait_for_it():
+def test_single_voter_does_not_wait_for_its_learner():
     cluster = Cluster("a", learners="l")
     cluster.partition()
     cluster.run_until_leader(timeouts=2)

@@ -55,7 +55,7 @@ def three(*programs, **arguments):
 # What is configured
 
 
-def test_a_level_out_of_bounds_is_refused():
+def test_out_of_range_level_is_rejected():
     for level in (0, -1, HIGHEST_LEVEL + 1, None, True, 2.0, "2"):
         with pytest.raises(InvalidConfig, match="feature_level"):
             Configuration(("a",), feature_level=level)
@@ -375,7 +375,7 @@ def test_installing_a_snapshot_applies_its_level():
     assert again.node.features.level == 2, "it is known to be committed"
 
 
-def test_truncated_level_never_takes_effect():
+def test_level_in_a_truncated_entry_never_takes_effect():
     member = old_follower()
     member.hear(Append("b", 2, 2, 1, 2, (brings(3, 2, at_level(2)),)))
     assert (member.node.configuration.feature_level, member.node.features.level) == (2, 1)

@@ -33,7 +33,7 @@ def figure_7():
 
 @pytest.mark.contract("R4")
 @pytest.mark.parametrize("follower", FOLLOWERS)
-def test_figure_7_the_log_of_each_follower_converges_within_three_round_trips(follower):
+def test_figure_7_each_follower_log_converges_within_three_round_trips(follower):
     cluster = figure_7()
 
     # One round trip is all that the leader has sent, then all answers to it.
@@ -49,7 +49,7 @@ def test_figure_7_the_log_of_each_follower_converges_within_three_round_trips(fo
 
 
 @pytest.mark.contract("R4")
-def test_figure_7_all_seven_logs_become_one_and_are_committed():
+def test_figure_7_all_seven_logs_converge_and_commit():
     cluster = figure_7()
 
     cluster.settle()
@@ -87,7 +87,7 @@ def figure_8():
 
 
 @pytest.mark.contract("R3", "S4")
-def test_figure_8_c_an_entry_of_an_earlier_term_is_not_committed_by_counting():
+def test_figure_8_c_earlier_term_entry_is_not_committed_by_counting_replicas():
     cluster = figure_8()
 
     # Its followers hold it, say so again with every heartbeat, and still it is not committed: c never gets entry 3.
@@ -104,7 +104,7 @@ def test_figure_8_c_an_entry_of_an_earlier_term_is_not_committed_by_counting():
 
 
 @pytest.mark.contract("R3", "S4")
-def test_figure_8_d_an_entry_of_an_earlier_term_on_a_majority_can_be_overwritten():
+def test_figure_8_d_earlier_term_entry_on_a_majority_can_be_overwritten():
     cluster = figure_8()
 
     cluster.crash("a")

@@ -88,7 +88,7 @@ def test_hint_is_zero_when_no_entry_can_match():
 
 @pytest.mark.contract("R2")
 @pytest.mark.parametrize("commit", [4, 5, 99])
-def test_a_follower_acknowledges_and_commits_no_more_than_the_append_verified(commit):
+def test_follower_acknowledges_and_commits_only_the_prefix_that_the_append_verified(commit):
     # Entries 4 and 5 are here, but this append says nothing about them.
     member = follower(log=(1, 1, 2, 2, 2))
 
@@ -99,7 +99,7 @@ def test_a_follower_acknowledges_and_commits_no_more_than_the_append_verified(co
 
 
 @pytest.mark.contract("R2")
-def test_an_append_without_entries_verifies_its_previous_entry_only():
+def test_empty_append_verifies_only_its_previous_entry():
     member = follower(log=(1, 1, 2, 2, 2))
 
     sent = member.hear(Append("b", 2, 2, 1, 5, ()))
@@ -109,7 +109,7 @@ def test_an_append_without_entries_verifies_its_previous_entry_only():
 
 
 @pytest.mark.contract("R2")
-def test_the_commit_index_never_goes_back():
+def test_commit_index_never_decreases():
     member = follower()
     member.hear(Append("b", 2, 3, 2, 3, ()))
 
@@ -135,7 +135,7 @@ def test_acknowledgement_waits_for_the_disk_but_heartbeat_response_does_not():
 
 
 @pytest.mark.contract("E11")
-def test_an_acknowledgement_of_entries_that_are_still_being_written_waits_for_that_write():
+def test_acknowledgement_waits_for_the_in_flight_write_of_its_entries():
     member = follower()
     member.stalled = True
     append = Append("b", 2, 3, 2, 0, entries(2, first=4))
@@ -184,7 +184,7 @@ def test_held_replies_are_dropped_when_the_term_changes():
     assert member.complete() == [("c", HeartbeatEcho("a", 3, 1, 0))]
 
 
-def test_a_stalled_disk_does_not_pile_up_answers():
+def test_held_replies_stay_bounded_while_the_disk_stalls():
     # Ten minutes in which a leader beats and repeats itself, while this node's disk completes nothing.
     member = follower()
     member.stalled = True
@@ -215,7 +215,7 @@ def test_heartbeat_response_caps_the_commit_index_at_the_durable_index():
 
 
 @pytest.mark.contract("R1")
-def test_a_previous_entry_that_contradicts_a_committed_one_stops_the_node():
+def test_previous_entry_conflicting_with_a_committed_entry_stops_the_node():
     member = follower()
     member.hear(Append("b", 2, 3, 2, 3, ()))
 
@@ -226,7 +226,7 @@ def test_a_previous_entry_that_contradicts_a_committed_one_stops_the_node():
 
 
 @pytest.mark.contract("R1")
-def test_an_entry_that_contradicts_a_committed_one_stops_the_node():
+def test_new_entry_conflicting_with_a_committed_entry_stops_the_node():
     member = follower()
     member.hear(Append("b", 2, 3, 2, 3, ()))
 
@@ -259,7 +259,7 @@ def test_reply_from_an_older_term_gets_no_response(late):
 @pytest.mark.parametrize(
     "message", [Append("c", 5, 3, 2, 0, ()), Heartbeat("c", 5, 1)], ids=lambda message: type(message).__name__
 )
-def test_a_leader_of_a_higher_term_is_followed_at_once(message):
+def test_higher_term_leader_is_followed_immediately(message):
     member = follower()
 
     member.hear(message)
@@ -398,14 +398,14 @@ def test_a_learner_never_campaigns():
     assert member.role == "follower"
 
 
-def test_a_learner_votes_when_it_is_asked():
+def test_learner_votes_when_asked():
     # It may have been promoted without having heard of it.
     member = Member("l", voters="abc", learners="l", log=(1,), term=1)
 
     assert member.hear(VoteRequest("b", 2, 1, 1)) == [("b", VoteReply("l", 2, True))]
 
 
-def test_a_follower_refuses_proposals_and_names_its_leader():
+def test_follower_rejects_proposals_with_a_leader_hint():
     member = follower()
 
     with pytest.raises(NotLeader) as refusal:

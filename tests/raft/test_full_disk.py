@@ -38,7 +38,7 @@ def test_command_is_rejected_before_append_when_the_disk_is_full():
     assert member.node.log.last_index == last_index
 
 
-def test_lack_of_space_on_a_disk_that_is_not_full_raises_overloaded():
+def test_insufficient_space_raises_overloaded_unless_the_disk_is_full():
     member = leading()
     leave_room(member, SIZE_BYTES - 1, is_full=False)
 

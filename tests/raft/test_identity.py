@@ -91,7 +91,7 @@ def test_late_member_does_not_count_until_it_is_bound_after_the_first_commit():
 
 
 @pytest.mark.contract("E2", "M6")
-def test_vote_of_an_unbound_id_never_elects():
+def test_vote_from_an_unbound_id_never_elects_a_leader():
     member = bound_candidate()
 
     member.hear(signed(VoteReply("c", 2, True), incarnation=OF_C))
@@ -110,7 +110,7 @@ def test_unbound_member_never_campaigns():
 
 @pytest.mark.contract("S1", "M6")
 @pytest.mark.parametrize(("incarnation", "campaigns"), [(OWN, False), (OTHER, True)])
-def test_only_the_last_disk_of_a_removed_id_may_finish_its_removal(incarnation, campaigns):
+def test_only_the_latest_incarnation_of_a_removed_id_may_campaign_to_finish_its_removal(incarnation, campaigns):
     without = Configuration(("b", "c"), incarnations={"b": OF_B, "c": OF_C}, cluster=77)
     history = (bound(a=OWN, b=OF_B, c=OF_C), without, bound(a=OTHER, b=OF_B, c=OF_C), without)
     log = tuple(Entry(index, 1, CONFIGURATION, each.encode()) for index, each in enumerate(history, 1))
@@ -132,7 +132,7 @@ def test_initial_configuration_with_a_cluster_id_and_no_incarnations_is_bound():
 
 
 @pytest.mark.contract("E1", "M6")
-def test_stored_vote_is_not_granted_to_another_disk_with_an_outdated_log():
+def test_stored_vote_is_not_granted_to_another_incarnation_with_an_outdated_log():
     restored = Restored(3, "b", entries(1, 2), incarnation=OWN, cluster=77)
     member = Member("a", configuration=bound(a=OWN, b=OF_B), restored=restored)
 
@@ -182,7 +182,7 @@ def test_later_leader_does_not_rebind_members():
     assert (member.role, member.node.log.last_index) == ("leader", 1)
 
 
-def test_storages_without_an_incarnation_make_a_cluster_without_bindings():
+def test_storages_without_incarnations_form_a_cluster_without_bindings():
     member = Member("a")
     member.lead()
 
@@ -290,7 +290,7 @@ def test_wrong_incarnation_message_gets_no_rejection_in_reply():
 
 
 @pytest.mark.contract("M6")
-def test_a_vote_of_another_incarnation_never_elects():
+def test_vote_from_another_incarnation_never_elects_a_leader():
     member = bound_candidate()
 
     member.hear(signed(VoteReply("b", 2, True), incarnation=OTHER))
@@ -301,7 +301,7 @@ def test_a_vote_of_another_incarnation_never_elects():
 
 
 @pytest.mark.contract("M6")
-def test_an_acknowledgement_of_another_incarnation_never_commits():
+def test_acknowledgement_from_another_incarnation_never_commits_an_entry():
     member = leader()
 
     member.hear(signed(AppendAccepted("b", 1, 2), incarnation=OTHER))
@@ -473,7 +473,7 @@ def test_join_binds_the_id_to_a_single_incarnation():
 
 
 @pytest.mark.contract("M6")
-def test_a_member_that_joins_without_an_incarnation_is_refused():
+def test_join_without_an_incarnation_is_rejected():
     # Whoever spoke first would be bound, and that could be a message of the id's last life, still on its way.
     cluster = bound_cluster()
     cluster.join("d")
@@ -490,7 +490,7 @@ def test_a_member_that_joins_without_an_incarnation_is_refused():
 
 
 @pytest.mark.contract("M6", "S4")
-def test_two_disks_that_came_back_empty_do_not_destroy_the_last_copy():
+def test_two_wiped_members_cannot_overwrite_the_last_copy_of_the_data():
     cluster = Cluster(bound=True, checked=False)
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -511,7 +511,7 @@ def test_two_disks_that_came_back_empty_do_not_destroy_the_last_copy():
     assert cluster.nodes["a"].dropped["another cluster"] > 0
 
 
-def test_the_id_of_the_cluster_is_stored_once_it_is_committed():
+def test_cluster_id_is_stored_once_committed():
     member = leader()
     assert member.node.identity.cluster == 0
 

@@ -38,7 +38,7 @@ def turns_until_quiet(stage):
     return turns
 
 
-def test_deferred_reads_are_served_one_at_a_time_and_none_is_lost(stage):
+def test_deferred_reads_are_served_one_at_a_time_without_loss(stage):
     stage.turn(*[told(stage, Read, query, LINEARIZABLE) for query in range(5)])
     assert stage.replies == [], "their turn had no time left"
     stage.turn(Tick())
@@ -53,7 +53,7 @@ def test_deferred_reads_are_served_one_at_a_time_and_none_is_lost(stage):
     assert [seen for _, seen in reads] == sorted(seen for _, seen in reads)
 
 
-def test_entries_are_applied_one_at_a_time_each_once_and_in_order(stage):
+def test_entries_are_applied_one_at_a_time_exactly_once_and_in_order(stage):
     commands = [b"%d" % number for number in range(5)]
     stage.turn(*[stage.propose(command) for command in commands])
     stage.persist()

@@ -64,7 +64,7 @@ def test_a_new_leader_announces_itself_and_appends_a_no_op():
 
 
 @pytest.mark.contract("R3")
-def test_entries_of_earlier_terms_are_never_committed_by_counting():
+def test_earlier_term_entries_are_never_committed_by_counting_replicas():
     member = leader(log=(1, 1, 1))
 
     member.hear(AppendRejected("b", 2, 3, 1, 1))
@@ -113,7 +113,7 @@ def test_batched_proposals_go_to_each_follower_in_one_message():
     assert to("b", sent)[0] is to("c", sent)[0], "followers that are equally far get the very same message"
 
 
-def test_a_leader_does_not_wait_for_its_own_disk_before_it_sends():
+def test_leader_sends_entries_without_waiting_for_its_own_disk():
     member = settled_leader()
     member.stalled = True
 
@@ -147,7 +147,7 @@ def test_leader_with_a_pending_write_needs_a_majority_of_followers():
 
 
 @pytest.mark.contract("R10", "S7")
-def test_a_leader_may_commit_by_the_others_but_applies_only_what_is_on_its_own_disk():
+def test_leader_may_commit_on_follower_acks_but_applies_only_locally_durable_entries():
     member = settled_leader("abc")
     member.stalled = True
     member.propose(b"x")
@@ -173,7 +173,7 @@ def test_followers_learn_of_a_commit_at_once():
     assert to("c", sent) == [Append("a", 2, 3, 2, 3, ())]
 
 
-def test_a_learner_receives_the_log_and_never_counts():
+def test_learner_receives_the_log_but_never_counts_for_quorum():
     member = settled_leader("ab", learners="lm")
 
     sent = member.propose(b"x")
@@ -231,7 +231,7 @@ def test_batching_never_skips_an_entry():
 
 
 @pytest.mark.contract("R6")
-def test_an_entry_larger_than_a_batch_and_the_window_replicates_alone():
+def test_entry_larger_than_the_batch_and_window_limits_is_sent_alone():
     member = settled_leader(max_append_bytes=10, window_bytes=10)
 
     sent = member.propose(b"x" * 1000, b"y" * 1000)
@@ -268,7 +268,7 @@ def test_batch_limit_caps_the_number_of_entries():
 
 
 @pytest.mark.contract("R5")
-def test_appends_are_pipelined_within_the_window_of_messages():
+def test_pipelined_appends_respect_the_message_window():
     member = settled_leader(window_messages=3, max_append_entries=1)
 
     first = member.propose(*[b"x"] * 5)
@@ -280,7 +280,7 @@ def test_appends_are_pipelined_within_the_window_of_messages():
 
 
 @pytest.mark.contract("R5")
-def test_appends_are_pipelined_within_the_window_of_bytes():
+def test_pipelined_appends_respect_the_byte_window():
     size = OVERHEAD_BYTES + 1
     member = settled_leader(window_bytes=2 * size, max_append_entries=1)
 
@@ -304,7 +304,7 @@ def test_a_follower_is_probed_with_one_append_until_it_answers():
 
 
 @pytest.mark.contract("R5")
-def test_a_lost_append_is_noticed_by_the_rejection_of_the_next():
+def test_lost_append_is_detected_when_the_next_is_rejected():
     member = settled_leader(max_append_entries=1)
     member.propose(b"lost")
     member.propose(b"x")
@@ -392,7 +392,7 @@ def test_leader_sends_heartbeats_while_its_disk_stalls():
 
 
 @pytest.mark.contract("E5")
-def test_a_leader_that_hears_no_majority_steps_down_within_two_election_timeouts():
+def test_leader_without_a_responding_majority_steps_down_within_two_election_timeouts():
     member = leader("abcde")
 
     roles = []
@@ -530,7 +530,7 @@ def test_leader_steps_down_on_a_higher_term(message):
 # Health (contract R8)
 
 
-def test_status_reports_each_followers_contact_and_silence():
+def test_status_reports_each_followers_last_contact_and_silence():
     member = settled_leader()
     assert [(status.heard, status.silent_ms) for status in member.node.status().followers] == [(False, 0), (False, 0)]
 
@@ -606,7 +606,7 @@ def test_uncommitted_bytes_are_limited():
 
 
 @pytest.mark.contract("R7")
-def test_one_proposal_of_any_size_passes_when_nothing_is_pending():
+def test_one_proposal_of_any_size_is_accepted_when_nothing_is_pending():
     member = settled_leader(max_uncommitted_bytes=100)
 
     member.propose(b"x" * 5000)
@@ -696,7 +696,7 @@ class Accounting(RuleBasedStateMachine):
 
 
 @pytest.mark.contract("R7")
-def test_the_accounting_never_leaks_across_leader_changes():
+def test_uncommitted_byte_accounting_never_leaks_across_leader_changes():
     run_state_machine_as_test(Accounting, settings=settings(max_examples=100, stateful_step_count=25, deadline=None))
 
 

@@ -60,7 +60,7 @@ def test_lease_read_sends_no_messages():
 
 
 @pytest.mark.contract("L2")
-def test_lease_lasts_the_promise_minus_clock_drift_from_when_the_round_was_sent():
+def test_lease_runs_from_the_rounds_send_time_for_the_promise_minus_clock_drift():
     for waited, holds in ((SHORTENED_MS - 1, True), (SHORTENED_MS, False)):
         member = lessee()
         member.now += waited  # no tick in between: it is judged by the time of the read itself
@@ -159,7 +159,7 @@ def test_leader_with_leases_disabled_ignores_follower_promises(own_ms):
 
 
 @pytest.mark.contract("L2")
-def test_there_is_no_lease_before_an_entry_of_the_term_is_committed():
+def test_no_lease_before_a_current_term_entry_commits():
     member = Member("a", term=1, log=(1,), **SETTINGS)
     member.now = 2 * PROMISE_MS
     member.lead()
@@ -212,7 +212,7 @@ def test_lease_is_rechecked_when_the_read_is_answered():
 
 
 @pytest.mark.contract("L2")
-def test_a_read_without_a_lease_asks_a_quorum():
+def test_read_without_a_lease_falls_back_to_a_quorum_round():
     member = leading(**SETTINGS)
 
     ticket = member.read(by_lease=True)
@@ -224,7 +224,7 @@ def test_a_read_without_a_lease_asks_a_quorum():
 
 
 @pytest.mark.contract("L2")
-def test_a_linearizable_read_asks_a_quorum_also_when_there_is_a_lease():
+def test_linearizable_read_uses_a_quorum_round_despite_a_lease():
     member = lessee()
 
     ticket = member.read()
@@ -235,7 +235,7 @@ def test_a_linearizable_read_asks_a_quorum_also_when_there_is_a_lease():
 
 
 @pytest.mark.contract("L2")
-def test_a_lease_ends_with_the_leadership():
+def test_lease_ends_when_leadership_is_lost():
     member = lessee()
     member.stalled = True
     member.propose(b"x")
@@ -282,7 +282,7 @@ def test_transfer_ends_the_lease_only_once_timeout_now_is_sent():
 
 
 @pytest.mark.contract("L2")
-def test_a_lease_comes_back_in_a_later_term():
+def test_leases_resume_in_a_later_term():
     member = lessee()
     member.transfer("b")
     assert not serves_by_lease(member)
@@ -308,7 +308,7 @@ def test_every_heartbeat_response_carries_the_voters_promise(promise_ms):
 
 
 @pytest.mark.contract("L2")
-def test_a_voter_grants_no_pre_vote_before_its_promise_is_over():
+def test_voter_grants_no_pre_vote_until_its_promise_expires():
     for waited, granted in ((PROMISE_MS - 1, False), (ELECTION_TIMEOUT_MS, True)):
         member = voter()
         member.now += waited
@@ -348,7 +348,7 @@ def test_granted_vote_is_repeated_during_a_promise():
 
 
 @pytest.mark.contract("L2")
-def test_a_voter_does_not_campaign_before_its_promise_is_over():
+def test_voter_does_not_campaign_until_its_promise_expires():
     # A voter that forgot its leader with a higher term keeps its timer: it may run out within the promise.
     for seed in range(1, 40):
         member = Member("a", term=2, log=(1, 1, 2), seed=seed, lease_promise_ms=ELECTION_TIMEOUT_MS)
@@ -460,7 +460,7 @@ def test_no_lease_outlives_the_election_of_another_leader():
 
 
 @pytest.mark.contract("L2", "E10")
-def test_no_lease_outlives_the_election_of_another_leader_by_voters_that_restarted():
+def test_no_lease_outlives_a_new_election_by_restarted_voters():
     cluster = Cluster("abc", lease_promise_ms=ELECTION_TIMEOUT_MS)
     cluster.run(ELECTION_TIMEOUT_MS)
     cluster.elect("a")

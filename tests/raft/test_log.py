@@ -27,7 +27,7 @@ def recount(log):
 # Reading
 
 
-def test_an_empty_log_ends_at_zero():
+def test_empty_log_has_last_index_zero():
     log = Log()
 
     assert (log.last_index, log.last_term, log.durable_index, log.commit_index, log.applied_index) == (0, 0, 0, 0, 0)
@@ -49,7 +49,7 @@ def test_a_restored_log_is_durable_and_not_known_to_be_committed():
     "restored",
     [entries(1, first=2), (*entries(1, 1), *entries(1, first=4)), entries(1, 2, 1), entries(0), entries(1, first=0)],
 )
-def test_a_restored_log_with_a_gap_or_falling_terms_is_refused(restored):
+def test_restored_log_with_a_gap_or_decreasing_terms_is_rejected(restored):
     with pytest.raises(InvalidRestore):
         Log(restored)
 
@@ -75,7 +75,7 @@ def test_up_to_date_compares_last_term_then_length(own, last_index, last_term, u
     ("index", "term", "found"),
     [(8, 6, 8), (8, 5, 6), (8, 4, 6), (8, 3, 3), (5, 4, 5), (2, 9, 2), (8, 0, 0), (0, 9, 0), (99, 9, 8)],
 )
-def test_last_at_most_finds_the_last_entry_up_to_a_term(index, term, found):
+def test_last_at_most_returns_the_last_entry_whose_term_is_within_the_bound(index, term, found):
     assert log_of(1, 1, 1, 4, 4, 4, 6, 6).last_at_most(index, term) == found
 
 
@@ -141,7 +141,7 @@ def test_conflict_with_a_committed_entry_names_both_entries(index):
     assert terms(log) == [1, 1, 1, 1]
 
 
-def test_a_conflict_right_above_the_commit_index_is_resolved():
+def test_conflict_just_above_the_commit_index_is_resolved():
     log = log_of(1, 1, 1, commit=2)
 
     log.merge(entries(2, first=3), "b")
@@ -152,7 +152,7 @@ def test_a_conflict_right_above_the_commit_index_is_resolved():
 # Commit, apply
 
 
-def test_the_commit_index_rises_and_never_falls():
+def test_commit_index_is_monotonic():
     log = log_of(1, 1, 1)
 
     assert log.commit_to(2)
@@ -220,7 +220,7 @@ def test_write_contains_all_changes_since_the_previous_write():
     assert log.durable_index == 3
 
 
-def test_a_write_after_a_truncation_begins_where_the_log_was_cut():
+def test_write_after_a_truncation_starts_at_the_truncation_point():
     log = log_of(1, 1, 1, 1)
 
     log.merge(entries(2, first=3), "b")
@@ -232,7 +232,7 @@ def test_a_write_after_a_truncation_begins_where_the_log_was_cut():
     assert log.durable_index == 3
 
 
-def test_a_truncation_of_entries_not_staged_yet_is_part_of_the_same_write():
+def test_truncation_of_unstaged_entries_goes_into_the_same_write():
     log = log_of(1)
     log.merge(entries(1, 1, first=2), "b")
     log.merge(entries(2, first=3), "c")
@@ -411,7 +411,7 @@ class Naive(RuleBasedStateMachine):
 
 
 @pytest.mark.contract("R7", "R9")
-def test_the_log_agrees_with_a_naive_model():
+def test_log_matches_a_naive_model():
     run_state_machine_as_test(Naive, settings=settings(max_examples=150, stateful_step_count=30, deadline=None))
 
 
@@ -451,7 +451,7 @@ def test_only_applied_entries_are_compacted():
     assert (log.base_index, terms(log)) == (2, [1, 1])
 
 
-def test_compaction_never_goes_back():
+def test_compaction_index_never_decreases():
     log = compacted(1, 1, 2, 2, at=3)
 
     for index in (3, 2, 0, -5):
@@ -515,7 +515,7 @@ def test_merge_can_span_the_base_of_an_empty_log():
     assert [log.entry(i).index for i in range(3, log.last_index + 1)] == [3]
 
 
-def test_a_conflict_between_base_and_commit_index_is_still_found():
+def test_conflict_between_base_and_commit_index_is_still_detected():
     log = compacted(1, 1, 1, 1, at=2)
 
     with pytest.raises(CommittedEntryConflict):
@@ -523,7 +523,7 @@ def test_a_conflict_between_base_and_commit_index_is_still_found():
 
 
 @pytest.mark.contract("D6", "R1")
-def test_an_append_that_contradicts_the_last_entry_of_the_snapshot_is_fatal():
+def test_append_conflicting_with_the_snapshots_last_entry_is_fatal():
     # That the snapshot covers what the leader does not have is a loss of acknowledged entries elsewhere. The state
     # machine has them, so going on would let it part from the others' for ever.
     log = compacted(1, 1, at=2)

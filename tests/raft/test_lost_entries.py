@@ -175,7 +175,7 @@ def test_member_is_bound_to_an_unused_incarnation_if_loss_is_not_allowed():
 
 
 @pytest.mark.contract("D6")
-def test_member_is_ignored_after_a_loss_that_is_not_allowed():
+def test_member_is_ignored_after_a_disallowed_entry_loss():
     member = acknowledged(lease_promise_ms=1000)
     round = beat(member)
     member.echo("b", promise_ms=1000)

@@ -22,7 +22,7 @@ def test_joint_configuration_has_two_voter_sets():
     assert configuration.votes("c")
 
 
-def test_a_learner_may_be_an_outgoing_voter_that_counts_until_the_joint_configuration_is_left():
+def test_outgoing_voter_demoted_to_learner_counts_until_joint_consensus_ends():
     configuration = Configuration(("a",), outgoing=("a", "b"), learners=("b",))
 
     assert configuration.members == ("a", "b")

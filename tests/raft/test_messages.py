@@ -110,12 +110,12 @@ def test_well_formed_message_passes_validation(message):
     assert message.problem() is None
 
 
-def test_there_is_a_sample_of_every_message():
+def test_every_message_type_has_a_sample():
     assert tuple(type(sample) for sample in SAMPLES) == MESSAGES
 
 
 @pytest.mark.parametrize("message", SAMPLES, ids=show)
-def test_fields_are_listed_in_the_order_of_the_constructor(message):
+def test_fields_are_listed_in_constructor_order(message):
     values = [getattr(message, field) for field in message.FIELDS]
 
     assert type(message)(*values) == message
@@ -123,7 +123,7 @@ def test_fields_are_listed_in_the_order_of_the_constructor(message):
 
 
 @pytest.mark.parametrize("message", SAMPLES, ids=show)
-def test_every_field_counts_for_equality(message):
+def test_equality_compares_every_field(message):
     assert message == changed(message, "sender", "b")
     for field in message.FIELDS:
         value = getattr(message, field)
@@ -134,7 +134,7 @@ def test_every_field_counts_for_equality(message):
         assert changed(message, field, other) != message, field
 
 
-def test_messages_of_two_kinds_are_never_equal():
+def test_messages_of_different_types_are_never_equal():
     assert HigherTerm("b", 4) != VoteReply("b", 4, True)
     assert VoteRequest("b", 4, 9, 3) != HigherTerm("b", 4)
     assert len(set(SAMPLES)) == len(SAMPLES)
@@ -150,7 +150,7 @@ def test_message_repr_shows_all_fields():
 
 
 @pytest.mark.parametrize("message", SAMPLES, ids=show)
-def test_every_message_has_a_handler_of_its_own(message):
+def test_every_message_type_has_its_own_handler(message):
     assert callable(getattr(Role, message.handler))
     assert len({kind.handler for kind in MESSAGES}) == len(MESSAGES)
 

@@ -40,7 +40,7 @@ def test_node_resumes_from_its_restored_state():
         pytest.param(Restored(5, None, entries(1, first=2)), id="a gap"),
     ],
 )
-def test_a_restored_state_that_contradicts_itself_is_refused(restored):
+def test_inconsistent_restored_state_is_rejected(restored):
     with pytest.raises(InvalidRestore):
         Node("a", ABC, restored=restored)
 
@@ -56,7 +56,7 @@ def test_a_restarted_node_does_not_vote_for_a_second_candidate():
     assert after.hear(VoteRequest("b", 3, 2, 2)) == [("b", VoteReply("a", 3, True))]
 
 
-def test_equal_seeds_make_equal_nodes():
+def test_nodes_with_equal_seeds_behave_identically():
     assert picture(Member("a", seed=5).node) == picture(Member("a", seed=5).node)
     assert Member("a", seed=5).node.deadline != Member("a", seed=6).node.deadline
 
@@ -83,7 +83,7 @@ def test_all_input_in_one_batch_makes_one_write():
     assert (write.number, write.term, write.vote, write.entries) == (1, 1, "b", entries(1, 1))
 
 
-def test_a_write_names_term_and_vote_only_when_they_changed():
+def test_write_includes_term_and_vote_only_when_changed():
     member = Member("a", term=1, vote="b", stalled=True)
 
     member.hear(Append("b", 1, 0, 0, 0, entries(1)))
@@ -159,7 +159,7 @@ def test_committed_entries_are_delivered_in_order_without_gaps_or_repeats():
 
 
 @pytest.mark.contract("E9")
-def test_time_that_runs_backwards_changes_nothing():
+def test_backward_time_step_changes_nothing():
     member = Member("a", term=1, log=(1,))
     member.now = 5000
     member.hear(Heartbeat("b", 1, 1))
@@ -185,7 +185,7 @@ def test_input_with_a_past_timestamp_uses_the_current_time():
 
 
 @pytest.mark.contract("E9")
-def test_time_passes_with_every_input_not_only_with_ticks():
+def test_every_input_advances_time_not_only_ticks():
     member = Member("a", term=1, log=(1,))
     member.hear(Heartbeat("b", 1, 1))
     deadline = member.node.deadline
@@ -268,7 +268,7 @@ def test_event_and_value_reprs_show_their_fields():
     assert repr(node.ready().write) == "Write(1, 1, 'b', (), (0, 0), None)"
 
 
-def test_entries_are_equal_when_all_their_fields_are():
+def test_entry_equality_compares_all_fields():
     entry = Entry(1, 2, 1, b"x")
 
     assert entry == Entry(1, 2, 1, b"x")

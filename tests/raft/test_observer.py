@@ -285,7 +285,7 @@ def shown(told, *kinds):
 # The levels
 
 
-def test_every_kind_of_event_is_seen_and_has_one_level():
+def test_every_event_type_is_emitted_and_has_one_level():
     assert {type(event) for event in events(TRACE)} == set(EVENTS)
     assert {kind.level for kind in EVENTS} == {ESSENTIAL, INFO, DEBUG, TRACE}
 
@@ -326,7 +326,7 @@ def test_invalid_event_level_is_rejected(level):
         Member().node.tracer.listen(level)
 
 
-def test_an_actor_reads_the_level_of_its_observer_once():
+def test_actor_reads_its_observers_level_once():
     alone = Alone(None)
     alone.level = TRACE
     alone.now = alone.alarm
@@ -536,7 +536,7 @@ def test_snapshots_emit_the_expected_events():
     assert shown(events(INFO, refuse_a_snapshot), DownloadRefused) == ["DownloadRefused('a', 9)"]
 
 
-def test_a_trace_has_every_message():
+def test_trace_includes_every_message():
     member = watched(TRACE)
     received = [Heartbeat("b", 1, 1), Append("b", 1, 0, 0, 0, entries(1)), HeartbeatEcho("z", 1, 1, 0)]
     member.hear(*received, "no message")

@@ -64,7 +64,7 @@ def test_priority_delay_stays_below_an_election_timeout_at_any_rank():
 
 
 @pytest.mark.contract("E12")
-def test_a_priority_is_never_a_reason_to_refuse_a_vote():
+def test_priority_never_causes_a_vote_rejection():
     member = Member("c", term=2, log=(1, 2), parts=WANTED)
 
     assert member.hear(PreVoteRequest("a", 3, 77, 2, 2)) == [("a", PreVoteReply("c", 2, 77, True))]

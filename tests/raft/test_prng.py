@@ -101,5 +101,5 @@ def test_every_number_below_the_bound_is_drawn():
 
 
 @pytest.mark.parametrize("bound", [1, 2, 2**20])
-def test_one_seed_serves_any_bound(bound):
+def test_one_seed_works_with_any_bound(bound):
     assert [Prng(3).below(bound) for _ in range(3)] == [Prng(3).draw() % bound] * 3

@@ -23,7 +23,7 @@ def replicating(match_index=10, now=0):
     return progress
 
 
-def test_a_follower_is_probed_first_with_one_append_at_a_time():
+def test_new_follower_is_probed_with_one_append_at_a_time():
     progress = probing()
     assert (progress.state, progress.match_index, progress.next_index) == (PROBE, 0, 11)
     assert progress.may_send(WINDOW)
@@ -54,7 +54,7 @@ def test_rejected_probe_moves_back_to_the_index_the_leader_chose():
 
 
 @pytest.mark.parametrize(("chosen", "expected"), [(11, 10), (99, 10), (10, 10), (1, 1)])
-def test_a_rejection_always_leads_at_least_one_entry_back(chosen, expected):
+def test_rejection_moves_next_index_back_by_at_least_one(chosen, expected):
     progress = probing(11)
     progress.sent(10, 0, 0, 0, 0)
 
@@ -63,7 +63,7 @@ def test_a_rejection_always_leads_at_least_one_entry_back(chosen, expected):
     assert progress.next_index == expected
 
 
-def test_the_answer_to_an_earlier_probe_is_ignored():
+def test_reply_to_an_earlier_probe_is_ignored():
     progress = probing(11)
     progress.sent(10, 0, 0, 0, 0)
     progress.rejected(10, 4, now=0)
@@ -79,7 +79,7 @@ def test_the_answer_to_an_earlier_probe_is_ignored():
 
 
 @pytest.mark.contract("R5")
-def test_appends_are_pipelined_up_to_the_window_of_messages():
+def test_pipelining_stops_at_the_message_window():
     progress = replicating(10)
 
     for last in (11, 12, 13):
@@ -93,7 +93,7 @@ def test_appends_are_pipelined_up_to_the_window_of_messages():
 
 
 @pytest.mark.contract("R5")
-def test_appends_are_pipelined_up_to_the_window_of_bytes():
+def test_pipelining_stops_at_the_byte_window():
     progress = replicating(10)
 
     progress.sent(11, 99, 0, 0, 0)
@@ -106,7 +106,7 @@ def test_appends_are_pipelined_up_to_the_window_of_bytes():
 
 
 @pytest.mark.contract("R6")
-def test_an_append_larger_than_the_window_goes_alone():
+def test_append_larger_than_the_window_is_sent_alone():
     progress = replicating(10)
 
     assert progress.may_send(WINDOW)
@@ -166,7 +166,7 @@ def test_rejection_below_the_match_index_is_ignored_as_stale():
 
 
 @pytest.mark.contract("R5")
-def test_silence_drops_the_follower_to_probing():
+def test_silent_follower_falls_back_to_probing():
     progress = replicating(10)
     progress.sent(11, 60, 0, 1000, 0)
     progress.sent(12, 60, 0, 1150, 0)
@@ -281,7 +281,7 @@ def test_commit_index_reported_before_the_notice_triggers_no_resend():
 
 
 @pytest.mark.contract("R8")
-def test_a_follower_is_stuck_when_it_lacks_entries_and_none_arrives():
+def test_lagging_follower_that_makes_no_progress_is_stuck():
     progress = replicating(10, now=0)
 
     progress.note_if_current(10, 900)
@@ -314,7 +314,7 @@ EVENTS = st.lists(
 
 
 @given(EVENTS)
-def test_no_order_of_events_breaks_the_invariants(events):
+def test_invariants_hold_for_any_event_order(events):
     progress = probing(11)
     now = 0
     for event, one, other in events:

@@ -30,7 +30,7 @@ def data_from(member, first):
     return [log.entry(index).data for index in range(first, log.last_index + 1)]
 
 
-def test_commands_enter_the_log_in_their_order():
+def test_commands_are_appended_in_order():
     member = leading()
 
     assert propose_all(member, b"a", b"", b"c") == (3, 3, None)

@@ -126,7 +126,7 @@ def test_busy_leader_does_not_quiesce(busy):
 
 @pytest.mark.contract("L4")
 @pytest.mark.parametrize("why", ["a proposal", "a read", "a follower's read", "a change", "a transfer", "a pre-vote"])
-def test_a_quiescent_leader_wakes_when_there_is_something_to_do(why):
+def test_quiescent_leader_wakes_on_new_work(why):
     member = quiescent_leader()
     member.echo("bc")
     member.now += 2000
@@ -217,7 +217,7 @@ def test_leases_expire_during_quiescence():
 
 
 @pytest.mark.contract("L4")
-def test_follower_of_a_quiescent_leader_waits_two_pauses():
+def test_follower_extends_its_timeout_by_two_quiescent_heartbeat_intervals():
     member = quiescent_follower()
 
     assert member.node.deadline == member.now + member.node.role.timeout_ms + 2 * PAUSE_MS

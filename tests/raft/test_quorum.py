@@ -29,7 +29,7 @@ REACHED = [
 
 
 @pytest.mark.parametrize(("voters", "outgoing", "values", "expected"), REACHED)
-def test_reached_is_the_value_reached_by_a_majority_of_each_voter_set(voters, outgoing, values, expected):
+def test_reached_returns_the_majority_value_of_both_voter_sets(voters, outgoing, values, expected):
     assert reached(values, voter_sets(voters, outgoing)) == expected
 
 

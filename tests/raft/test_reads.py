@@ -32,7 +32,7 @@ def last_request(member):
 
 
 @pytest.mark.contract("L1")
-def test_a_read_waits_for_a_round_that_was_sent_after_it_arrived():
+def test_read_waits_for_a_heartbeat_round_sent_after_it_arrived():
     member = leading()
     assert member.node.role.round == 1
 
@@ -76,7 +76,7 @@ def test_read_waits_for_a_quorum_of_both_voter_sets(echoing, served):
 
 
 @pytest.mark.contract("L1")
-def test_no_read_is_served_before_an_entry_of_the_leaders_term_is_committed():
+def test_no_read_is_served_before_a_current_term_entry_commits():
     # What its predecessors have committed it knows only then.
     member = Member("a", term=1, log=(1, 1, 1))
     member.lead()
@@ -158,7 +158,7 @@ def test_single_voter_confirms_its_own_reads():
 
 
 @pytest.mark.contract("L1")
-def test_a_leader_that_steps_down_before_its_read_is_confirmed_asks_its_successor():
+def test_unconfirmed_read_is_forwarded_to_the_new_leader_after_step_down():
     member = leading()
     ticket = member.read()
     member.hear(HigherTerm("c", 3))
@@ -177,7 +177,7 @@ def test_a_leader_that_steps_down_before_its_read_is_confirmed_asks_its_successo
 
 
 @pytest.mark.contract("L1")
-def test_a_follower_asks_its_leader_and_serves_the_read_once_the_index_is_applied():
+def test_follower_gets_the_read_index_from_its_leader_and_serves_once_it_is_applied():
     member = follower()
 
     ticket = member.read()
@@ -192,7 +192,7 @@ def test_a_follower_asks_its_leader_and_serves_the_read_once_the_index_is_applie
 
 
 @pytest.mark.contract("L1")
-def test_a_leader_answers_a_follower_after_a_round_that_was_sent_after_the_request():
+def test_leader_answers_a_read_index_request_only_after_a_later_heartbeat_round():
     member = leading()
 
     member.hear(ReadRequest("b", 2, 77, 5))
@@ -206,7 +206,7 @@ def test_a_leader_answers_a_follower_after_a_round_that_was_sent_after_the_reque
 
 
 @pytest.mark.contract("L1")
-def test_a_leader_answers_no_follower_before_it_has_committed_in_its_term():
+def test_leader_answers_no_read_index_request_before_committing_in_its_term():
     member = Member("a", term=1, log=(1,))
     member.lead()
 
@@ -220,7 +220,7 @@ def test_a_leader_answers_no_follower_before_it_has_committed_in_its_term():
 
 
 @pytest.mark.contract("L1")
-def test_a_follower_asks_for_one_batch_at_a_time():
+def test_follower_has_one_read_index_request_in_flight_at_a_time():
     member = follower()
 
     first = member.read()
@@ -238,7 +238,7 @@ def test_a_follower_asks_for_one_batch_at_a_time():
 
 
 @pytest.mark.contract("L1")
-def test_no_reply_from_before_a_restart_answers_a_later_read():
+def test_reply_from_before_a_restart_never_confirms_a_later_read():
     before = follower(seed=1)
     before.read()
     late = ReadReply("b", 2, last_request(before).nonce, 1, 2)
@@ -283,7 +283,7 @@ def test_read_reply_with_the_wrong_sender_or_request_is_ignored(sender, term, ah
 
 
 @pytest.mark.contract("L1")
-def test_a_request_that_seems_lost_is_sent_again():
+def test_unanswered_read_index_request_is_resent():
     member = follower()
     ticket = member.read()
 
@@ -343,7 +343,7 @@ def test_read_request_waits_until_its_term_is_durable():
 
 @pytest.mark.contract("L1")
 @pytest.mark.parametrize("begin", [leading, follower], ids=["leader", "follower"])
-def test_reads_are_bounded(begin):
+def test_pending_reads_are_bounded(begin):
     member = begin(max_pending_reads=3)
     tickets = [member.read() for _ in range(3)]
 
@@ -441,7 +441,7 @@ def test_a_witness_serves_no_read():
 
 @pytest.mark.contract("L1")
 @pytest.mark.parametrize("id", "abcl")
-def test_every_member_serves_reads_of_all_that_was_acknowledged(id):
+def test_read_on_any_member_sees_all_acknowledged_writes(id):
     cluster = Cluster("abc", learners="l")
     cluster.elect("a")
     cluster.propose("a", b"x")
@@ -475,7 +475,7 @@ def test_leader_unaware_of_being_deposed_serves_no_stale_read():
 
 
 @pytest.mark.contract("L1")
-def test_a_read_that_follows_a_change_of_leader_is_served_by_the_new_one():
+def test_read_after_a_leader_change_is_served_by_the_new_leader():
     cluster = Cluster("abc")
     cluster.elect("a")
     cluster.run(500)

@@ -110,7 +110,7 @@ def test_leader_crashes_cover_every_step_of_the_change():
 
 
 @pytest.mark.contract("M1", "M5")
-def test_a_joint_configuration_whose_leader_is_removed_is_left_by_its_successor():
+def test_successor_of_a_removed_leader_leaves_the_joint_configuration():
     # The new configuration is bcd: a enters the joint one, and crashes as soon as that is committed.
     cluster = cluster_of(joining="d")
     cluster.change("a", Change("a", REMOVED), Change("d", VOTER))
@@ -142,7 +142,7 @@ def enter(cluster, leader, change):
 
 
 @pytest.mark.contract("M2")
-def test_a_leader_changes_nothing_before_it_has_committed_in_its_own_term():
+def test_leader_starts_no_change_before_committing_in_its_term():
     cluster = Cluster("abcd", learners="e")
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -196,7 +196,7 @@ def test_single_server_changes_by_two_leaders_lose_no_entries():
 
 
 @pytest.mark.contract("M5")
-def test_a_removed_leader_hands_over_and_steps_down():
+def test_removed_leader_transfers_leadership_and_steps_down():
     cluster = cluster_of()
     cluster.run(200)
 
@@ -280,7 +280,7 @@ def test_joining_member_is_passive_until_added():
 
 
 @pytest.mark.contract("M4")
-def test_a_learner_follows_and_is_promoted_later():
+def test_learner_replicates_and_is_promoted_later():
     cluster = cluster_of(joining="d")
     cluster.change("a", Change("d", LEARNER, address="there"))
     cluster.run(ELECTION_TIMEOUT_MS)

@@ -101,7 +101,7 @@ def test_members_of_the_old_cluster_are_refused(message):
 
 
 @pytest.mark.contract("M9")
-def test_the_messages_of_the_new_cluster_are_refused_by_members_of_the_old_one():
+def test_old_cluster_members_reject_the_new_clusters_messages():
     old = Node("b", CONFIGURATION_BEFORE, Config(), Restored(4, None, LOG, incarnation=12), seed=2)
     message = Heartbeat("a", 9, 1)
     message.incarnation = 11
@@ -185,7 +185,7 @@ def test_log_time_continues_after_recovery():
 
 
 @pytest.mark.contract("M9")
-def test_an_empty_member_takes_part_in_the_new_cluster():
+def test_empty_member_joins_the_recovered_cluster():
     joiner = Node("b", None, Config(), Restored(incarnation=99), seed=3)
     restored = recovered()
     message = Append("a", 5, 0, 0, 4, restored.entries)
@@ -235,7 +235,7 @@ def test_empty_member_is_not_misled_by_a_pre_recovery_snapshot():
 
 @pytest.mark.contract("M6", "M9")
 @pytest.mark.parametrize("bound", ["ab", "ac", "bc"])
-def test_two_empty_members_that_have_read_only_the_first_configuration_do_not_elect_each_other(bound):
+def test_two_empty_members_with_only_the_first_configuration_cannot_elect_each_other(bound):
     """It makes both of them voters, and binds only those who elected the first leader: but these are a majority."""
     first = Configuration(tuple("abc"), incarnations={id: INCARNATIONS[id] for id in bound}, cluster=OLD)
     log = (Entry(1, 1, NOOP, b""), Entry(2, 1, CONFIGURATION, first.encode()))

@@ -31,7 +31,7 @@ def test_delayed_append_truncates_nothing():
 
 
 @pytest.mark.contract("R1")
-def test_a_conflict_at_or_below_the_commit_index_stops_the_node_with_an_error_that_names_both_entries():
+def test_conflict_with_a_committed_entry_stops_the_node_and_names_both_entries():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -74,7 +74,7 @@ def test_duplicated_delayed_and_reordered_appends_leave_every_committed_entry_in
 
 
 @pytest.mark.contract("R2")
-def test_a_follower_with_a_longer_log_acknowledges_and_commits_only_what_the_leader_sent():
+def test_follower_with_a_longer_log_acknowledges_and_commits_only_the_leaders_entries():
     # c still holds three entries of a leader that never committed them.
     cluster = with_logs({"a": (1,), "b": (1,), "c": (1, 2, 2, 2)}, term=2)
     cluster.crash("b")
@@ -100,7 +100,7 @@ def test_a_follower_with_a_longer_log_acknowledges_and_commits_only_what_the_lea
 
 
 @pytest.mark.contract("R4")
-def test_a_long_divergent_tail_of_one_term_is_skipped_in_one_step():
+def test_long_divergent_single_term_tail_is_skipped_in_one_step():
     cluster = with_logs({"a": (1, 3), "b": (1, *[2] * 1000), "c": (1, 3)}, term=3, checked=False)
     cluster.elect("a")
 
@@ -275,7 +275,7 @@ def test_memory_stays_bounded_while_the_quorum_is_lost_across_leader_changes():
 
 
 @pytest.mark.contract("R7")
-def test_a_dead_follower_costs_no_more_than_its_window():
+def test_dead_follower_is_sent_at_most_one_window_of_appends():
     cluster = Cluster(window_messages=4, max_append_entries=1, checked=False)
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -294,7 +294,7 @@ def test_a_dead_follower_costs_no_more_than_its_window():
 
 
 @pytest.mark.contract("R8")
-def test_a_follower_whose_disk_is_stuck_is_reported_although_its_heartbeats_succeed():
+def test_follower_with_a_stuck_disk_is_reported_despite_successful_heartbeats():
     cluster = Cluster()
     cluster.elect("a")
     cluster.disks["b"].instant = False
@@ -374,7 +374,7 @@ def test_out_of_order_write_completion_commits_nothing():
 
 
 @pytest.mark.contract("R10", "S7", "S8")
-def test_a_leader_with_a_stalled_disk_commits_by_the_others_and_applies_nothing_itself():
+def test_leader_with_a_stalled_disk_commits_on_follower_acks_but_applies_nothing():
     cluster = Cluster()
     cluster.elect("a")
     cluster.disks["a"].instant = False

@@ -118,7 +118,7 @@ def test_restart_uses_the_latest_configuration_in_the_log_or_else_the_snapshot(l
 
 
 @pytest.mark.contract("M1", "N5")
-def test_a_joint_configuration_found_in_a_snapshot_is_left_by_the_next_leader():
+def test_next_leader_leaves_a_joint_configuration_restored_from_a_snapshot():
     member = Keeper("a", restored=Restored(2, None, (), (9, 2), snapshot("ade", "abc")))
     assert shown(member.node) == "ade/abc/"
 

@@ -166,7 +166,7 @@ def test_repeated_snapshots_keep_the_log_bounded(settings):
 @pytest.mark.parametrize(
     ("prev", "sent", "verified"), [(1, (1,), 2), (1, (1, 1, 1, 1), 5), (3, (), 3), (0, (1,) * 6, 6), (4, (1, 1), 6)]
 )
-def test_an_append_from_before_the_base_counts_as_matching(prev, sent, verified):
+def test_append_before_the_log_base_counts_as_matching(prev, sent, verified):
     # Taken for a conflict, such an append would cut off committed entries.
     member = Keeper(by_hand=True, term=1, log=[1] * 5, snapshot_tail_entries=0)
     member.hear(Append("b", 1, 5, 1, 4, ()))
@@ -180,7 +180,7 @@ def test_an_append_from_before_the_base_counts_as_matching(prev, sent, verified)
     assert terms(member.node.log) == [1] * (max(5, verified) - 4)
 
 
-def test_a_conflict_at_the_base_itself_is_fatal():
+def test_conflict_at_the_log_base_is_fatal():
     member = Keeper(by_hand=True, term=2, log=[1] * 5, snapshot_tail_entries=0)
     member.hear(Append("b", 2, 5, 1, 4, ()))
     member.save()
@@ -245,7 +245,7 @@ def test_each_chunk_is_acknowledged_before_the_next_is_sent():
 
 
 @pytest.mark.contract("N2")
-def test_an_answer_that_comes_twice_does_not_send_a_chunk_twice():
+def test_duplicate_reply_does_not_resend_a_chunk():
     member = leader()
     member.hear(SnapshotReceived("c", 2, 4, 0, 10))
     asked(member)
@@ -267,7 +267,7 @@ def test_heartbeats_and_replication_continue_during_a_snapshot_transfer():
 
 
 @pytest.mark.contract("N2")
-def test_a_lost_chunk_is_sent_again_after_a_while():
+def test_lost_chunk_is_resent_after_a_timeout():
     member = leader()
     member.hear(SnapshotReceived("c", 2, 4, 0, 10))
     asked(member)
@@ -313,7 +313,7 @@ def test_transfer_resumes_from_the_followers_offset(size):
     assert asked(member) == [("c", 4, size)]
 
 
-def test_an_answer_about_another_snapshot_is_ignored():
+def test_reply_for_another_snapshot_is_ignored():
     member = leader()
     asked(member)
 
@@ -323,7 +323,7 @@ def test_an_answer_about_another_snapshot_is_ignored():
 
 
 @pytest.mark.contract("N2")
-def test_transfer_restarts_with_the_newest_snapshot_if_its_own_is_deleted():
+def test_transfer_restarts_with_the_newest_snapshot_if_the_current_one_is_deleted():
     member = leader()
     member.hear(SnapshotReceived("c", 2, 4, 0, 10))
     member.propose(b"x")
@@ -622,7 +622,7 @@ def test_a_snapshot_at_or_below_the_commit_index_is_acknowledged_and_changes_not
 
 
 @pytest.mark.contract("N3")
-def test_a_snapshot_that_was_installed_is_not_downloaded_again():
+def test_installed_snapshot_is_not_downloaded_again():
     member = follower()
     member.hear(chunk(0, b"abc", last=True))
 
@@ -702,7 +702,7 @@ def test_node_restarts_from_its_snapshot(stored, base, kept):
     assert answer == [("b", AppendAccepted("a", 2, 9))]
 
 
-def test_a_log_with_a_base_but_without_snapshot_is_refused():
+def test_compacted_log_without_a_snapshot_is_rejected():
     with pytest.raises(InvalidRestore, match="there is no snapshot"):
         Keeper(restored=Restored(2, None, entries(2, first=9), (8, 1)))
 

@@ -5,7 +5,7 @@ from tests.raft.cluster import Cluster
 from tests.raft.member import Member, entries, leading
 
 
-def test_a_node_that_never_heard_from_a_leader_does_not_know_how_stale_it_is():
+def test_staleness_is_unknown_before_first_contact_with_a_leader():
     assert Member("a").node.staleness_ms(5) is None
 
 
@@ -43,13 +43,13 @@ def test_heartbeat_resets_staleness_once_its_commit_index_is_applied():
     assert member.node.staleness_ms(250) == 10
 
 
-def test_a_leader_that_has_applied_everything_is_not_stale():
+def test_fully_applied_leader_is_not_stale():
     member = leading()
 
     assert member.node.staleness_ms(member.now) == 0
 
 
-def test_a_leader_that_has_committed_nothing_yet_may_miss_what_its_predecessors_have():
+def test_new_leader_may_lag_its_predecessors_commits_until_it_commits_in_its_term():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -76,7 +76,7 @@ def test_a_leader_that_has_committed_nothing_yet_may_miss_what_its_predecessors_
     assert cluster.nodes["c"].staleness_ms(cluster.now) >= 5000
 
 
-def test_a_new_leader_does_not_know_how_stale_it_is():
+def test_new_leader_has_unknown_staleness():
     member = Member("a", term=1, log=(1, 1))
     member.lead()
     assert member.node.staleness_ms(member.now) is None, "it starts with nothing committed, whatever was before"
@@ -109,7 +109,7 @@ def test_quiescent_heartbeat_dates_staleness_from_the_previous_round():
     assert member.node.staleness_ms(20_150) == 20_050, "it did not hear the round before"
 
 
-def test_leader_without_a_quorum_sends_followers_no_age():
+def test_leader_without_a_quorum_sends_no_staleness_age_to_followers():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")

@@ -24,7 +24,7 @@ def keep_beating(member, ms, echoing="bc"):
 
 
 @pytest.mark.contract("D4")
-def test_leader_with_a_write_stalled_for_an_election_timeout_yields_to_a_member_that_has_it():
+def test_leader_stalled_on_a_write_for_an_election_timeout_yields_to_a_member_that_stored_it():
     member = leading()
     member.stalled = True
     member.propose(b"x")
@@ -38,7 +38,7 @@ def test_leader_with_a_write_stalled_for_an_election_timeout_yields_to_a_member_
 
 @pytest.mark.contract("D4")
 @pytest.mark.parametrize("voters", ["a", "abc"])
-def test_stalled_leader_stays_if_no_other_disk_does_better(voters):
+def test_stalled_leader_stays_if_no_other_disk_is_further_ahead(voters):
     member = leading(voters)
     member.stalled = True
     member.propose(b"x")
@@ -92,7 +92,7 @@ def test_steady_reads_do_not_hide_a_stalled_disk():
 
 
 @pytest.mark.contract("D4", "L3")
-def test_stalled_leader_has_its_best_successor_campaign_immediately():
+def test_stalled_leader_tells_its_best_successor_to_campaign_immediately():
     member = leading("abcd")
     member.stalled = True
     member.propose(b"x")
@@ -229,7 +229,7 @@ def test_stall_timer_starts_at_the_oldest_write_and_resets_on_each_completion():
 
 
 @pytest.mark.contract("D4")
-def test_a_write_that_is_reported_out_of_order_does_not_count_as_progress():
+def test_out_of_order_write_completion_does_not_count_as_progress():
     writes = Writes()
     writes.issue(1, 100)
     writes.issue(2, 200)
@@ -264,7 +264,7 @@ def test_leadership_moves_to_a_member_whose_disk_works():
 
 @pytest.mark.contract("D4")
 @pytest.mark.parametrize("stalled", ["ab", "ac", "bc"])
-def test_with_two_of_three_disks_stalled_only_the_third_member_can_lead(stalled):
+def test_only_the_healthy_member_can_lead_when_two_of_three_disks_stall(stalled):
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")

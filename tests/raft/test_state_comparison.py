@@ -30,7 +30,7 @@ def test_removed_leader_still_compares_the_other_members():
     assert node.log.entry(node.log.last_index).data == state.outcome(1, 7)
 
 
-def test_report_is_subject_to_the_checks_of_node_step():
+def test_digest_report_is_validated_like_any_other_message():
     leader = leading("abc")
     node, term = leader.node, leader.node.term
     StateComparison(node, StateDigest(lambda: [b"state"]))

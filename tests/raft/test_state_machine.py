@@ -239,11 +239,11 @@ def run(machine, examples):
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "R1", "R9")
 @pytest.mark.long
-def test_the_invariants_hold_whatever_happens():
+def test_invariants_hold_under_random_operations():
     run(AnythingHappens, 100)
 
 
 @pytest.mark.contract("S1", "S4", "S5", "S8", "L1", "L2", "L3", "M1", "M2", "M3", "M7", "M8", "E10")
 @pytest.mark.long
-def test_the_invariants_hold_whatever_happens_while_members_change():
+def test_invariants_hold_under_random_operations_with_membership_changes():
     run(MembersChangeToo, 50)

@@ -169,7 +169,7 @@ def test_reads_are_served_during_a_transfer():
 
 
 @pytest.mark.contract("L3")
-def test_a_leader_whose_target_does_not_take_over_resumes_within_an_election_timeout():
+def test_leader_resumes_within_an_election_timeout_if_the_target_does_not_take_over():
     member = leading()
     ticket = member.transfer("b")
 
@@ -185,7 +185,7 @@ def test_a_leader_whose_target_does_not_take_over_resumes_within_an_election_tim
 
 
 @pytest.mark.contract("L3")
-def test_a_leader_whose_target_never_catches_up_resumes_within_an_election_timeout_too():
+def test_leader_resumes_within_an_election_timeout_if_the_target_never_catches_up():
     member = leading()
     member.propose(b"x")
     ticket = member.transfer("b")
@@ -196,7 +196,7 @@ def test_a_leader_whose_target_never_catches_up_resumes_within_an_election_timeo
 
 
 @pytest.mark.contract("L3")
-def test_a_transfer_has_succeeded_when_the_target_leads():
+def test_transfer_succeeds_when_the_target_becomes_leader():
     member = leading()
     ticket = member.transfer("b")
 
@@ -223,7 +223,7 @@ def test_transfer_vote_request_from_a_non_voter_does_not_bypass_stickiness():
 
 
 @pytest.mark.contract("L3")
-def test_a_transfer_has_failed_when_somebody_else_leads():
+def test_transfer_fails_when_another_member_becomes_leader():
     member = leading()
     ticket = member.transfer("b")
 
@@ -262,7 +262,7 @@ def test_new_transfer_can_start_after_the_previous_one_ends():
 
 
 @pytest.mark.contract("L3")
-def test_target_campaigns_although_its_pre_vote_is_refused_and_marks_its_requests():
+def test_target_campaigns_with_the_transfer_flag_despite_a_rejected_pre_vote():
     member = follower()
 
     sent = member.take_over(TimeoutNow("b", 2, 3))
@@ -437,7 +437,7 @@ def test_transfer_completes_without_an_election_timeout(target):
 
 
 @pytest.mark.contract("L3")
-def test_a_transfer_to_a_member_that_is_far_behind_waits_for_it():
+def test_transfer_waits_for_a_lagging_target_to_catch_up():
     cluster = Cluster(max_append_entries=4, window_messages=1)
     cluster.elect("a")
     cluster.partition("ac", "b")

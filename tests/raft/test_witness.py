@@ -72,7 +72,7 @@ def test_witness_is_sent_entry_metadata_without_the_command():
 
 
 @pytest.mark.contract("M8")
-def test_in_normal_mode_a_witness_is_sent_only_what_full_voters_have_committed():
+def test_witness_is_sent_only_committed_entries_in_normal_mode():
     member = normal_leader()
 
     member.propose(b"x")
@@ -139,7 +139,7 @@ def test_leader_missing_a_spare_full_voter_stays_in_normal_mode():
 
 
 @pytest.mark.contract("M8")
-def test_a_leader_goes_back_to_normal_mode_when_the_full_voters_can_commit_alone():
+def test_leader_returns_to_normal_mode_when_full_voters_can_commit_alone():
     # Arrange: x is committed with the help of the witness.
     member = normal_leader()
     member.propose(b"x")
@@ -173,7 +173,7 @@ def test_each_joint_voter_set_needs_its_own_full_voters():
 
 
 @pytest.mark.contract("M8")
-def test_even_in_degraded_mode_a_witness_is_never_ahead_of_every_full_voters_disk():
+def test_witness_is_never_ahead_of_all_full_voters_disks_even_in_degraded_mode():
     # A leader that crashed then would come back with less than the witness holds, and never be elected again.
     member = normal_leader()
     pass_time(member, ELECTION_TIMEOUT_MS + 2 * BEAT_MS, echoing="w")
@@ -189,7 +189,7 @@ def test_even_in_degraded_mode_a_witness_is_never_ahead_of_every_full_voters_dis
 
 
 @pytest.mark.contract("M8")
-def test_the_status_of_a_leader_shows_the_mode():
+def test_leader_status_shows_the_witness_mode():
     member = normal_leader()
     assert member.node.status().witness_mode == NORMAL
 
@@ -200,7 +200,7 @@ def test_the_status_of_a_leader_shows_the_mode():
 
 
 @pytest.mark.contract("M8", "S8")
-def test_whatever_the_mode_a_witness_alone_commits_nothing():
+def test_witness_alone_cannot_commit_in_any_mode():
     member = normal_leader()
     member.stalled = True
     member.propose(b"x")
@@ -211,7 +211,7 @@ def test_whatever_the_mode_a_witness_alone_commits_nothing():
 
 
 @pytest.mark.contract("M8", "R8")
-def test_witness_that_has_everything_sent_to_it_is_healthy():
+def test_witness_that_acknowledged_everything_it_was_sent_is_healthy():
     member = normal_leader("abcw")
     member.propose(b"x")
     member.hear(AppendAccepted("b", 2, 3))
@@ -240,7 +240,7 @@ def test_a_witness_never_campaigns():
 
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize(("last", "granted"), [((3, 2), True), ((4, 2), True), ((2, 2), False), ((9, 1), False)])
-def test_a_witness_votes_by_its_log_like_any_voter(last, granted):
+def test_witness_compares_logs_when_voting_like_any_voter(last, granted):
     member = witness(term=2, log=(1, 2, 2))
 
     assert member.hear(VoteRequest("a", 3, *last)) == [("a", VoteReply("w", 3, granted))]
@@ -315,7 +315,7 @@ def deliver_only_to_and_from_the_witness(cluster):
 
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize("modes", [True, False], ids=["as built", "always sent everything"])
-def test_a_witness_that_is_quicker_than_the_other_full_voter_does_not_keep_it_from_being_elected(modes, monkeypatch):
+def test_witness_faster_than_the_other_full_voter_does_not_block_that_voters_election(modes, monkeypatch):
     # Without the modes y is committed by the leader and the witness; b, healthy and a moment behind, can then not win
     # the witness's vote, and with the leader gone nobody ever leads again.
     if not modes:
@@ -340,7 +340,7 @@ def test_a_witness_that_is_quicker_than_the_other_full_voter_does_not_keep_it_fr
 @pytest.mark.contract("M8", "S4")
 @pytest.mark.parametrize("lost", ["leader", "other", "w"])
 @pytest.mark.long
-def test_in_normal_mode_any_one_of_two_full_voters_and_a_witness_may_be_lost_for_good(lost):
+def test_two_full_voters_and_a_witness_survive_any_one_permanent_loss_in_normal_mode(lost):
     for seed in range(25):
         # Arrange: commands are on their way; messages travel and disks complete in any order.
         chance = random.Random(seed)
@@ -370,7 +370,7 @@ def test_in_normal_mode_any_one_of_two_full_voters_and_a_witness_may_be_lost_for
 
 
 @pytest.mark.contract("M8")
-def test_degraded_cluster_waits_for_its_only_current_full_voter_after_a_crash():
+def test_degraded_cluster_waits_for_its_only_up_to_date_full_voter_after_a_crash():
     cluster = two_full_voters_and_a_witness()
     cluster.partition("aw", "b")
     cluster.run(2 * ELECTION_TIMEOUT_MS)
@@ -391,7 +391,7 @@ def test_degraded_cluster_waits_for_its_only_current_full_voter_after_a_crash():
 
 
 @pytest.mark.contract("M8")
-def test_a_witness_never_stores_a_payload_and_applies_only_what_it_has():
+def test_witness_never_stores_payloads_and_applies_only_entries_in_its_log():
     cluster = two_full_voters_and_a_witness()
     cluster.partition("aw", "b")
     for number in range(10):
@@ -406,7 +406,7 @@ def test_a_witness_never_stores_a_payload_and_applies_only_what_it_has():
 
 
 @pytest.mark.contract("M8")
-def test_a_witness_joins_and_makes_two_voters_safe_against_the_loss_of_one():
+def test_adding_a_witness_lets_two_voters_tolerate_one_failure():
     cluster = Cluster("ab")
     cluster.elect("a")
     cluster.join("w", witnesses="w")
@@ -438,7 +438,7 @@ def test_storage_is_tied_to_its_member_kind(is_witness):
 
 
 @pytest.mark.contract("M8")
-def test_a_former_witness_that_is_added_as_a_full_voter_stops():
+def test_former_witness_stops_if_added_as_a_full_voter():
     node = Node("w", None, restored=Restored(1, None, (), incarnation=7, is_witness=True))
     configuration = Configuration(tuple("ab"), learners=("w",), incarnations={"w": 7})
 
@@ -450,7 +450,7 @@ def test_a_former_witness_that_is_added_as_a_full_voter_stops():
 
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize("bound", [{}, {"w": 7}])
-def test_an_id_may_come_back_as_another_kind_with_a_new_storage(bound):
+def test_id_can_rejoin_as_another_member_kind_with_new_storage(bound):
     """The log that it is sent begins with the last life of the id."""
     node = Node("w", None, restored=Restored(1, None, (), incarnation=8, is_witness=False))
     before = Configuration(tuple("abw"), witnesses=("w",), incarnations=bound)

@@ -46,7 +46,7 @@ def test_unknown_and_repeated_numbers_are_ignored():
     assert writes.done == 2, "a number completed before it was issued must not count"
 
 
-def test_a_completion_repeated_while_it_waits_is_harmless():
+def test_duplicate_out_of_order_completion_is_harmless():
     writes = issued(1, 2)
     writes.complete(2)
     writes.complete(2)

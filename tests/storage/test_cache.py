@@ -108,7 +108,7 @@ def test_reboot_keeps_writes_acknowledged_after_a_process_crash():
 
 
 @pytest.mark.contract("D1", "D3")
-def test_segment_whose_name_was_lost_in_a_crash_can_be_created_again():
+def test_segment_whose_directory_entry_was_lost_in_a_crash_can_be_recreated():
     disk, store = created()
     reserve(disk, store)
 
@@ -156,7 +156,7 @@ def test_torn_tail_zeroed_only_in_the_cache_does_not_reappear():
 
 
 @pytest.mark.contract("D1", "N2")
-def test_snapshot_whose_start_was_only_cached_is_complete_after_reboot():
+def test_snapshot_with_an_unsynced_first_part_is_complete_after_reboot():
     snapshot = Snapshot(9, 1, 1, Configuration(("a",)))
     content = bytes(range(251)) * 1_000
     half = len(content) // 2
@@ -258,7 +258,7 @@ def test_only_the_log_tail_is_rewritten_after_a_crash():
 
 
 @pytest.mark.contract("D1", "D2")
-def test_startup_fails_if_new_segment_name_cannot_be_synced_even_on_full_disk():
+def test_startup_fails_if_a_new_segments_directory_entry_cannot_be_synced_even_on_full_disk():
     disk, store = created(1 << 20)
     for index in range(1, 51):
         operations, position = store.write([Write(index, 1, None, (entry(index, 5_000),))])

@@ -85,7 +85,7 @@ def test_configuration_parsing_stops_at_the_member_limit(data):
     assert steps_of(decode) < 10_000
 
 
-def test_claimed_snapshot_header_size_is_not_allocated():
+def test_snapshot_header_length_field_does_not_drive_allocation():
     data = MAGIC + struct.pack("<II", VERSION, 1 << 31)
     with pytest.raises(DamagedStorage):
         SnapshotFile(MemoryDisk({"x": data}, {"x": 1 << 32}), "x")
@@ -107,7 +107,7 @@ def stored(*entries):
     return {name: disk.read(name, 0, 1 << 22) for name in disk.names()}
 
 
-def test_claimed_batch_size_is_not_allocated():
+def test_batch_length_field_does_not_drive_allocation():
     files = stored()
     files[LOG] = files[LOG][:HEADER_BYTES] + encode_batch(place(1, 1, HEADER_BYTES), 1 << 25, 1 << 25, HEADER_BYTES, 0)
     for length in (0, (1 << 25) - 33, 1 << 31):

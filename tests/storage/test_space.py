@@ -174,7 +174,7 @@ def test_reserved_space_survives_a_restart():
     assert (member.store.is_short, member.store.room_bytes) == (False, room)
 
 
-def test_a_snapshot_as_large_as_the_last_one_fits_into_the_ballast():
+def test_ballast_has_space_for_a_snapshot_as_large_as_the_last():
     member = Member()
     for index in (10, 20):
         while member.last < index:

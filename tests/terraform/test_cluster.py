@@ -151,7 +151,7 @@ def test_machines_can_fetch_the_package_and_the_keys(cluster):
         assert words[where + 1].strip('"') == sha256
 
 
-def test_a_replaced_machine_comes_back_with_its_volume(cluster):
+def test_replacement_machine_reattaches_the_volume(cluster):
     machines, volumes = cluster.machines(), cluster.volumes()
     replace = json.loads(cluster.terraform.run("output", "-json", "replace"))["n2"]
     assert 'member["n2"]' in cluster.terraform.run("output", "replace")  # nothing is escaped, so it can be copied

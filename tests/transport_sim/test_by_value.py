@@ -148,7 +148,7 @@ def test_function_gives_the_same_result_in_another_process(function):
     assert ran.stdout.decode().strip() == repr(function()), ran.stderr.decode()
 
 
-def test_annotation_may_name_what_only_type_checkers_import():
+def test_annotation_may_use_a_name_imported_only_for_type_checking():
     annotation = "Absent" if sys.version_info >= (3, 14) else "'Absent'"  # evaluated lazily since 3.14
     names = {"__name__": "__main__"}
     exec(f"def double(number: {annotation}, *, factor=2): return factor * number", names)

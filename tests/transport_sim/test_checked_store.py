@@ -48,7 +48,7 @@ def test_replica_restored_from_a_backup_skips_numbers_and_keeps_its_leases():
     assert new.apply(oracle.encode(("grant", 100))).value == (1002, 100)
 
 
-def test_model_imports_nothing_of_the_product():
+def test_model_does_not_import_the_product():
     nodes = ast.walk(ast.parse(Path(store_model.__file__).read_text(encoding="utf-8")))
     imported = {ast.unparse(node).split()[1] for node in nodes if isinstance(node, (ast.Import, ast.ImportFrom))}
 

@@ -66,7 +66,7 @@ def test_commands_without_a_working_description_are_shown_as_truncated_bytes():
     assert "b'job 1'" in {line["command"] for line in recorded(Queue, submit)[1] if line.get("event") == "call"}
 
 
-def test_a_failure_shows_the_command():
+def test_failure_report_shows_the_command():
     message = recorded(Broken, plain)[0].violation.message
     assert "Broken of " in message
     assert "raises ValueError: no when it applies submit(id='job 1'), on every member" in message

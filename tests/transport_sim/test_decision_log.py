@@ -18,7 +18,7 @@ def first_of(rng, count=50):
     return [rng.unit() for _ in range(count)]
 
 
-def test_forks_do_not_depend_on_the_order_in_which_they_are_made():
+def test_rng_forks_are_independent_of_creation_order():
     names = ["injector", "n1", "n2", "n1>n2"]
     forward, backward = RandomSource(7), RandomSource(7)
     first = {name: first_of(forward.fork(name)) for name in names}
@@ -103,7 +103,7 @@ def test_replay_without_keys_has_no_faults_or_commands_before_healing(seed):
 
 @pytest.mark.parametrize("place", [0.1, 0.5, 0.9])
 @pytest.mark.long
-def test_leaving_one_decision_out_changes_nothing_before_it(place):
+def test_omitting_a_decision_does_not_affect_earlier_events(place):
     simulation, _, lines = run(2)
     keys = simulation.decisions
     key = keys[int(len(keys) * place)]

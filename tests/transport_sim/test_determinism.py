@@ -43,7 +43,7 @@ def test_different_seeds_give_different_digests():
 
 
 @pytest.mark.long
-def test_the_digest_of_a_series_does_not_depend_on_the_number_of_processes():
+def test_multi_seed_digest_is_independent_of_the_process_count():
     plan = Plan(3, ("drop", "crash"), 3)
     alone = run_seeds(range(6), plan, 1, lambda summary: None)
     together = run_seeds(range(6), plan, 2, lambda summary: None)

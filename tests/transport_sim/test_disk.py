@@ -75,7 +75,7 @@ def test_stalled_disk_completes_no_write_during_the_stall():
 
 
 @given(st.integers(0, 10_000), st.integers(0, 20_000))
-def test_a_crash_keeps_a_prefix_and_all_that_was_durable(seed, crash_us):
+def test_crash_keeps_all_durable_writes_and_a_prefix_of_the_rest(seed, crash_us):
     scheduler, disk, reported, durable = make(DiskSpeed(hasty=0.3), seed)
     for number in range(1, 31):
         disk.write(Write(number, None, None, (entry(number),)))
@@ -118,7 +118,7 @@ class Node:
 
 
 @pytest.mark.contract("D2")
-def test_after_a_write_has_failed_nothing_is_reported_as_durable():
+def test_nothing_is_reported_durable_after_a_failed_write():
     node = Node(hasty=0.0)
     node.write(1, entry(1))
     assert node.run() == [("Persisted", 1)]
@@ -206,7 +206,7 @@ def test_torn_write_keeps_the_hard_state_and_drops_some_entries():
     assert len(torn(write, 0.999).entries) == 1
 
 
-def test_torn_writes_do_happen():
+def test_torn_writes_are_injected():
     torn_ones = 0
     for seed in range(50):
         node = Node(seed, hasty=0.0)

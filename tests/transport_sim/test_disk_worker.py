@@ -5,7 +5,7 @@ from transport_sim.world.disk_worker import DiskWorker, Job
 from transport_sim.world.scheduler import Scheduler
 
 
-def test_a_job_that_began_on_a_slow_disk_speeds_up_when_the_disk_is_healed():
+def test_job_started_on_a_slow_disk_speeds_up_once_the_disk_heals():
     scheduler, done_us, executed = Scheduler(), [], []
     sync_us = 1_000_000
     worker = DiskWorker(scheduler, lambda kind: sync_us, executed.append, executed.append)

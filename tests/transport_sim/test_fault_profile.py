@@ -31,12 +31,12 @@ def test_fault_mix_respects_its_profile_and_the_enabled_kinds(name):
         assert (none.network_conditions.drop, none.busy, none.struck, none.rot, none.past) == (0.0, 0.0, (), 0.0, False)
 
 
-def test_only_enabled_fault_kind_is_always_drawn():
+def test_sole_enabled_fault_kind_is_always_drawn():
     for seed in range(20):
         assert draw_profile(RandomSource(seed), "lan", ("bridge",)).struck == ("bridge",)
 
 
-def test_leases_are_off_where_clocks_jump():
+def test_leases_are_disabled_in_runs_with_clock_jumps():
     jumped = 0
     for seed in range(60):
         simulation = Simulation(seed, climate="hostile")

@@ -218,7 +218,7 @@ def test_changed_environment_variable_causes_no_violation(monkeypatch):
         assert violations(Configured, range(2)) == []
 
 
-def test_a_process_that_dies_is_replaced():
+def test_dead_second_process_is_replaced():
     simulation = Simulation(1, 3, seconds=2, machine=Queue, clients=[work])
     PROCESSES.process._worker._process.kill()
     PROCESSES.process._worker._process.wait()

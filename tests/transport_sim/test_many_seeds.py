@@ -39,7 +39,7 @@ def test_many_seeds_pass_under_all_faults():
     assert never == set(), "a situation that is never reached is never tested: the faults or the workload are too tame"
 
 
-def test_an_event_takes_a_bounded_number_of_calls():
+def test_function_calls_per_event_are_bounded():
     Simulation(0, 5, seconds=1).run()  # so that imports are not counted
 
     with Work() as work:

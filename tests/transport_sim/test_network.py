@@ -51,7 +51,7 @@ def test_message_in_flight_does_not_follow_a_member_that_moves():
     assert wire.faults["astray"] == 1
 
 
-def test_drops_are_lost_and_counted():
+def test_dropped_messages_are_lost_and_counted():
     wire = Wire(NetworkConditions(drop=0.5))
     wire.send(200)
     wire.scheduler.run_until(10_000_000)
@@ -75,7 +75,7 @@ def test_reordered_messages_are_overtaken():
     assert wire.rounds() != list(range(1, 201))
 
 
-def test_a_partition_cuts_both_ways_between_groups_only():
+def test_partition_cuts_both_directions_between_groups_only():
     wire = Wire(NetworkConditions())
     wire.network.partition(["a", "b"], ["c"])
     wire.send(1, "a", "b")
@@ -86,7 +86,7 @@ def test_a_partition_cuts_both_ways_between_groups_only():
     assert wire.faults["cut"] == 2
 
 
-def test_a_one_way_cut_leaves_the_other_direction_alone():
+def test_one_way_cut_does_not_affect_the_reverse_direction():
     wire = Wire(NetworkConditions())
     wire.network.cut = {("a", "b")}
     wire.send(1, "a", "b")

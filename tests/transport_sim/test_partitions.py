@@ -24,7 +24,7 @@ def groups(links, members):
 
 
 @pytest.mark.parametrize("size", [2, 3, 4, 5, 7])
-def test_a_split_leaves_two_groups_and_the_leader_is_in_either(size):
+def test_split_makes_two_groups_with_the_leader_in_either(size):
     members = ids(size)
     beside = set()
     for seed in SEEDS:
@@ -37,7 +37,7 @@ def test_a_split_leaves_two_groups_and_the_leader_is_in_either(size):
         assert size // 2 + 1 in beside
 
 
-def test_without_a_leader_a_split_is_at_random():
+def test_split_is_random_without_a_leader():
     for seed in SEEDS:
         assert len(groups(partitions.split(RandomSource(seed), ids(5), "n2", None), ids(5))) == 2
 
@@ -64,7 +64,7 @@ def test_ring_connects_each_node_to_two_others(size):
         assert all(((a, b) in links) == ((b, a) in links) for a in members for b in members)
 
 
-def test_one_way_cuts_are_of_three_shapes():
+def test_one_way_cuts_come_in_three_shapes():
     members = ids(4)
     deaf = {(other, "n2") for other in members if other != "n2"}
     mute = {("n2", other) for other in members if other != "n2"}

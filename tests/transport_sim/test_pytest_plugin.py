@@ -144,7 +144,7 @@ def test_traces_of_failing_runs_are_kept(tmp_path):
         assert any(event["event"] == "violation" for event in trace.events())
 
 
-def test_a_machine_that_is_not_deterministic_is_reported(tmp_path):
+def test_nondeterministic_machine_is_reported(tmp_path):
     ran = run_pytest(tmp_path, code=CHANCY)
     assert ran.returncode == 1
     assert "Chancy is not deterministic" in ran.stdout
@@ -193,7 +193,7 @@ def test_seed_that_fails_only_after_other_seeds_is_reported(tmp_path):
     assert run_pytest(tmp_path, "--sim-seed", "1").returncode == 0
 
 
-def test_a_failure_is_reduced_to_a_few_commands(tmp_path):
+def test_failure_is_shrunk_to_a_few_commands(tmp_path):
     wrong = "type('Wrong', (Tickets,), {'apply': lambda self, command: 1})"
     ran = run_pytest(tmp_path, "--sim-shrink", code=SHARED.replace("MACHINE", wrong))
     assert ran.returncode == 1

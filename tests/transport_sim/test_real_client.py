@@ -54,7 +54,7 @@ def test_bug_in_the_client_is_found(monkeypatch, plant, message):
     simulate(violation.seed).run().check()
 
 
-def test_reply_that_the_client_has_not_confirmed_must_be_kept(monkeypatch):
+def test_unacknowledged_reply_must_stay_cached(monkeypatch):
     propose = Host.propose
 
     def forgetful(self, data, reply):

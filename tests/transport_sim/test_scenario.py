@@ -136,7 +136,7 @@ def test_final_check_detects_a_cluster_without_a_leader():
         cluster.lose("n2", "n3")
 
 
-def test_a_quorum_that_lost_its_disks_is_noticed():
+def test_data_loss_from_a_wiped_quorum_is_detected():
     """Two of three have forgotten what was acknowledged, and elect a leader that never had it."""
     with pytest.raises(InvariantError), Scenario() as cluster:
         cluster.elect("n1")

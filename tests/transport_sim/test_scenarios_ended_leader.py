@@ -20,7 +20,7 @@ def takes_over_in_ms(cluster, leader):
 
 @pytest.mark.contract("E13")
 @pytest.mark.parametrize("nodes", [3, 5])
-def test_a_killed_leader_is_replaced_after_some_heartbeats(nodes):
+def test_killed_leader_is_replaced_within_a_few_heartbeats(nodes):
     took_ms = []
     for seed in range(10):
         with Scenario(nodes=nodes, seed=seed) as cluster:
@@ -35,7 +35,7 @@ def test_a_killed_leader_is_replaced_after_some_heartbeats(nodes):
 
 @pytest.mark.contract("E13", "L2")
 @pytest.mark.parametrize(("nodes", "promise_ms"), [(3, E), (5, E), (3, 3 * HEARTBEAT), (5, 4 * HEARTBEAT)])
-def test_with_leases_a_killed_leader_is_replaced_in_one_term_soon_after_the_promise(nodes, promise_ms):
+def test_killed_leader_is_replaced_in_one_term_soon_after_lease_promises_expire(nodes, promise_ms):
     for seed in range(6):
         with Scenario(nodes=nodes, seed=seed, lease_promise_ms=promise_ms) as cluster:
             cluster.elect("n1")
@@ -62,7 +62,7 @@ def test_reachable_leader_survives_false_reports_that_it_is_down():
 
 
 @pytest.mark.contract("E13", "E5")
-def test_a_member_that_cannot_reach_the_leader_does_not_depose_it_while_another_hears_it():
+def test_member_cut_off_from_the_leader_cannot_depose_it_while_another_member_hears_it():
     with Scenario(nodes=3) as cluster:
         cluster.elect("n1")
         term = cluster.node("n1").term

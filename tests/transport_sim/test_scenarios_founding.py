@@ -94,7 +94,7 @@ def test_cluster_continues_when_most_initial_members_restart_with_empty_disks():
 
 
 @pytest.mark.contract("M12")
-def test_a_silent_member_delays_the_first_election_by_a_few_timeouts():
+def test_unresponsive_member_delays_the_first_election_by_a_few_timeouts():
     with Scenario() as cluster:
         cluster.crash("n3")
 

@@ -15,7 +15,7 @@ def is_bound(cluster, id, at):
 
 
 @pytest.mark.contract("M8", "S4")
-def test_witness_does_not_lead_as_the_full_member_that_had_its_id(seed):
+def test_witness_does_not_lead_in_place_of_the_full_member_that_had_its_id(seed):
     with Scenario(seed=seed, snapshot_entries=20, snapshot_tail_entries=0) as cluster:
         cluster.elect("n1")
         while cluster.node("n1").snapshots.newest is None:
@@ -58,7 +58,7 @@ def test_new_disk_stores_no_data_meant_for_the_other_member_kind(seed, kind, was
 
 
 @pytest.mark.contract("S1", "M6")
-def test_empty_disk_does_not_elect_a_member_that_missed_its_binding(seed):
+def test_wiped_member_does_not_elect_a_member_that_missed_its_binding(seed):
     with Scenario(seed=seed) as cluster:
         cluster.isolate("n3")  # or the first leader would hear its pre-vote, and bind it
         cluster.crash("n3")
@@ -128,7 +128,7 @@ def test_first_leader_binds_every_member_that_answered(seed):
 
 @pytest.mark.contract("M12", "S4")
 @pytest.mark.parametrize("joins", [False, True])
-def test_first_write_survives_the_loss_of_the_only_disk_that_knew_it_was_committed(seed, joins):
+def test_first_write_survives_losing_the_only_disk_that_recorded_its_commit(seed, joins):
     with Scenario(seed=seed) as cluster:
         cluster.slow_disk("n1", 100)  # so that n2 has the command before anything is committed
         cluster.drop(PreVoteRequest, sender="n2")
@@ -153,7 +153,7 @@ def test_first_write_survives_the_loss_of_the_only_disk_that_knew_it_was_committ
 
 
 @pytest.mark.contract("M17")
-def test_removing_a_healthy_member_beside_a_dead_one_is_rejected(seed):
+def test_removing_a_healthy_member_is_rejected_while_another_is_dead(seed):
     with Scenario(seed=seed) as cluster:
         cluster.elect("n2")
         cluster.crash("n1")  # just now: its last echo is still recent
@@ -200,7 +200,7 @@ def test_removal_is_rejected_if_the_leader_itself_cannot_store(seed):
 
 
 @pytest.mark.contract("M17")
-def test_learner_is_added_beside_a_dead_voter(seed):
+def test_learner_can_be_added_while_a_voter_is_dead(seed):
     with Scenario(spares=1, seed=seed) as cluster:
         cluster.elect("n2")
         cluster.crash("n1")
@@ -238,7 +238,7 @@ def test_leader_stays_if_the_preferred_member_cannot_reach_a_majority(seed):
 
 
 @pytest.mark.contract("P1", "D2")
-def test_leader_with_a_full_disk_passes_over_members_that_cannot_reach_a_majority(seed):
+def test_leader_with_a_full_disk_skips_successors_that_cannot_reach_a_majority(seed):
     with Scenario(nodes=7, seed=seed, reserve_bytes=1000) as cluster:
         cluster.elect("n4")
         cluster.run(cluster.election_timeout_ms)
@@ -264,7 +264,7 @@ def test_a_second_transfer_without_a_target_tries_another_member(seed):
 
 
 @pytest.mark.contract("M8")
-def test_witness_disk_under_an_unbound_full_id_stops_and_can_be_replaced(seed):
+def test_witness_disk_started_as_an_unbound_full_member_stops_and_can_be_replaced(seed):
     stopped = []
     with Scenario(seed=seed) as cluster:
         cluster._cluster.world.broke = lambda id, error: stopped.append((id, type(error)))

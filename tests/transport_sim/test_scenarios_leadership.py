@@ -178,7 +178,7 @@ def test_member_with_a_stalled_disk_does_not_campaign_until_a_write_completes():
 
 
 @pytest.mark.contract("E12")
-def test_the_leader_hands_over_to_a_member_of_higher_priority():
+def test_leader_transfers_to_a_higher_priority_member():
     for seed in range(5):
         with Scenario(seed=seed, priorities={"n3": 5}) as cluster:
             cluster.elect()
@@ -196,7 +196,7 @@ def test_the_leader_hands_over_to_a_member_of_higher_priority():
 
 
 @pytest.mark.contract("E12")
-def test_a_leader_does_not_hand_over_to_a_member_that_lags():
+def test_leader_does_not_transfer_to_a_lagging_member():
     with Scenario(seed=2, priorities={"n3": 5}) as cluster:
         cluster.drop(Append, receiver="n3")
         cluster.run_until(lambda: cluster.leader() in ("n1", "n2"))
@@ -208,7 +208,7 @@ def test_a_leader_does_not_hand_over_to_a_member_that_lags():
 
 
 @pytest.mark.contract("E12")
-def test_leader_backs_off_after_failed_handovers():
+def test_leader_backs_off_after_failed_transfers():
     with Scenario(priorities={"n3": 5}) as cluster:
         lost = cluster.drop(TimeoutNow)
         cluster.run_until(lambda: cluster.leader() is not None)
@@ -247,7 +247,7 @@ def test_vote_is_granted_regardless_of_priority():
 
 
 @pytest.mark.contract("E12")
-def test_a_priority_shifts_a_timeout_by_at_most_one_election_timeout():
+def test_priority_delays_a_campaign_by_at_most_one_election_timeout():
     """A member that is wanted less, left with others of its kind, leads within three election timeouts and a bit."""
     for seed in range(10):
         with Scenario(nodes=5, seed=seed, priorities={"n4": 5, "n5": 5}) as cluster:

@@ -47,7 +47,7 @@ def test_read_on_any_member_sees_all_acknowledged_writes():
 
 
 @pytest.mark.contract("L1")
-def test_a_leader_that_is_cut_off_answers_no_read():
+def test_partitioned_leader_serves_no_reads():
     """It does not know that it is deposed; what it knows is that nobody echoes a round sent after the read."""
     with Scenario() as cluster:
         cluster.elect("n1")
@@ -132,12 +132,12 @@ def lease_under_drift(seed, allowed_ppm):
 
 @pytest.mark.contract("L2")
 @pytest.mark.parametrize("seed", range(10))
-def test_no_stale_read_under_drift(seed):
+def test_no_stale_read_under_clock_drift(seed):
     assert len(lease_under_drift(seed, DRIFT_PPM)) > 50
 
 
 @pytest.mark.contract("L2")
-def test_without_an_allowance_for_drift_reads_would_be_stale():
+def test_reads_would_be_stale_without_the_clock_drift_allowance():
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
         for seed in range(10):
             lease_under_drift(seed, 0)
@@ -170,7 +170,7 @@ def test_leader_paused_beyond_its_lease_serves_no_stale_read(seed):
 
 
 @pytest.mark.contract("L2")
-def test_without_the_lease_expiry_check_reads_would_be_stale(monkeypatch):
+def test_reads_would_be_stale_without_the_lease_expiry_check(monkeypatch):
     monkeypatch.setattr(Leader, "lease_holds", lambda self, now: True)
     monkeypatch.setattr(Leader, "quorum_heard_ms", lambda self, now: now)
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
@@ -202,7 +202,7 @@ def test_restarted_voter_keeps_its_lease_promise(seed):
 
 
 @pytest.mark.contract("L2", "E10")
-def test_a_voter_that_forgot_its_promise_would_make_reads_stale(monkeypatch):
+def test_reads_would_be_stale_if_a_voter_forgot_its_lease_promise(monkeypatch):
     make = Eligibility.__init__
     monkeypatch.setattr(Eligibility, "__init__", lambda self, node, now, has_past: make(self, node, now, False))
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):

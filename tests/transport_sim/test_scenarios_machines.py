@@ -69,7 +69,7 @@ def test_entries_applied_by_an_earlier_version_are_compacted_away():
 
 
 @pytest.mark.contract("M15")
-def test_a_member_that_comes_back_with_an_earlier_version_stops():
+def test_member_restarted_on_an_earlier_version_stops():
     with Scenario(3, spares=1) as cluster:
         cluster.upgrade(*THREE)
         cluster.elect()
@@ -81,7 +81,7 @@ def test_a_member_that_comes_back_with_an_earlier_version_stops():
 
 
 @pytest.mark.contract("M15")
-def test_a_member_whose_snapshot_needs_a_later_version_stops_when_it_starts():
+def test_member_stops_at_startup_if_its_snapshot_needs_a_later_version():
     with Scenario(3, spares=1) as cluster:
         cluster.elect()
         cluster.expect_success(cluster.propose())

@@ -162,7 +162,7 @@ def test_refusal_never_names_a_completed_change():
         assert error.index != done
 
 
-def test_only_the_leader_changes_members():
+def test_only_the_leader_accepts_membership_changes():
     with Scenario() as cluster:
         cluster.elect("n1")
 
@@ -290,7 +290,7 @@ def test_learner_never_counts_towards_the_quorum():
 
 
 @pytest.mark.contract("M5")
-def test_a_leader_that_is_removed_hands_over_first():
+def test_removed_leader_transfers_leadership_first():
     with Scenario() as cluster:
         cluster.elect("n1")
         asked_at = cluster.now_ms
@@ -305,7 +305,7 @@ def test_a_leader_that_is_removed_hands_over_first():
 
 
 @pytest.mark.contract("M5")
-def test_a_removed_leader_that_cannot_hand_over_leads_until_its_removal_is_committed():
+def test_removed_leader_that_cannot_transfer_leads_until_its_removal_commits():
     with Scenario() as cluster:
         cluster.elect("n1")
         lost = cluster.drop(TimeoutNow)
@@ -323,7 +323,7 @@ def test_a_removed_leader_that_cannot_hand_over_leads_until_its_removal_is_commi
 
 
 @pytest.mark.contract("M5")
-def test_a_leader_that_is_removed_does_not_count_itself():
+def test_removed_leader_does_not_count_itself_for_quorum():
     with Scenario() as cluster:
         cluster.elect("n1")
         appends = cluster.drop(Append, receiver="n3")
@@ -386,7 +386,7 @@ def test_member_unaware_of_its_removal_does_not_depose_the_leader(seed):
 
 @pytest.mark.contract("M6")
 @pytest.mark.parametrize("joins", [True, False], ids=["waits to be added", "starts as it was installed at first"])
-def test_a_node_with_an_empty_disk_under_its_old_id_is_refused_until_it_is_added_again(joins):
+def test_wiped_node_with_its_old_id_is_rejected_until_re_added(joins):
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_success(*[cluster.propose() for _ in range(5)])
@@ -411,7 +411,7 @@ def test_a_node_with_an_empty_disk_under_its_old_id_is_refused_until_it_is_added
 
 
 @pytest.mark.contract("M5", "M6")
-def test_joining_member_follows_a_leader_whose_new_incarnation_is_late_in_the_log():
+def test_joining_member_follows_a_leader_whose_new_incarnation_is_bound_later_in_the_log():
     """What n4 receives first says that n1 is another incarnation than the one that sends it."""
     with Scenario(spares=1, max_append_entries=1) as cluster:
         cluster.elect("n2")
@@ -429,7 +429,7 @@ def test_joining_member_follows_a_leader_whose_new_incarnation_is_late_in_the_lo
 
 
 @pytest.mark.contract("M6")
-def test_member_that_lost_its_vote_with_its_disk_cannot_elect_a_second_leader():
+def test_member_whose_vote_was_lost_with_its_disk_cannot_elect_a_second_leader():
     """n3 votes for n2 and forgets it. Its second vote, in the same term, would make n1 a second leader."""
     with Scenario(seed=3) as cluster:
         cluster.elect("n1")
@@ -490,7 +490,7 @@ def joint_in_a_snapshot(cluster):
 
 
 @pytest.mark.contract("N5", "M1")
-def test_a_joint_configuration_found_in_a_snapshot_is_left_by_the_next_leader():
+def test_next_leader_leaves_a_joint_configuration_restored_from_a_snapshot():
     with Scenario(spares=1, snapshot_entries=1, snapshot_tail_entries=0) as cluster:
         members = joint_in_a_snapshot(cluster)
         cluster.restart(*members)
@@ -503,7 +503,7 @@ def test_a_joint_configuration_found_in_a_snapshot_is_left_by_the_next_leader():
 
 
 @pytest.mark.contract("N5")
-def test_the_configuration_comes_with_an_installed_snapshot_and_outlives_a_restart():
+def test_configuration_from_an_installed_snapshot_survives_a_restart():
     with Scenario(spares=2, snapshot_entries=5, snapshot_tail_entries=0) as cluster:
         cluster.elect("n1")
         cluster.isolate("n3")

@@ -46,7 +46,7 @@ def test_moved_witness_and_learner_are_found_although_they_only_respond():
         settle(cluster)
 
 
-def test_member_back_at_its_old_address_is_found_despite_outdated_lists():
+def test_member_back_at_its_old_address_is_found_despite_outdated_peer_lists():
     with Scenario(nodes=3, may_move=True) as cluster:
         settle(cluster)
         cluster.move("n1", "n2", "n3", swap=True)
@@ -61,7 +61,7 @@ def test_member_back_at_its_old_address_is_found_despite_outdated_lists():
 STEP_BY_STEP = {"max_append_entries": 1, "window_messages": 1}  # who catches up has each old configuration for a while
 
 
-def test_joining_member_answers_a_leader_whose_address_the_log_gives_to_another():
+def test_joining_member_answers_a_leader_whose_address_the_log_assigns_to_another_member():
     with Scenario(nodes=3, spares=1, may_move=True, **STEP_BY_STEP) as cluster:
         settle(cluster)
         cluster.move("n1", "n2", "n3", swap=True)
@@ -84,7 +84,7 @@ def test_member_that_was_down_during_an_address_swap_answers_the_leader():
 
 @pytest.mark.parametrize("level", [1, None], ids=["base level", "newest level"])
 @pytest.mark.parametrize("again", ["n1 n5 n2", "n2 n4 n3", "n1 n5 n3 n2"])
-def test_members_that_return_to_their_first_addresses_are_found_by_those_with_an_outdated_list(again, level):
+def test_members_back_at_their_original_addresses_are_found_despite_outdated_peer_lists(again, level):
     # Seed 25500890: two had returned, and the leader looked for one of them at the other for ever.
     ids = ("n1", "n2", "n3", "n4", "n5")
     with Scenario(nodes=5, may_move=True, programs=level and dict.fromkeys(ids, level)) as cluster:
@@ -98,7 +98,7 @@ def test_members_that_return_to_their_first_addresses_are_found_by_those_with_an
         cluster.run_until(lambda: len({cluster.node(id).log.commit_index for id in ids}) == 1, what="equal logs")
 
 
-def test_members_that_return_before_the_first_election_are_found_by_one_with_an_outdated_list():
+def test_members_that_move_back_before_the_first_election_are_found_despite_an_outdated_peer_list():
     with Scenario(nodes=5, may_move=True) as cluster:
         cluster.move("n1", "n2", "n3", "n4", "n5", swap=True)
         cluster.move("n1", "n4", "n3", "n2", swap=True)
@@ -107,7 +107,7 @@ def test_members_that_return_before_the_first_election_are_found_by_one_with_an_
         settle(cluster)
 
 
-def test_others_pass_on_the_address_of_a_moved_member_whose_log_does_not_name_the_leader():
+def test_peers_relay_the_address_of_a_moved_member_whose_log_lacks_the_leader():
     # Seed 25701637: neither the member nor the leader knew where the other was.
     with Scenario(nodes=3, spares=1, may_move=True) as cluster:
         settle(cluster)
@@ -121,7 +121,7 @@ def test_others_pass_on_the_address_of_a_moved_member_whose_log_does_not_name_th
         assert cluster.leader() == "n4"
 
 
-def test_members_that_swap_back_at_the_base_level_are_found_by_one_whose_list_has_the_swap():
+def test_members_that_undo_an_address_swap_are_found_at_the_base_level_despite_an_outdated_peer_list():
     # Seed 26100001: n1 took the reports of both for repetitions, and sent each one's messages to the other.
     ids = ("n1", "n2", "n3")
     with Scenario(nodes=3, may_move=True, programs=dict.fromkeys(ids, 1)) as cluster:
@@ -134,7 +134,7 @@ def test_members_that_swap_back_at_the_base_level_are_found_by_one_whose_list_ha
         cluster.run_until(lambda: len({cluster.node(id).log.commit_index for id in ids}) == 1, what="equal logs")
 
 
-def test_a_member_keeps_its_new_address_through_a_crash_before_its_disk_has_the_commit():
+def test_member_keeps_its_new_address_if_it_crashes_before_storing_the_commit():
     # Seed 26000490: its list had stopped counting, and its log lacked the new addresses.
     with Scenario(nodes=5, may_move=True, **STEP_BY_STEP) as cluster:
         cluster.elect("n1")
@@ -151,7 +151,7 @@ def test_a_member_keeps_its_new_address_through_a_crash_before_its_disk_has_the_
         settle(cluster)
 
 
-def test_a_member_that_is_added_again_does_not_take_its_former_address_from_the_log():
+def test_re_added_member_ignores_its_former_address_in_the_log():
     # Seed 26401459: the leader had that address meanwhile, and was not believed.
     with Scenario(nodes=3, may_move=True, **STEP_BY_STEP) as cluster:
         settle(cluster)

@@ -67,7 +67,7 @@ def test_one_faulty_member_does_not_block_progress(nodes, witnesses, trouble, vi
 @pytest.mark.parametrize("slow", [0.4, 0.9, 1.5, 3, 5])
 @pytest.mark.parametrize("nodes", [1, 3, 5])
 @pytest.mark.long
-def test_slow_disks_make_a_cluster_slow_and_do_not_stop_it(nodes, slow):
+def test_slow_disks_delay_the_cluster_but_do_not_stop_it(nodes, slow):
     with Scenario(nodes, seed=3) as cluster:
         cluster.elect("n1")
         for number in range(1, nodes + 1):
@@ -139,7 +139,7 @@ def test_checker_detects_an_unnecessary_election():
 
 
 @pytest.mark.contract("P1")
-def test_followers_wait_while_heartbeats_of_a_leader_that_is_down_arrive():
+def test_followers_wait_while_late_heartbeats_from_a_dead_leader_still_arrive():
     with Scenario(seed=3) as cluster:
         leader = cluster.elect()
         network_conditions = cluster._cluster.network.network_conditions

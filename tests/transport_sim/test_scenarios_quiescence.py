@@ -68,7 +68,7 @@ def test_request_to_any_member_speeds_up_detection_of_a_dead_leader(ask):
 
 
 @pytest.mark.contract("L4")
-def test_a_proposal_wakes_the_leader_and_is_answered_at_once():
+def test_proposal_wakes_the_leader_and_is_answered_immediately():
     with quiet() as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
@@ -84,7 +84,7 @@ def test_a_proposal_wakes_the_leader_and_is_answered_at_once():
 
 @pytest.mark.contract("L4")
 @pytest.mark.parametrize("at", ["n1", "n2"])
-def test_a_read_wakes_the_leader_and_is_answered_at_once(at):
+def test_read_wakes_the_leader_and_is_answered_immediately(at):
     with quiet() as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)

@@ -16,7 +16,7 @@ ALL_NEW = {f"n{number}": 3 for number in range(1, 7)}
 @pytest.mark.parametrize("away", ["down", "cut off"])
 @pytest.mark.parametrize("quiescent", [0, 10], ids=["beating", "quiescent"])
 @pytest.mark.long
-def test_member_removed_while_away_is_notified_on_return(away, quiescent):
+def test_member_removed_while_down_is_notified_on_return(away, quiescent):
     with Scenario(4, programs=ALL_NEW, quiescent_timeouts=quiescent) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.propose())
@@ -41,7 +41,7 @@ def test_member_removed_while_away_is_notified_on_return(away, quiescent):
 
 
 @pytest.mark.contract("M13")
-def test_removal_is_not_notified_while_a_member_runs_an_older_release():
+def test_no_removal_notice_is_sent_while_a_member_runs_an_older_release():
     with Scenario(4, programs={**ALL_NEW, "n2": 1}) as cluster:
         cluster.elect("n1")
         told = cluster.drop(NotMember)

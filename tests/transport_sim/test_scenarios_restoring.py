@@ -43,7 +43,7 @@ def begin_to_restore(cluster, id):
 
 @pytest.mark.contract("M4", "N6", "N7")
 @pytest.mark.long
-def test_new_voter_with_a_slow_restore_is_awaited_and_stores_writes_meanwhile():
+def test_add_waits_for_a_slow_restore_while_the_new_voter_keeps_storing_writes():
     with Scenario(3, spares=1, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.slow_restores("n4", LONG_MS)
@@ -103,7 +103,7 @@ def test_adding_a_voter_fails_if_it_keeps_crashing_during_restore():
 
 
 @pytest.mark.contract("E11", "N7")
-def test_a_voter_that_restores_after_a_restart_counts_for_commits_and_votes():
+def test_restarted_voter_counts_for_commits_and_votes_while_restoring():
     with Scenario(3, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.run(200)
@@ -146,7 +146,7 @@ def test_restoring_member_does_not_lead_or_serve_reads():
 
 @pytest.mark.contract("L3", "N7")
 @pytest.mark.long
-def test_leadership_is_not_handed_to_a_restoring_member():
+def test_leadership_is_not_transferred_to_a_restoring_member():
     with Scenario(3, priorities={"n2": 5}, **SETTINGS) as cluster:
         with_a_snapshot(cluster, 60)
         cluster.run_until(lambda: cluster.leader() == "n2")
@@ -164,7 +164,7 @@ def test_leadership_is_not_handed_to_a_restoring_member():
 
 
 @pytest.mark.contract("L3", "N7")
-def test_a_member_can_be_handed_leadership_as_soon_as_it_has_applied_a_snapshot():
+def test_member_can_be_a_transfer_target_as_soon_as_it_has_applied_a_snapshot():
     with Scenario(3, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         leave_behind(cluster, "n3")

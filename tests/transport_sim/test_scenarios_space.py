@@ -33,7 +33,7 @@ def no_room(cluster):
     return {follower.id for follower in cluster.node(cluster.leader()).status().followers if follower.no_room}
 
 
-def test_a_leader_with_a_full_disk_hands_over_and_comes_back_as_a_follower():
+def test_leader_with_a_full_disk_transfers_leadership_and_becomes_a_follower():
     with Scenario(3, reserve_bytes=RESERVE_BYTES) as cluster:
         cluster.elect("n1")
         cluster.fill_disk("n1")
@@ -69,7 +69,7 @@ def test_cluster_with_all_disks_full_refuses_commands_but_keeps_running():
         cluster.expect_success(*write(cluster, 40))
 
 
-def test_a_majority_without_space_commits_nothing_more_and_loses_nothing():
+def test_majority_with_full_disks_stops_committing_and_loses_nothing():
     with Scenario(3, reserve_bytes=RESERVE_BYTES) as cluster:
         cluster.elect("n1")
         cluster.fill_disk("n2")

@@ -101,7 +101,7 @@ def test_level_reported_by_an_old_incarnation_does_not_count_for_the_new_one():
         assert levels(cluster, *THREE) == [1, 1, 1]
 
 
-def test_an_upgrade_whose_leader_is_lost_is_finished_by_its_successor():
+def test_next_leader_finishes_an_upgrade_after_a_leader_crash():
     with Scenario(3, programs=all_of(2, *THREE)) as cluster:
         leader = cluster.elect()
         cluster.run_until(lambda: any(cluster.node(id).configuration.feature_level == 2 for id in THREE))
@@ -148,7 +148,7 @@ def test_random_runs_upgrade_their_members():
 
 
 @pytest.mark.long
-def test_mixed_version_runs_never_draw_the_sync_policy_never():
+def test_mixed_version_runs_never_use_sync_policy_never():
     # Whose program is too old stops. Seed 81005: with its disk it would lose the incarnation that it was added by.
     for seed in range(2_000):
         with closing(Simulation(seed, 3, seconds=1, faults=("rolling-restart",))) as run:

@@ -59,7 +59,7 @@ def test_normal_mode_survives_the_permanent_loss_of_any_member_at_any_time(victi
 
 
 @pytest.mark.contract("M8")
-def test_a_witness_is_sent_only_what_full_members_have_committed():
+def test_witness_is_sent_only_entries_committed_by_full_members():
     with three() as cluster:
         cluster.isolate("n2")
         writes = [cluster.propose() for _ in range(5)]
@@ -120,7 +120,7 @@ def test_degraded_mode_waits_for_the_only_up_to_date_full_member():
 
 
 @pytest.mark.contract("M8")
-def test_the_mode_is_normal_again_when_the_other_full_member_has_caught_up():
+def test_normal_mode_resumes_once_the_other_full_member_catches_up():
     with three() as cluster:
         cluster.crash("n2")
         cluster.expect_success(*[cluster.propose() for _ in range(5)])
@@ -192,7 +192,7 @@ CHANGES = {
 @pytest.mark.contract("M8", "M1")
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.long
-def test_a_joint_change_with_witnesses_outlives_a_crash_at_any_moment(change):
+def test_joint_change_with_witnesses_survives_a_crash_at_any_point(change):
     joint = 0
     for events in range(1, 70, 2):
         with three(1 + events % 3, spares=2, witnesses=["n3", "n5"]) as cluster:
@@ -232,7 +232,7 @@ def is_blocked(seed):
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_without_degraded_mode_a_fast_witness_would_block_nearly_every_election(monkeypatch):
+def test_fast_witness_would_block_nearly_every_election_without_degraded_mode(monkeypatch):
     seeds = range(100)
     with_modes = sum(is_blocked(seed) for seed in seeds)
     monkeypatch.setattr(WitnessMode, "limit", lambda self: self._leader.node.log.last_index)

@@ -1,7 +1,7 @@
 from transport_sim.world.scheduler import Scheduler
 
 
-def test_actions_run_in_the_order_of_their_times():
+def test_actions_run_in_time_order():
     scheduler = Scheduler()
     ran = []
     scheduler.at(20, ran.append, "late")
@@ -11,7 +11,7 @@ def test_actions_run_in_the_order_of_their_times():
     assert scheduler.now_us == 30
 
 
-def test_actions_of_one_time_run_in_the_order_they_were_scheduled():
+def test_simultaneous_actions_run_in_scheduling_order():
     scheduler = Scheduler()
     ran = []
     for name in ("first", "second", "third"):

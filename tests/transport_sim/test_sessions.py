@@ -62,7 +62,7 @@ def test_clients_see_every_reply_kind_and_retry_unknown_outcomes(replies):
 
 
 @pytest.mark.long
-def test_without_faults_commands_of_sessions_are_acknowledged_too():
+def test_session_commands_are_acknowledged_in_a_fault_free_run():
     simulation = Simulation(1, faults=(), seconds=5)
 
     assert simulation.run().violation is None
@@ -145,14 +145,14 @@ def test_different_reply_to_a_retry_is_detected(client):
         client.answer(None, Reply(APPLIED, b"f"))
 
 
-def test_answered_reply_to_a_waiting_client_is_detected(client):
+def test_checker_detects_a_dropped_reply_that_the_client_still_awaits(client):
     with pytest.raises(
         InvariantError, match="C1: .* got the reply Reply.'answered', None. while its client waits for the result"
     ):
         client.answer(None, Reply(ANSWERED))
 
 
-def test_a_command_of_an_expired_session_is_not_sent_again(client):
+def test_command_of_an_expired_session_is_not_resent(client):
     sent = len(client.proposals)
 
     client.answer(None, Reply(EXPIRED))

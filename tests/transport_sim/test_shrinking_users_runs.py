@@ -84,7 +84,7 @@ def test_shrunk_run_has_few_commands_described_by_the_machine():
     assert again.violation.message == small.message
 
 
-def test_a_long_replay_is_shown_without_its_keys():
+def test_long_replay_command_is_abridged():
     run = Recipe(1, 3, (), 1)
     shrunk = Shrunk("client", run, run, 9, 9, 500, 400, 1, 1, 7, complete=True)
     replay = f"Simulation(1, 3, clients=[work], only={[f'call work1 {number}' for number in range(400)]}).run()"

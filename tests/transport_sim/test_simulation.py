@@ -42,7 +42,7 @@ def test_any_single_kind_of_fault_is_survived(kind):
 
 
 @pytest.mark.long
-def test_without_faults_there_is_one_election_and_no_fault():
+def test_fault_free_run_has_exactly_one_election():
     elections = []
     for seed in range(5):
         result = Simulation(seed, faults=(), seconds=5).run()

@@ -24,7 +24,7 @@ def test_every_situation_has_a_description():
     assert all(len(text) > 20 for text in SITUATIONS.values())
 
 
-def test_undisturbed_cluster_reaches_no_situation():
+def test_undisturbed_cluster_triggers_no_tracked_situation():
     with Scenario(3) as cluster:
         cluster.elect()
         cluster.expect_success(*[cluster.propose() for _ in range(5)])

@@ -129,7 +129,7 @@ def test_invalid_state_file_is_rejected(tmp_path, text):
         journal.load(PLAN, None)
 
 
-def test_every_field_of_the_state_is_needed(tmp_path):
+def test_every_state_file_field_is_required(tmp_path):
     with Journal(tmp_path) as journal:
         journal.save(Progress(PLAN, 0, 3))
         whole = state_of(tmp_path)
@@ -157,7 +157,7 @@ def test_failed_save_keeps_the_previous_state(tmp_path):
     assert sorted(os.listdir(tmp_path)) == [".lock", "state.json"]
 
 
-def test_two_soaks_do_not_share_a_directory(tmp_path):
+def test_two_soaks_cannot_share_a_directory(tmp_path):
     with Journal(tmp_path), pytest.raises(UnusableDirectory, match="in use by another soak"), Journal(tmp_path):
         pass
     with Journal(tmp_path):

@@ -9,7 +9,7 @@ from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 
 
-def test_a_sync_that_fails_stops_the_node_and_another_leads():
+def test_failed_sync_stops_the_node_and_another_becomes_leader():
     with Scenario() as cluster:
         leader = cluster.elect()
         cluster.expect_success(cluster.propose())
@@ -68,7 +68,7 @@ def test_forward_clock_jump_fires_the_timer_and_a_backward_jump_delays_it():
         assert cluster.node(follower).role.name == "pre-candidate"
 
 
-def test_a_damaged_disk_keeps_its_node_down():
+def test_corrupt_disk_keeps_its_node_down():
     with Scenario() as cluster:
         leader = cluster.elect()
         cluster.expect_success(cluster.propose())
@@ -114,7 +114,7 @@ def test_members_with_corrupt_disks_are_replaced():
 
 @pytest.mark.parametrize("storage", ["model", "real"])
 @pytest.mark.long
-def test_healing_restarts_a_node_that_has_not_yet_heard_of_its_failed_disk(storage):
+def test_healing_restarts_a_node_that_has_not_yet_noticed_its_disk_failure(storage):
     # Seed 25400768: it stopped after the healing, nobody started it again, and the run blamed the cluster.
     run = Simulation(1, 1, seconds=4, faults=(), storage=storage)
     host = run.hosts[0]

@@ -177,7 +177,7 @@ def test_interrupt_fires_during_the_chosen_file_operation():
 
 
 @pytest.mark.contract("D2")
-def test_after_a_failure_nothing_is_reported_as_durable():
+def test_nothing_is_reported_durable_after_a_failure():
     node = Node()
     node.write(1, entry(1), term=1)
     assert node.numbers() == [1]
@@ -424,7 +424,7 @@ def test_cluster_recovers_from_power_loss_on_all_members():
 
 @pytest.mark.contract("D2", "N2")
 @pytest.mark.parametrize("seed", range(5))
-def test_a_member_without_space_for_a_snapshot_votes_and_receives_it_when_there_is_space(seed, monkeypatch):
+def test_member_without_snapshot_space_votes_and_gets_the_snapshot_once_space_is_freed(seed, monkeypatch):
     monkeypatch.setattr("raft.storage.store._LEAST_BALLAST_BYTES", 0)
     with Scenario(3, storage="real", seed=seed, snapshot_entries=10, snapshot_tail_entries=0) as cluster:
         leader = cluster.elect("n1")

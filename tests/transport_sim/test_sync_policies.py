@@ -107,7 +107,7 @@ def lose_commands_of_n1(cluster, count):
     return Aftermath(cluster._cluster)
 
 
-def test_a_member_that_has_applied_a_lost_write_stops_and_catches_up_after_a_restart():
+def test_member_that_applied_a_lost_write_stops_and_catches_up_after_a_restart():
     with Scenario(sync=LONG, seed=3) as cluster:
         aftermath = lose_commands_of_n1(cluster, 1)
 
@@ -117,7 +117,7 @@ def test_a_member_that_has_applied_a_lost_write_stops_and_catches_up_after_a_res
         assert len(cluster.host("n1").machine.commands) == 5
 
 
-def test_a_member_that_stops_after_a_loss_without_a_conflict_is_noticed():
+def test_checker_detects_a_member_that_stops_after_a_loss_without_a_real_conflict():
     def confirm(index, term, leader):
         raise CommittedEntryConflict(index, term, term, leader)
 
@@ -129,7 +129,7 @@ def test_a_member_that_stops_after_a_loss_without_a_conflict_is_noticed():
             aftermath.check()
 
 
-def test_a_member_whose_snapshot_has_a_lost_write_stops_even_if_the_new_log_is_shorter():
+def test_member_whose_snapshot_contains_a_lost_write_stops_even_if_the_new_log_is_shorter():
     with Scenario(sync=LONG, seed=3, snapshot_entries=20, snapshot_tail_entries=0) as cluster:
         aftermath = lose_commands_of_n1(cluster, 30)
 
@@ -139,7 +139,7 @@ def test_a_member_whose_snapshot_has_a_lost_write_stops_even_if_the_new_log_is_s
         assert cluster.node(cluster.leader()).log.last_index < cluster.node("n1").log.base_index
 
 
-def test_a_deposed_leader_may_commit_what_a_power_loss_has_already_taken():
+def test_deposed_leader_may_commit_an_entry_already_lost_to_a_power_loss():
     # No disk but its own has the entry, and another one is committed there: neither is a breach of S8 or S5.
     with (
         pytest.raises(CommittedLost, match="committed in term 1, is missing in term 2"),
@@ -161,7 +161,7 @@ def test_a_deposed_leader_may_commit_what_a_power_loss_has_already_taken():
         cluster.run(6000)
 
 
-def test_a_witness_may_hold_what_a_power_loss_took_from_the_only_full_voter():
+def test_witness_may_hold_an_entry_that_the_only_full_voter_lost_to_a_power_loss():
     with (
         pytest.raises(CommittedLost, match=r"no full voter has the entry \d+ that n2 has acknowledged"),
         Scenario(nodes=2, witnesses=["n2"], sync="interval(100)") as cluster,
@@ -289,7 +289,7 @@ def test_delayed_append_rejection_is_not_mistaken_for_lost_entries():
 
 
 @pytest.mark.contract("M6")
-def test_member_that_lost_entries_is_excluded_until_added_again_if_loss_is_forbidden():
+def test_member_that_lost_entries_is_excluded_until_re_added_if_loss_is_forbidden():
     with Scenario(sync=LONG, may_lose_acknowledged=0) as cluster:
         seen = watched(cluster)
         last = settled(cluster)
@@ -322,7 +322,7 @@ def test_member_that_lost_entries_is_excluded_until_added_again_if_loss_is_forbi
 
 
 @pytest.mark.contract("M6")
-def test_without_sync_a_restarted_member_is_a_new_incarnation_and_must_be_added_again():
+def test_restarted_member_without_sync_is_a_new_incarnation_and_must_be_re_added():
     with Scenario(sync="never") as cluster:
         settled(cluster)
         before = cluster.host("n2").disk.incarnation
@@ -350,7 +350,7 @@ def test_sync_policies_are_drawn_in_the_configured_proportions():
 
 @pytest.mark.parametrize(("seed", "kind"), [(0, "interval"), (1, "always"), (2, "never")])
 @pytest.mark.long
-def test_a_run_is_the_same_whether_its_policy_is_drawn_or_given(seed, kind):
+def test_run_is_the_same_whether_its_sync_policy_is_drawn_or_given(seed, kind):
     lines = []
     drawn = Simulation(seed, seconds=2, trace=lines.append).run()
     sync = lines[0]["sync"]
@@ -425,7 +425,7 @@ def test_interval_is_drawn_for_either_storage_and_shown_in_the_replay_command(st
 
 
 @pytest.mark.long
-def test_without_sync_random_crashes_lose_disks_but_no_committed_entry():
+def test_random_crashes_without_sync_lose_disks_but_no_committed_entry():
     lost = 0
     for seed in range(20):
         result = run(seed, "never")
@@ -516,7 +516,7 @@ def test_hard_state_and_truncations_are_synced_with_all_earlier_writes(indexes, 
     assert disk.cut == []
 
 
-def test_a_configuration_entry_is_synced_with_all_before_it(make):
+def test_configuration_entry_is_synced_with_all_earlier_writes(make):
     disk = make("interval(50)")
     disk.write(1)
     disk.write(2, kind=CONFIGURATION)

@@ -85,7 +85,7 @@ class LongMemory(KeyValue):
 
 
 @pytest.mark.system
-def test_a_lease_that_a_restored_member_keeps_longer_is_found():
+def test_late_lease_expiry_on_a_restored_member_is_detected():
     assert any(simulation(seed, LongMemory).run().violation is not None for seed in range(40))
 
 
@@ -98,7 +98,7 @@ class HalfDone(KeyValue):
         return super()._operate(operation, key, value, lease)
 
 
-def test_a_transaction_that_is_half_done_is_found():
+def test_partially_applied_transaction_is_detected():
     assert "sound does not hold" in str(simulation(1, HalfDone).run().violation)
 
 
@@ -110,7 +110,7 @@ class HalfLocked(KeyValue):
         self._leases.expire(now_ms)
 
 
-def test_a_lock_that_outlives_its_lease_is_found():
+def test_lock_that_outlives_its_lease_is_detected():
     assert "the lock outlives its lease" in str(simulation(1, HalfLocked).run().violation)
 
 

@@ -65,7 +65,7 @@ def test_a_process_can_wait_for_a_query():
     assert told == [None, Reservation(1, "late")]
 
 
-def test_traces_show_calls_and_answers_as_in_source_code():
+def test_traces_show_calls_and_results_in_source_code_syntax():
     lines = []
     Simulation(1, 3, seconds=2, machine=Stock, clients=[one_at_a_time], trace=lines.append).run().check()
     calls = {line["command"].partition("(")[0] for line in lines if line.get("event") == "call"}
@@ -75,7 +75,7 @@ def test_traces_show_calls_and_answers_as_in_source_code():
 
 
 @pytest.mark.long
-def test_a_bug_of_the_machine_is_found():
+def test_state_machine_bug_is_detected():
     with pytest.raises(SimulationFailed):
         runs(Forgetful, one_at_a_time, one_at_a_time, invariant=adds_up, seeds=30)
 

@@ -86,7 +86,7 @@ def found(*versions, clients=(count, count)):
     raise AssertionError("nothing was found")
 
 
-def test_changed_old_behaviour_is_reported_with_both_versions_and_results():
+def test_changed_behaviour_of_an_old_version_is_reported_with_both_versions_and_results():
     message = found(First, Forgets)
     assert "two versions of Forgets behave differently: command 1, add(name='a')" in message
     assert "after the same commands: 1 and 2; " in message or "after the same commands: 2 and 1; " in message
@@ -111,7 +111,7 @@ def test_machines_without_versions_must_behave_alike():
 
 
 @pytest.mark.parametrize("versions", [(First, First), (Second, First), (First, Second, Forgets)])
-def test_versions_must_rise(versions):
+def test_versions_must_increase(versions):
     with pytest.raises(InvalidConfig, match=r"versions that rise, but .*; raise its `version`"):
         Simulation(1, machine=versions, clients=[count])
 
@@ -119,7 +119,7 @@ def test_versions_must_rise(versions):
 @pytest.mark.contract("M15")
 @pytest.mark.parametrize("versions", [(First, Second), (First, Second, Third)])
 @pytest.mark.long
-def test_every_member_ends_on_the_last_version_and_it_is_active(versions):
+def test_run_ends_with_the_latest_version_active_on_every_member(versions):
     def is_upgraded(counter):
         return type(counter) is versions[-1] and counter.version_in_force == versions[-1].version
 

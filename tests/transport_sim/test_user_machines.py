@@ -71,7 +71,7 @@ def test_correct_machine_passes():
 
 
 @pytest.mark.long
-def test_a_run_is_decided_by_its_seed():
+def test_run_is_determined_by_its_seed():
     runs = [[simulation.run() for simulation in simulations(Account, seeds=range(3))] for _ in range(2)]
     assert [run.digest for run in runs[0]] == [run.digest for run in runs[1]]
     assert [run.events for run in runs[0]] == [run.events for run in runs[1]]
@@ -175,7 +175,7 @@ class Numeric(Account):
 )
 @pytest.mark.contract("S5")
 @pytest.mark.long
-def test_a_machine_that_breaks_its_contract_is_named(machine, told):
+def test_machine_contract_violation_is_reported(machine, told):
     violation = found(machine)
     assert violation.invariant == "machine"
     assert machine.__name__ in violation.message
@@ -189,7 +189,7 @@ def test_nondeterminism_report_names_the_members_and_the_command():
 
 
 @pytest.mark.long
-def test_a_machine_without_snapshots_runs_too():
+def test_machine_without_snapshots_can_be_simulated():
     class Diary:
         def __init__(self):
             self.lines = []
@@ -438,13 +438,13 @@ def test_oversized_command_raises_in_the_client_process():
     ],
 )
 @pytest.mark.system
-def test_bad_arguments_are_named(arguments, told):
+def test_invalid_arguments_are_named_in_the_error(arguments, told):
     with pytest.raises(InvalidConfig, match=told):
         Simulation(**{"seed": 1, "machine": Account, "clients": [trade], **arguments})
 
 
 @pytest.mark.long
-def test_without_a_machine_clients_use_the_key_value_store():
+def test_clients_use_the_key_value_store_by_default():
     from actors import KeyValue
     from raft.machines.kv_commands import cas, get
 
@@ -476,7 +476,7 @@ def test_shrinking_can_leave_commands_out():
 
 
 @pytest.mark.system
-def test_trace_of_a_user_machine_can_be_read_but_not_replayed_without_it(tmp_path):
+def test_user_machine_trace_is_readable_but_needs_the_machine_to_replay(tmp_path):
     from transport_sim.replay.replaying import replay
     from transport_sim.traces.reading import MalformedTrace, opened
     from transport_sim.traces.writing import trace_file

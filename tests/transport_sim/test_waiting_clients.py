@@ -87,7 +87,7 @@ def test_run_with_waiting_clients_is_deterministic():
     assert simulate(3, [write, read_all])[0] == simulate(3, [write, read_all])[0]
 
 
-def test_an_error_of_the_watcher_is_raised_in_the_client():
+def test_watcher_exception_is_raised_in_the_client():
     def wait(client):
         with pytest.raises(KeyError, match="which letter"):
             yield client.wait(None)
@@ -116,7 +116,7 @@ def test_watcher_that_misses_a_wakeup_is_detected():
     assert "nobody said that there are letters" in violation.message
 
 
-def test_without_a_watcher_clients_cannot_wait():
+def test_clients_cannot_wait_without_a_watcher():
     class Deaf:
         def apply(self, command):
             return None

@@ -124,14 +124,14 @@ def test_valid_history_passes(model, operations):
     assert judge(operations, model, CALM_S) == 0
 
 
-def test_the_explanation_names_the_key_and_an_answer():
+def test_explanation_names_the_key_and_a_conflicting_result():
     with pytest.raises(InvariantError) as broken:
         judge(WRONG["a lost update"][1], "counter", CALM_S)
     assert "the 3 operations on key 'k' (counter)" in str(broken.value)
     assert "add(1) = 1 of process " in str(broken.value)
 
 
-def test_the_allowance_grows_with_the_time_that_a_deposed_leader_needs_to_notice():
+def test_staleness_allowance_grows_with_the_election_timeout_but_not_with_quiescence():
     usual = allowance_s(Config(election_timeout_ms=300, heartbeat_interval_ms=50))
     assert usual < allowance_s(Config(election_timeout_ms=1000, heartbeat_interval_ms=50))
     silent = allowance_s(Config(election_timeout_ms=300, heartbeat_interval_ms=50, quiescent_timeouts=2))
@@ -139,7 +139,7 @@ def test_the_allowance_grows_with_the_time_that_a_deposed_leader_needs_to_notice
 
 
 @pytest.mark.contract("C3")
-def test_outdated_reads_are_found_in_the_history_of_a_run(monkeypatch):
+def test_outdated_read_results_are_detected_in_the_run_history(monkeypatch):
     read, first_answers = CheckedStore.read, {}
     monkeypatch.setattr(CheckedStore, "read", lambda store, query: first_answers.setdefault(query, read(store, query)))
 

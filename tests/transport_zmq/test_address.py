@@ -12,7 +12,7 @@ from transport_zmq.sockets.address import Address, is_board, resolve
         ("[2001:db8::1]:65535", "2001:db8::1", 65535),
     ],
 )
-def test_an_address_is_host_and_port(text, host, port):
+def test_address_parses_to_host_and_port(text, host, port):
     address = Address.parse(text)
 
     assert address == (host, port)
@@ -58,13 +58,13 @@ def test_loopback_and_literal_addresses_are_recognized(text, loopback, literal):
     assert (address.is_loopback, address.is_literal) == (loopback, literal)
 
 
-def test_names_are_looked_up_by_the_system():
+def test_host_names_use_the_system_resolver():
     assert set(resolve("localhost")) <= {"127.0.0.1", "::1"}
     assert resolve("localhost")
     assert resolve("no-such-name.invalid") == []
 
 
-def test_the_address_of_a_board_begins_with_its_protocol():
+def test_board_address_starts_with_its_protocol():
     assert Address.of_board("udp://[2001:db8::1]:7400") == ("2001:db8::1", 7400)
     assert (is_board("udp://b:7400"), is_board("b:7400")) == (True, False)
 

@@ -37,7 +37,7 @@ class Blocking:
 
 
 @pytest.mark.parametrize("kind", [Client, InAsyncio])
-def test_admin_over_the_network(kind, closing, tmp_path):
+def test_admin_calls_work_over_the_network(kind, closing, tmp_path):
     nodes = cluster(closing, tmp_path)
     client = closing(kind(endpoints_of(nodes)))
     admin = client.cluster if kind is Client else Blocking(client)
@@ -54,7 +54,7 @@ def test_admin_over_the_network(kind, closing, tmp_path):
 
 
 @pytest.mark.parametrize("background", [False, True])
-def test_admin_of_a_local_cluster(background, tmp_path):
+def test_admin_calls_work_on_a_local_cluster(background, tmp_path):
     with LocalCluster(3, background=background) as local:
 
         def configuration():

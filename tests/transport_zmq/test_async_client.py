@@ -208,7 +208,7 @@ def test_unauthorized_keys_are_rejected_and_roles_are_enforced(tmp_path, closing
     assert dict(node.machine.items())[b"k"] == b"1"
 
 
-def test_transactions_batches_ranges_and_leases(front):
+def test_transactions_batches_ranges_and_leases_work(front):
     async def use(client):
         first = await client.txn().if_absent("a").put("a", "1").otherwise().get("a").commit()
         second = await client.txn().if_absent("a").put("a", "2").otherwise().get("a").commit()

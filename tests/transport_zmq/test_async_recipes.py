@@ -60,7 +60,7 @@ async def in_line(client, name, count):
         await asyncio.sleep(0.001)
 
 
-def test_a_lock_is_held_by_one_task_after_the_other_in_order(front):
+def test_tasks_acquire_the_lock_in_order(front):
     async def use():
         held = []
 
@@ -211,7 +211,7 @@ def test_lock_reports_its_loss_when_renewals_stop(front):
     front.run(use())
 
 
-def test_a_lock_is_kept_while_its_thread_is_blocked(front):
+def test_lock_stays_held_while_its_thread_is_blocked(front):
     lock, blocked, over = AsyncLock(front.client, "l", ttl=3.1), Event(), Event()
     front.run(lock.acquire())
     begun_s = lock._queue.keepalive._until_s
@@ -251,7 +251,7 @@ def test_wrong_client_type_is_rejected_with_a_remedy(front, client):
             make(client, "l")
 
 
-def test_recipes_for_asyncio_need_the_key_value_store(nodes, closing):
+def test_async_recipes_need_the_key_value_store(nodes, closing):
     front = closing(InAsyncio(endpoints_of(nodes), machine=list))
     with pytest.raises(NotKeyValue):
         front.run(AsyncLock(front.client, "l").acquire())

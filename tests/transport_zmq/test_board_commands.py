@@ -42,7 +42,7 @@ def files(tmp_path):
     return Files(tmp_path)
 
 
-def test_each_pair_of_boards_shares_a_key_of_its_own(files):
+def test_each_pair_of_boards_shares_a_unique_key(files):
     files.create("a=192.168.1.11", "b=192.168.1.12:7500", "c=udp://c.example:7400", "--witness", "b")
 
     a, b = files.board("a"), files.board("b")
@@ -59,7 +59,7 @@ def test_each_pair_of_boards_shares_a_key_of_its_own(files):
     assert {stat.S_IMODE(file.stat().st_mode) for file in files.contents} == {0o600}
 
 
-def test_servers_get_their_keys_as_a_file_that_the_daemon_reads(files):
+def test_server_keys_are_written_to_a_file_that_the_daemon_reads(files):
     said = files.create("b=192.168.1.12", "--witness", "b", "--server", "n1=192.168.1.2", "--server", "n2=192.168.1.3")
 
     assert files.key("n1", "b") == files.key("b", "n1") != files.key("n2", "b") == files.key("b", "n2")
@@ -95,7 +95,7 @@ def test_boards_without_an_access_point_use_espnow(files):
     assert files.board("c")["peers"]["a"]["address"] == "espnow://a4:cf:12:0b:5e:01"
 
 
-def test_boards_for_a_cluster_that_runs_wait_to_be_added(files):
+def test_boards_for_a_running_cluster_wait_to_be_added(files):
     said = files.create("b=192.168.1.12", "--witness", "b", "--server", "n1=192.168.1.2", "--join")
 
     assert files.board("b")["join"] is True
@@ -138,6 +138,6 @@ def test_unrelated_non_empty_directory_is_left_alone(files):
     assert [file.name for file in files.contents] == ["cat.jpg"]
 
 
-def test_more_witnesses_than_half_are_refused(files):
+def test_witness_majority_is_rejected(files):
     assert "at most half" in files.create("a=192.168.1.11", "--witness", "a", code=2)
     assert not files.mesh.exists()

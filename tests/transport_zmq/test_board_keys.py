@@ -23,7 +23,7 @@ def file(tmp_path):
     return write
 
 
-def test_each_board_has_its_key(file):
+def test_each_board_has_its_own_key(file):
     other = new_key()
 
     keys = BoardKeys(file(f"# board  key\nb1 {KEY}\n\nb2   {other.upper()}\n"))
@@ -53,7 +53,7 @@ def test_invalid_line_is_reported_without_its_key(file, text, why):
     assert KEY not in str(caught.value)
 
 
-def test_a_file_that_others_can_read_is_refused(file):
+def test_key_file_readable_by_other_users_is_rejected(file):
     path = file(f"b1 {KEY}")
     path.chmod(0o644)
 

@@ -71,7 +71,7 @@ def test_server_connects_to_a_board_that_does_not_contact_it(closing, server):
     wait_until(lambda: server.transport.connected["b"])
 
 
-def test_a_board_that_does_not_answer_is_not_connected(server, board):
+def test_unresponsive_board_is_not_reported_as_connected(server, board):
     server.boards.grace_ms = -1
     assert server.transport.connected["b"], "nobody has asked it anything"
 
@@ -137,7 +137,7 @@ def test_board_is_authenticated_only_by_its_own_key(closing, server, board):
     assert server.messages == []
 
 
-def test_a_board_of_another_cluster_is_refused(server, board):
+def test_board_from_another_cluster_is_rejected(server, board):
     server.transport.send([("b", signed(Heartbeat("n1", 1, 0, 5)))])
 
     board.say(HeartbeatEcho("b", 1, 5, 0, 3), signature=(11, 98))
@@ -146,7 +146,7 @@ def test_a_board_of_another_cluster_is_refused(server, board):
     assert (server.transport.elsewhere, server.messages) == ({"b"}, [])
 
 
-def test_a_command_of_a_board_is_refused_because_servers_have_another_state_machine(server, board):
+def test_server_rejects_commands_from_a_board(server, board):
     board.say(Request("b", 7, b"put"))
     wait_until(lambda: board.messages)
 
@@ -187,7 +187,7 @@ def test_added_or_removed_key_takes_effect_immediately(closing, server, board, t
         (1, Change("n4", VOTER, "h:1", 11), None),
     ],
 )
-def test_a_board_is_added_as_a_witness_once_all_members_can_reach_it(level, change, why):
+def test_board_is_added_only_as_a_witness_and_once_all_members_can_reach_it(level, change, why):
     node = SimpleNamespace(feature_level=level, configuration=Configuration(("n1", "n2", "w"), witnesses=("w",)))
     request = ClientRequest(CHANGE, 1, 1000, encode_changes([change]))
 

@@ -82,7 +82,7 @@ VALUES = 1000
     ],
     ids=["many", "together", "dict", "text", "digits", "alike"],
 )
-def test_a_result_beyond_the_budget_is_not_decoded(value):
+def test_result_over_the_budget_is_not_decoded(value):
     data = result_codec.encode(value)
     assert result_codec.decode(data) == value
     with Work() as work, pytest.raises(result_codec.TooManyValues):

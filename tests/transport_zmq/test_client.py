@@ -74,7 +74,7 @@ def followers_of(nodes):
 # What it does
 
 
-def test_put_get_cas_and_delete(client):
+def test_put_get_cas_and_delete_work(client):
     client.put("k", "1")
     assert client.get("k") == b"1"
     assert client.get("k", consistency="lease") == b"1"
@@ -101,7 +101,7 @@ def test_key_with_a_ttl_expires(client):
 
 
 @pytest.mark.contract("L1")
-def test_a_read_by_each_node_sees_what_was_acknowledged_before(nodes, blocking):
+def test_read_on_any_node_sees_earlier_acknowledged_writes(nodes, blocking):
     for number in range(30):
         blocking.put("k", str(number))
         assert blocking.read(kv_commands.get(b"k"), node=IDS[number % 3]).value == b"%d" % number
@@ -132,7 +132,7 @@ def test_single_follower_endpoint_redirects_to_the_leader(nodes, connect):
         assert client._core.links._node(leading(nodes).id).problem is None
 
 
-def test_a_leader_whose_client_address_becomes_known_later_is_found(nodes, connect):
+def test_client_finds_a_leader_whose_client_address_is_learned_later(nodes, connect):
     """As in a new cluster, whose members tell each other where clients reach them."""
     known = nodes[0].port._addresses  # of all three
     leader = leading(nodes)
@@ -165,7 +165,7 @@ def test_pipelined_requests_are_batched(nodes, blocking):
     assert leader.statistics.frames_sent - before < 500, "answers and messages to peers"
 
 
-def test_a_pipeline_sends_large_values_in_frames_that_nodes_accept(tmp_path, closing):
+def test_pipeline_keeps_large_values_within_the_node_frame_limit(tmp_path, closing):
     # One node: three that share a busy core miss heartbeats while they copy 10 MB, and elect instead of committing.
     nodes = cluster(closing, tmp_path, ids=("n1",))
     blocking = closing(Client(endpoints_of(nodes)))
@@ -245,7 +245,7 @@ def test_client_works_with_a_custom_state_machine(tmp_path, connect, closing):
 
 
 @pytest.mark.contract("C2")
-def test_a_client_that_knows_one_node_hears_of_a_leader_elected_while_it_waits(nodes, connect):
+def test_client_with_one_endpoint_learns_of_a_leader_elected_while_it_waits(nodes, connect):
     behind = followers_of(nodes)[0]
     others = [node for node in nodes if node is not behind]
     behind.stop()
@@ -498,7 +498,7 @@ def test_calls_in_flight_at_close_have_an_unknown_outcome(blocking):
 
 
 @pytest.mark.contract("C1", "C2")
-def test_a_session_that_has_expired_is_replaced(tmp_path, connect, closing, monkeypatch):
+def test_expired_session_is_replaced(tmp_path, connect, closing, monkeypatch):
     nodes = cluster(closing, tmp_path, session_limits=SessionLimits(timeout_ms=200))
     client = connect(endpoints_of(nodes))
     client.put("k", "0")

@@ -115,7 +115,7 @@ def refused(frame):
 
 
 @pytest.mark.parametrize("item", GOLDEN, ids=str)
-def test_the_bytes_of_version_1_never_change(item):
+def test_version_1_encoding_is_stable(item):
     golden = bytes.fromhex(GOLDEN[item])
     kind = REQUESTS if isinstance(item, Request) else ANSWERS
 
@@ -128,7 +128,7 @@ def test_the_bytes_of_version_1_never_change(item):
     assert (reader.requests if kind == REQUESTS else reader.answers)(body) == [item]
 
 
-def test_codes_and_kinds_keep_their_numbers():
+def test_error_codes_and_request_kinds_are_stable():
     assert [client_codec.HELLO, PROPOSE, READ, client_codec.READ_LEASE, client_codec.READ_STALE] == [1, 2, 3, 4, 5]
     assert [STATUS, CHANGE, TRANSFER, REQUESTS, ANSWERS] == [6, 7, 8, 2, 3]
     assert [WATCH, UNWATCH, client_codec.LEAVE, LOG_LEVEL, DUMP] == [9, 10, 11, 12, 13]
@@ -195,7 +195,7 @@ ALL_ERRORS = [
 
 @pytest.mark.contract("C2")
 @pytest.mark.parametrize("error", ALL_ERRORS, ids=repr)
-def test_an_error_arrives_as_the_same_error(error):
+def test_errors_round_trip(error):
     back = error_in(of_error(7, error))
 
     assert type(back) is type(error)
@@ -204,7 +204,7 @@ def test_an_error_arrives_as_the_same_error(error):
     assert {type(known) for known in ALL_ERRORS} == {kind for kind, _ in client_answers.ERRORS.values()}
 
 
-def test_an_overloaded_port_looks_like_an_overloaded_leader():
+def test_port_overload_is_decoded_as_leader_overload():
     back = error_in(of_error(7, PortOverloaded("requests", 5, 4)))
 
     assert (back.pending, back.pending_bytes, back.limit, back.limit_bytes) == (5, 5, 4, 4)
@@ -339,7 +339,7 @@ def test_arbitrary_bytes_are_rejected_or_decoded_as_requests(garbage, with_head)
 @pytest.mark.contract("C4")
 @given(st.binary(max_size=100))
 @example(b"\x00\xc0\x93\xcc")  # behind the end of the body begins an array that would go on with the next one
-def test_a_reader_that_has_refused_something_reads_the_next_frame(garbage):
+def test_reader_recovers_after_a_rejected_frame(garbage):
     reader = RowReader(LIMIT)
     item = Request(PROPOSE, 1, 1, b"xyz")
     _, body = split(requests(item), REQUESTS)

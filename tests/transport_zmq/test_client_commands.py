@@ -57,7 +57,7 @@ def shell(nodes):
     return Shell("--endpoints", ",".join(endpoints_of(nodes)))
 
 
-def test_put_get_cas_and_delete(shell):
+def test_put_get_cas_and_delete_work(shell):
     assert shell("put", "k", "1") == "ok\n"
     assert shell("get", "k") == "1\n"
     assert shell("get", "k", "--consistency", "lease") == "1\n"
@@ -103,7 +103,7 @@ def test_key_with_a_ttl_expires(shell):
     assert "it must be 0.1 to 31536000 seconds" in shell("put", "k", "1", "--ttl", "-1", code=2)
 
 
-def test_an_invalid_value_with_a_time_to_live_leaves_no_lease_behind(shell, nodes):
+def test_invalid_value_with_a_ttl_leaves_no_lease_behind(shell, nodes):
     assert "the key is" in shell("put", "", "1", "--ttl", "3600", code=2)
     assert shell.json("put", "k", "1", "--ttl", "3600")["lease"] == 1
 
@@ -144,7 +144,7 @@ def test_binary_keys_are_supported(shell):
     assert shell.json("get", typed)["key_base64"] == base64.b64encode(b"\xffk").decode()
 
 
-def test_many_keys_are_printed_as_they_are_read(shell, monkeypatch):
+def test_large_key_listing_is_streamed(shell, monkeypatch):
     with_pages = Client.prefix
     monkeypatch.setattr(Client, "prefix", lambda *some, **more: with_pages(*some, **more, limit=1))
     for key in ("a", "b"):
@@ -179,7 +179,7 @@ def test_backup_command_saves_a_restorable_file(shell, tmp_path):
         assert restored.get("k") == b"kept"
 
 
-def test_a_misspelt_variable_is_named_and_a_similar_one_suggested(shell):
+def test_misspelled_variable_is_reported_with_a_suggestion(shell):
     ours = {"QUORATE_ENDPOINT": "db1:7201", "QUORATE_SERVICE_HOST": "10.0.0.1", "QUORATE_PORT_7201_TCP": "x"}
     result = shell.run("put", "k", "1", env=ours)
 
@@ -260,7 +260,7 @@ def test_errors_name_the_cause_and_the_remedy(shell, nodes):
     assert "the outcome is unknown" in shell("member", "demote", leader.id, "--timeout", "0.3", code=4)
 
 
-def test_status_says_why_no_asked_member_leads(nodes):
+def test_status_explains_why_no_queried_member_is_leader(nodes):
     leader = leading(nodes)
     follower = next(node for node in nodes if node is not leader)
     alone = Shell("--endpoints", follower.port.address)

@@ -277,7 +277,7 @@ def test_garbage_is_rejected_and_counted_while_clients_are_served(plain_nodes, c
     assert resident_bytes() - before < 150 * MEBIBYTE
 
 
-def test_unknown_request_kind_gets_not_understood(tmp_path, closing):
+def test_unknown_request_kind_gets_a_not_understood_error(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
 
@@ -497,7 +497,7 @@ def test_clients_beyond_the_active_client_limit_are_rejected(tmp_path, closing):
     wait_until(lambda: leader.statistics.refused[TOO_MANY_CLIENTS] >= 1, 5)
 
 
-def test_one_request_may_be_as_large_as_an_entry_whatever_the_limits(tmp_path, closing):
+def test_one_maximum_size_entry_is_accepted_regardless_of_request_limits(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, request_bytes=1000, all_request_bytes=1000)
     node = one_node(tmp_path, closing, limits=limits)
     client = closing(client_of([node]))
@@ -528,7 +528,7 @@ def test_expired_requests_are_dropped(tmp_path, closing, monkeypatch):
     assert not raw.socket.get(zmq.EVENTS) & zmq.POLLIN
 
 
-def test_duplicate_number_of_a_request_in_flight_is_rejected(tmp_path, closing):
+def test_reusing_an_in_flight_request_id_is_rejected(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
     packer = RowPacker()
@@ -573,7 +573,7 @@ def test_draining_port_answers_requests_in_flight_and_redirects_new_ones(plain_n
 
 
 @pytest.mark.parametrize(("kind", "argument"), [(PROPOSE, in_session(1, 1, 1, b"")), (READ, GET)], ids=["put", "get"])
-def test_requests_that_wait_together_in_the_mailbox_are_refused_when_the_node_stops(
+def test_batched_requests_in_the_mailbox_are_rejected_when_the_node_stops(
     plain_nodes, closing, monkeypatch, kind, argument
 ):
     leader = leading(plain_nodes)

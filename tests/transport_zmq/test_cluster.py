@@ -53,7 +53,7 @@ def test_a_cluster_elects_replicates_and_survives_its_leader(nodes):
     assert all(node.statistics.refused.total() == 0 for node in nodes)
 
 
-def test_a_member_that_comes_back_on_another_port_is_found(nodes, closing):
+def test_member_restarted_on_another_port_is_found(nodes, closing):
     put(nodes, b"k", b"1")
     moved = others(nodes, leader_of(nodes))[0]
     rest = others(nodes, moved)
@@ -72,7 +72,7 @@ def test_a_member_that_comes_back_on_another_port_is_found(nodes, closing):
     assert leader_of(rest).status.configuration.addresses[back.id] == back.transport.address
 
 
-def test_a_member_that_joins_is_told_where_the_others_are(nodes, closing):
+def test_joining_member_learns_its_peers_addresses(nodes, closing):
     put(nodes, b"k", b"1")
     wait_until(lambda: have(nodes, b"k", b"1"))
     joining = nodes[0].make("n4")
@@ -84,7 +84,7 @@ def test_a_member_that_joins_is_told_where_the_others_are(nodes, closing):
     wait_until(lambda: have([*nodes, joining], b"k", b"1"))
 
 
-def test_a_follower_far_behind_gets_a_snapshot(tmp_path, closing):
+def test_lagging_follower_gets_a_snapshot(tmp_path, closing):
     config = Config(
         election_timeout_ms=500,
         heartbeat_interval_ms=50,
@@ -110,7 +110,7 @@ def test_a_follower_far_behind_gets_a_snapshot(tmp_path, closing):
     assert late.status.first_index > 20, "it was not sent the entries"
 
 
-def test_clients_of_a_busy_cluster_are_served_evenly(nodes):
+def test_busy_cluster_serves_clients_fairly(nodes):
     put(nodes, b"k", b"1")
     leader = leader_of(nodes)
 

@@ -83,7 +83,7 @@ def test_append_is_packed_as_a_head_row_and_one_row_per_entry(count):
     assert (packed, items) == (b"".join(map(msgpack.packb, rows)), len(rows))
 
 
-def test_an_append_for_several_peers_is_packed_once():
+def test_append_for_several_peers_is_encoded_once():
     append = Append("n1", 3, 0, 0, 0, tuple([Entry(index, 3, COMMAND, b"x" * 100, 5) for index in range(1, 4)]))
     packer = MessagePacker()
 
@@ -116,7 +116,7 @@ def test_small_bodies_are_rejected_or_validated_by_the_core(garbage):
 
 @pytest.mark.contract("C4")
 @pytest.mark.parametrize("frame", SAMPLE_FRAMES, ids=SAMPLE_NAMES)
-def test_a_frame_that_is_cut_off_anywhere_is_refused(frame):
+def test_frame_truncated_at_any_point_is_rejected(frame):
     outcomes = {read(frame[:length]) for length in range(len(frame))}
 
     assert outcomes == {NOT_OURS, TRUNCATED}
@@ -157,7 +157,7 @@ def test_arbitrary_msgpack_values_are_rejected_or_validated_by_the_core(value):
 
 
 @pytest.mark.contract("C4")
-def test_an_unpacker_that_refused_a_body_reads_the_next():
+def test_unpacker_recovers_after_a_rejected_body():
     beat = Heartbeat("n1", 3, 1)
     good = MessagePacker().pack(beat)[0] + END
     unpacker = MessageUnpacker(wire.LIMITS)
@@ -183,7 +183,7 @@ def refused(body, limits=wire.LIMITS):
 
 
 @pytest.mark.contract("C4")
-def test_a_message_of_an_unknown_kind_is_refused():
+def test_unknown_message_kind_is_rejected():
     assert refused(msgpack.packb((200, 1, 2))) == MESSAGE_KIND
     assert refused(msgpack.packb((0, 1))) == MESSAGE_KIND
     assert refused(msgpack.packb((True, 1, 2, 3, 4))) == MESSAGE_KIND, "True is not the number 1"
@@ -191,7 +191,7 @@ def test_a_message_of_an_unknown_kind_is_refused():
 
 
 @pytest.mark.contract("C4")
-def test_a_message_with_too_few_or_too_many_fields_is_refused():
+def test_message_with_a_wrong_field_count_is_rejected():
     assert refused(msgpack.packb((8, 1, 1, 0))) == MALFORMED
     assert refused(msgpack.packb((8, 1, 1, 0, 0, 0))) == MALFORMED
     assert refused(msgpack.packb(()) + msgpack.packb(1)) == MALFORMED
@@ -224,7 +224,7 @@ def test_sizes_are_checked_before_anything_is_read():
         b"\x9f" * 10_000,
     ],
 )
-def test_a_few_bytes_cannot_make_the_reader_allocate_many(bomb):
+def test_small_frame_cannot_cause_a_large_allocation(bomb):
     unpacker = MessageUnpacker(wire.LIMITS)
     tracemalloc.start()
     try:
@@ -253,7 +253,7 @@ def test_header_for_another_receiver_or_cluster_is_rejected():
 
 
 @pytest.mark.contract("C4")
-def test_a_header_that_cannot_be_read_is_refused():
+def test_unreadable_header_is_rejected():
     good = HEADER.encode()
 
     assert read(good + END) == []

@@ -30,7 +30,7 @@ def test_context_frame_format_is_stable():
     assert contexts.contexts_in(body) == [(41, 7, CONTEXT)]
 
 
-def test_context_query_is_an_empty_greeting_to_older_releases():
+def test_older_releases_read_a_context_query_as_an_empty_greeting():
     header, body = split(bytes.fromhex(QUESTION))
 
     header.check(PEER, "n2", 0xC1)

@@ -32,7 +32,7 @@ def test_any_thread_may_use_the_client_first_after_a_fork(client):
     assert in_a_thread(lambda: client.get("key", T)) == b"parent"
 
 
-def test_a_fork_may_have_a_client_of_its_own(client, endpoints):
+def test_forked_child_can_create_its_own_client(client, endpoints):
     def use():
         with Client(endpoints) as own:
             return own.get("key", T)
@@ -41,21 +41,21 @@ def test_a_fork_may_have_a_client_of_its_own(client, endpoints):
     assert in_a_fork(use) == "b'parent'"
 
 
-def test_a_client_that_is_closed_in_a_fork_stays_open_in_its_parent(client):
+def test_closing_a_client_in_a_forked_child_leaves_it_open_in_the_parent(client):
     client.put("key", "parent", T)
     assert in_a_fork(client.close) == "None"
     assert in_a_fork(lambda: (client.close(), client.get("key", T))).startswith("ClientClosed")
     assert client.get("key", T) == b"parent"
 
 
-def test_a_fork_does_not_release_the_lock_of_its_parent(client):
+def test_forked_child_does_not_release_the_parents_lock(client):
     with Lock(client, "lock", ttl=60) as lock:
         assert in_a_fork(lambda: (lock.held, lock.lost, lock.release())) == "(False, True, None)"
         assert [item.key for item in client.prefix("lock/").items] == [lock._queue.key]
         lock.check()
 
 
-def test_fork_does_not_inherit_the_lock_waiters_of_its_parent(client):
+def test_forked_child_does_not_inherit_the_parents_lock_waiters(client):
     def waits():
         with Lock(client, "lock"):
             pass

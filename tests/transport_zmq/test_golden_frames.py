@@ -26,7 +26,7 @@ def test_every_message_class_has_a_number_and_a_golden_frame_in_each_version():
 @pytest.mark.parametrize(
     ("version", "message"), SAMPLES, ids=[f"{version}-{type(message).__name__}" for version, message in SAMPLES]
 )
-def test_the_bytes_of_a_message_never_change(version, message):
+def test_message_encoding_is_stable(version, message):
     assert message.problem() is None
     golden = bytes.fromhex(file_of(type(message), version).read_text(encoding="ascii"))
 

@@ -55,7 +55,7 @@ def test_connection_limit_evicts_the_oldest_silent_connection(closing):
     assert n1.statistics.handshakes == 2, "neither had to connect again"
 
 
-def test_connection_limit_rejects_the_newest_if_all_are_active(closing):
+def test_connection_limit_rejects_the_newest_connection_if_all_are_active(closing):
     n1 = closing(Port("n1", limits=FEW))
     strangers = [speaking(n1, closing) for _ in range(5)]
 
@@ -84,7 +84,7 @@ PARTS_OF_NOTHING = b"\x01\x00" * 600_000  # 1.2 MB, for which ZeroMQ takes 32 Mi
 
 
 @pytest.mark.contract("A3")
-def test_unfinished_messages_of_all_connections_together_are_bounded(closing, monkeypatch):
+def test_total_size_of_unfinished_messages_is_bounded_across_connections(closing, monkeypatch):
     monkeypatch.setattr(inbound, "HELD_BYTES", 64 * MEBIBYTE)
     n1 = closing(Port("n1"))
     quiet = speaking(n1, closing)
@@ -212,7 +212,7 @@ def test_heartbeats_never_count_as_an_unfinished_message(closing, monkeypatch):
     assert [each.unfinished for each in connections.values()] == [0, 0]
 
 
-def test_flooding_sender_is_disconnected_and_others_stay(closing, monkeypatch):
+def test_flooding_sender_is_disconnected_and_others_stay_connected(closing, monkeypatch):
     monkeypatch.setattr(inbound, "BACKLOG_BYTES", 200_000)
     n1 = closing(Port("n1", limits=Limits(frame_bytes=50_000, frame_items=1000, queue_bytes=100_000)))
     quiet, loud = speaking(n1, closing), closing(Stranger(n1.address))
@@ -240,7 +240,7 @@ def test_heavy_sender_is_not_disconnected_while_the_receiver_keeps_up(closing, m
     assert n1.statistics.refused[FLOOD] == 0
 
 
-def test_a_connection_whose_process_hangs_is_closed_and_others_stay(closing, monkeypatch):
+def test_connection_to_a_hung_process_is_closed_and_others_stay_open(closing, monkeypatch):
     monkeypatch.setattr(listener, "SILENCE_MS", 400)
     n1 = closing(Port("n1"))
     stranger = closing(Stranger(n1.address))  # it answers heartbeats, as ZeroMQ does

@@ -157,7 +157,7 @@ def test_unprintable_name_from_an_older_release_can_get_another_key(keys, tmp_pa
     assert "ann\\x1b[2J" in keys("show", "allowed")[1]
 
 
-def test_a_name_that_would_be_a_comment_is_refused(tmp_path):
+def test_name_that_would_parse_as_a_comment_is_rejected(tmp_path):
     path = tmp_path / "allowed"
     with pytest.raises(InvalidAllowList, match="or begin with #"):
         allow_list_file.allow(path, "#c", ["peer"], KeyPair.generate().public)

@@ -33,7 +33,7 @@ def test_secret_key_round_trips_through_its_file(tmp_path, pair):
 
 
 @pytest.mark.parametrize("mode", [0o610, 0o604, 0o660, 0o601])
-def test_a_secret_that_others_may_read_is_refused(tmp_path, pair, mode):
+def test_secret_key_readable_by_other_users_is_rejected(tmp_path, pair, mode):
     path = tmp_path / "n1.secret"
     pair.save(path)
     path.chmod(mode)
@@ -85,14 +85,14 @@ def test_root_owned_secret_readable_by_the_process_group_is_accepted(tmp_path, p
         KeyPair.load(path)
 
 
-def test_no_key_is_overwritten(tmp_path, pair):
+def test_existing_key_is_never_overwritten(tmp_path, pair):
     pair.save(tmp_path / "n1.secret")
 
     with pytest.raises(KeyFileError, match="File exists"):
         KeyPair.generate().save(tmp_path / "n1.secret")
 
 
-def test_a_key_that_cannot_be_written_leaves_no_file(tmp_path, pair, monkeypatch):
+def test_failed_key_write_leaves_no_file(tmp_path, pair, monkeypatch):
     real_open = os.open
 
     def on_full_disk(path, *how):
@@ -106,7 +106,7 @@ def test_a_key_that_cannot_be_written_leaves_no_file(tmp_path, pair, monkeypatch
 
 
 @pytest.mark.parametrize("content", ["", "short", "\x00" * 40, "~" * 40, "x" * 41, "\xe9" * 40])
-def test_a_file_that_holds_no_key_is_refused(tmp_path, content):
+def test_file_without_a_key_is_rejected(tmp_path, content):
     path = tmp_path / "n1.secret"
     path.write_text(content, encoding="latin-1")
     path.chmod(0o600)
@@ -115,7 +115,7 @@ def test_a_file_that_holds_no_key_is_refused(tmp_path, content):
         KeyPair.load(path)
 
 
-def test_a_missing_file_is_named(tmp_path):
+def test_missing_file_is_reported(tmp_path):
     with pytest.raises(KeyFileError, match=r"nowhere.*No such file"):
         KeyPair.load(tmp_path / "nowhere")
 
@@ -137,7 +137,7 @@ def allow(folder, text):
     return AllowList(path)
 
 
-def test_a_name_may_have_several_keys_and_a_key_several_roles(tmp_path, pair):
+def test_name_may_have_several_keys_and_a_key_may_have_several_roles(tmp_path, pair):
     allowed = allow(tmp_path, f"# a comment\n\nn1 peer {OTHER}\n  n1   peer,admin   {pair.public}  \n")
 
     assert allowed.grant(OTHER) == ("n1", {PEER})
@@ -158,7 +158,7 @@ def test_a_name_may_have_several_keys_and_a_key_several_roles(tmp_path, pair):
         (f"n1 peer {OTHER}\nn2 peer {OTHER}", "line 2: the key is on an earlier line"),
     ],
 )
-def test_a_line_that_cannot_be_understood_is_named(tmp_path, line, complaint):
+def test_unparsable_line_is_reported(tmp_path, line, complaint):
     with pytest.raises(InvalidAllowList, match=complaint):
         allow(tmp_path, line)
 

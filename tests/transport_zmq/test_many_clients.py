@@ -31,7 +31,7 @@ def test_leader_search_backs_off(closing, tmp_path):
     assert node.statistics.client_requests < 40
 
 
-def test_many_clients_at_once_are_all_served_by_one_connection_each(closing, tmp_path):
+def test_many_concurrent_clients_are_served_over_one_connection_each(closing, tmp_path):
     nodes = cluster(closing, tmp_path)
     put(nodes, b"k", b"v")
     leader = leading(nodes)

@@ -61,7 +61,7 @@ def test_lookups_do_not_block_other_lookups_or_the_gevent_thread_pool(silent_nam
         assert gevent.get_hub().threadpool.apply(lambda: "done") == "done"
 
 
-def test_unresolvable_name_is_reported_and_its_correction_is_followed(closing):
+def test_unresolvable_name_is_reported_and_used_once_it_resolves(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2="db2..example:7101"))
     wait_until(lambda: n1.transport.unresolved("n2") == ["db2..example"])
@@ -72,7 +72,7 @@ def test_unresolvable_name_is_reported_and_its_correction_is_followed(closing):
     assert n1.transport.unresolved("n2") == []
 
 
-def test_a_client_says_which_name_does_not_resolve(closing):
+def test_client_error_names_the_unresolvable_host(closing):
     client = closing(Client("db1..example:7201"))
 
     with pytest.raises(Unavailable, match=r"the name db1\.\.example does not resolve"):
@@ -112,7 +112,7 @@ def test_boards_reach_a_port_whose_name_has_ipv4_and_ipv6_addresses(closing):
         wait_until(lambda: came == [b"hello"])
 
 
-def test_the_http_port_opens_without_a_name_server(silent_name_server, closing):
+def test_http_port_opens_without_dns(silent_name_server, closing):
     for host in ("127.0.0.1", "localhost"):
         server = closing(HttpServer(Address(host, 0), None, dict, Streams(dict)))
         with gevent.Timeout(10):

@@ -115,7 +115,7 @@ def test_messages_to_unconnected_or_unknown_peers_are_dropped_immediately(closin
     assert n1.transport.connected == {"n2": False, "n3": False}
 
 
-def test_a_peer_that_does_not_read_costs_bounded_memory_and_no_time(closing):
+def test_peer_that_never_reads_uses_bounded_memory_and_does_not_block_the_sender(closing):
     n1 = closing(Port("n1"))
     slow = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
     slow.set(zmq.RCVHWM, 1)
@@ -144,7 +144,7 @@ def test_a_peer_that_does_not_read_costs_bounded_memory_and_no_time(closing):
     assert n1.statistics.frames_sent == kept + 1
 
 
-def test_no_heartbeat_waits_behind_a_snapshot(closing):
+def test_heartbeats_are_not_queued_behind_a_snapshot(closing):
     n1 = closing(Port("n1"))
     slow = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
     slow.set(zmq.RCVHWM, 1)
@@ -213,7 +213,7 @@ def test_listen_errors_name_the_address(closing):
         Port("n2", listen="nowhere")
 
 
-def test_a_port_can_have_a_name_or_an_ipv6_address(closing):
+def test_port_can_listen_on_a_host_name_or_an_ipv6_address(closing):
     for listen in ("localhost:0", "[::1]:0"):
         n1 = closing(Port("n1", listen=listen))
         n2 = closing(Port("n2"))

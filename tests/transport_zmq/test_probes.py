@@ -43,12 +43,12 @@ ROW = Header(PEER, 0, 3, "n3", "n1", "h:3").encode()
 
 
 @pytest.mark.parametrize("body", [b"", ROW + ROW[:-1], ROW * (MAX_PEERS + 2)], ids=["empty", "truncated", "too many"])
-def test_a_malformed_answer_is_refused(body):
+def test_malformed_probe_reply_is_rejected(body):
     with pytest.raises(Refusal):
         probes.read_answer(memoryview(body))
 
 
 @given(st.binary(max_size=60))
-def test_any_body_is_read_or_refused(body):
+def test_arbitrary_body_is_decoded_or_rejected(body):
     with suppress(Refusal):
         probes.read_answer(memoryview(ROW + ROW[:6] + body))

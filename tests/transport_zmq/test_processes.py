@@ -85,7 +85,7 @@ def have(members, key, value):
     return all(member.tell(get=key)["get"] == value for member in members)
 
 
-def test_three_processes_survive_the_kill_of_their_leader(members):
+def test_three_process_cluster_survives_a_leader_kill(members):
     put(members, "k", "1")
     wait_until(lambda: have(members, "k", "1"))
     leader = leader_of(members)

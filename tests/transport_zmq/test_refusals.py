@@ -27,7 +27,7 @@ from transport_zmq.wire.frame import PEER, Header
 
 
 @pytest.mark.contract("C4")
-def test_each_frame_that_is_refused_is_counted_by_its_reason(closing, pair, logged):
+def test_rejected_frames_are_counted_by_reason(closing, pair, logged):
     n1, n2 = pair
     mine = HeartbeatEcho("n1", 1, 1, 0)
     mine.cluster, mine.incarnation = 7, 1
@@ -65,7 +65,7 @@ def test_each_frame_that_is_refused_is_counted_by_its_reason(closing, pair, logg
 
 
 @pytest.mark.contract("C4")
-def test_a_frame_of_several_parts_is_refused_and_ends_its_connection(closing):
+def test_multipart_message_is_rejected_and_closes_its_connection(closing):
     n1 = closing(Port("n1"))
     stranger, other = closing(Stranger(n1.address)), closing(Stranger(n1.address))
     frame = wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)])
@@ -127,7 +127,7 @@ def test_repeated_refusals_are_logged_once(closing, logged):
 
 
 @pytest.mark.contract("C4")
-def test_a_frame_that_is_much_too_large_ends_its_connection_before_it_is_stored(closing):
+def test_grossly_oversized_frame_closes_its_connection_before_being_buffered(closing):
     n1 = closing(Port("n1"))
     stranger = closing(Stranger(n1.address))
 

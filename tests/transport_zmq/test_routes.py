@@ -26,7 +26,7 @@ from transport_zmq.wire.frame import PEER, Header
 BEAT = Heartbeat("n1", 1, 1)
 
 
-def test_members_that_leave_are_forgotten_and_new_ones_connected(closing, pair):
+def test_removed_members_are_forgotten_and_new_members_are_connected(closing, pair):
     n1, n2 = pair
     n3 = closing(Port("n3"))
 
@@ -40,7 +40,7 @@ def test_members_that_leave_are_forgotten_and_new_ones_connected(closing, pair):
     assert n1.statistics.dropped == {NO_PEER: 1}
 
 
-def test_a_peer_is_followed_to_another_address(closing, pair):
+def test_peer_is_reconnected_at_its_new_address(closing, pair):
     n1, n2 = pair
     moved = closing(Port("n2"))
 
@@ -54,7 +54,7 @@ def test_a_peer_is_followed_to_another_address(closing, pair):
     assert n2.messages == []
 
 
-def test_a_peer_that_was_away_is_connected_again(closing, pair):
+def test_peer_is_reconnected_after_an_outage(closing, pair):
     n1, n2 = pair
     address = n2.address
     n2.transport.release()
@@ -100,7 +100,7 @@ def test_silent_peer_is_disconnected(closing, monkeypatch, load):
     wait_until(lambda: not given_up.connected, 5)
 
 
-def test_names_are_looked_up_again_when_a_connection_is_lost(closing):
+def test_names_are_re_resolved_when_a_connection_is_lost(closing):
     where = {"n2.example": ["127.0.0.2"]}
     looked_up = []
 
@@ -282,7 +282,7 @@ def run_until(ports, condition):
 
 
 @pytest.mark.contract("M11")
-def test_a_reported_address_at_which_another_process_listens_is_not_used(closing):
+def test_reported_address_is_not_used_if_another_process_listens_there(closing):
     bystander = closing(Port("n9"))
     n1, n2 = member(closing, "n1"), member(closing, "n2", advertise=bystander.address)
     for port in (n1, n2):
@@ -296,7 +296,7 @@ def test_a_reported_address_at_which_another_process_listens_is_not_used(closing
 
 
 @pytest.mark.contract("M11")
-def test_a_third_member_passes_on_an_address_each_time_that_it_changes(closing):
+def test_third_member_relays_every_address_change(closing):
     n1, n2 = member(closing, "n1"), member(closing, "n2")
     for port in (n1, n2):
         port.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="").replaced(**BOUND))
@@ -328,7 +328,7 @@ def test_reply_to_another_probe_is_ignored(closing):
     assert n1.transport.book.hints("n3") == [n2.address]
 
 
-def test_a_peer_that_was_away_for_very_long_is_found_again(closing, monkeypatch):
+def test_peer_is_reconnected_after_a_very_long_outage(closing, monkeypatch):
     monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 0.0001)
     monkeypatch.setattr(channel, "MAX_TIMEOUT_S", 0.0001)
     network = closing(Network())

@@ -58,7 +58,7 @@ def settings(path):
     ],
     ids=["allow-list", "key", "keys of boards", "settings"],
 )
-def test_file_parses_the_same_however_an_editor_saved_it(tmp_path, read, text, saved):
+def test_file_parses_the_same_regardless_of_editor_conventions(tmp_path, read, text, saved):
     assert read(write(tmp_path, saved(text))) == read(write(tmp_path, text))
 
 
@@ -76,7 +76,7 @@ def test_file_parses_the_same_however_an_editor_saved_it(tmp_path, read, text, s
         f"\u00a0n1 peer,client\u00a0{N1}",
     ],
 )
-def test_a_line_of_an_allow_list_may_be_written_in_many_ways(tmp_path, line):
+def test_allow_list_lines_accept_many_formats(tmp_path, line):
     path = write(tmp_path, line)
     assert AllowList(path).grants == {N1: ("n1", {"peer", "client"})}
 
@@ -146,7 +146,7 @@ def test_wrong_encoding_is_reported_with_a_remedy(tmp_path, content, problem):
     ],
     ids=["role", "key", "parts"],  # with a key in them, each process would call them something else
 )
-def test_keys_show_names_the_mistake_in_an_allow_list(tmp_path, line, problem):
+def test_keys_show_reports_a_mistake_in_an_allow_list(tmp_path, line, problem):
     path = write(tmp_path, f"n1 peer {N1}\n{line}\n")
     path.chmod(0o644)
     shown = CliRunner().invoke(keys, ["show", str(path)])
@@ -155,7 +155,7 @@ def test_keys_show_names_the_mistake_in_an_allow_list(tmp_path, line, problem):
     assert "secret" not in shown.stderr
 
 
-def test_keys_show_names_a_secret_key_that_others_can_read(tmp_path):
+def test_keys_show_reports_a_secret_key_readable_by_other_users(tmp_path):
     path = write(tmp_path, f"# of n1\n{SECRET}\n")
     assert CliRunner().invoke(keys, ["show", str(path)]).stdout.startswith("public key: ")
     path.chmod(0o644)
@@ -190,7 +190,7 @@ def test_client_endpoints_tolerate_spaces_and_trailing_commas():
 
 
 @pytest.mark.parametrize("line", ['listen = "127.0.0.1:1"', 'LOG_LEVEL = "info"', "snapshot-entries = 5000"])
-def test_a_setting_below_the_peers_does_not_become_a_member(tmp_path, line):
+def test_setting_below_the_peers_table_is_not_parsed_as_a_member(tmp_path, line):
     path = write(tmp_path, f'name = "n1"\ndata-dir = "d"\n[peers]\nn1 = "h:1"\n{line}\n')
     with pytest.raises(SettingsFileError, match=r"is below \[peers\], where it names a member; move it above"):
         settings(path)
@@ -201,7 +201,7 @@ def test_member_may_share_its_name_with_a_non_address_setting(tmp_path):
     assert settings(path)[3] == {"witness": "h:1"}
 
 
-def test_a_tilde_is_the_home_directory_unless_there_is_a_file_of_this_name(tmp_path, monkeypatch):
+def test_tilde_expands_to_the_home_directory_unless_a_file_has_that_name(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     monkeypatch.chdir(tmp_path)
     texts = {"name": "n1", "data-dir": "~/data"}
@@ -214,7 +214,7 @@ def test_a_tilde_is_the_home_directory_unless_there_is_a_file_of_this_name(tmp_p
         settle(gather(texts | {"data-dir": "~nobody-here/data"}, {}))
 
 
-def test_a_tilde_is_the_home_directory_in_the_paths_of_commands_too(tmp_path, monkeypatch):
+def test_tilde_also_expands_in_command_line_paths(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     public = KeyPair.load(write(tmp_path, SECRET)).public
     allowed = CliRunner().invoke(keys, ["allow", "~/allowed", "n1", "--role=peer", "--key-file=~/file"])

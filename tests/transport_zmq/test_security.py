@@ -104,7 +104,7 @@ def test_client_key_is_rejected_on_the_peer_port(n1, ring, stranger):
     assert gets_nowhere(n1, stranger("alice"), ROLE)
 
 
-def test_a_peer_that_sends_garbage_is_refused_frame_by_frame(n1, stranger):
+def test_each_garbage_frame_from_a_peer_is_rejected(n1, stranger):
     socket = stranger("n2")
     chance = random.Random(1)
     for _ in range(200):
@@ -170,7 +170,7 @@ def test_key_is_rotated_without_downtime(closing, ring, n1):
     wait_until(lambda: len(n1.messages) == 2)
 
 
-def test_nothing_is_sent_to_a_peer_whose_key_was_taken_off_the_list(closing, ring, n1):
+def test_nothing_is_sent_to_a_peer_with_a_revoked_key(closing, ring, n1):
     n2 = closing(Port("n2", security=ring.security("n2")))
     n1.transport.follow(members(n1, n2))
     wait_until(lambda: n1.is_connected_to("n2"))

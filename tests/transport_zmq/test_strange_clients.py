@@ -29,7 +29,7 @@ def asked(client, command):
 
 @pytest.mark.contract("A2", "C1")
 @pytest.mark.parametrize("front_end", FRONT_ENDS)
-def test_no_client_can_use_up_or_end_the_session_of_another(tmp_path, closing, front_end):
+def test_client_cannot_exhaust_or_close_another_clients_session(tmp_path, closing, front_end):
     nodes = cluster(closing, tmp_path)
     wait_until(lambda: all(node.actor.feature_level >= 2 for node in nodes))
     owner = closing(FRONT_ENDS[front_end](endpoints_of(nodes)))
@@ -46,7 +46,7 @@ def test_no_client_can_use_up_or_end_the_session_of_another(tmp_path, closing, f
 
 
 @pytest.mark.contract("A2")
-def test_ids_of_sessions_are_chosen_at_random(tmp_path, closing):
+def test_session_ids_are_random(tmp_path, closing):
     nodes = cluster(closing, tmp_path)
     wait_until(lambda: all(node.actor.feature_level >= 2 for node in nodes))
     for _ in range(3):

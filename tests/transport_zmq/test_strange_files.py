@@ -84,7 +84,7 @@ def settings(folder, text):
         ('name = """' + "[" * 60_000, "not valid TOML"),
     ],
 )
-def test_settings_that_would_keep_the_parser_busy_are_refused_in_one_line(text, problem, tmp_path):
+def test_settings_file_that_is_too_costly_to_parse_is_rejected_in_one_line(text, problem, tmp_path):
     with pytest.raises(SettingsFileError, match=problem) as caught:
         settings(tmp_path, text)
     assert len(str(caught.value).splitlines()) == 1
@@ -141,7 +141,7 @@ def test_path_that_resembles_a_key_is_shown_if_the_file_exists(tmp_path, monkeyp
     assert name in str(caught.value)
 
 
-def test_a_machine_is_looked_for_in_the_working_directory_last(tmp_path):
+def test_working_directory_is_searched_last_for_the_machine(tmp_path):
     (tmp_path / "json.py").write_text("raise SystemExit('the wrong module')", encoding="utf-8")
     (tmp_path / "own_machine.py").write_text("import json\nfrom actors import KeyValue as Own\n", encoding="utf-8")
     script = (

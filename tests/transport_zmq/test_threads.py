@@ -44,7 +44,7 @@ def test_threads_share_a_client_without_leaking_descriptors(client):
     assert len(client.prefix("key").items) == 10
 
 
-def test_a_thread_may_release_the_lock_of_another(client):
+def test_lock_can_be_released_from_another_thread(client):
     for thread, other in ((directly, in_a_thread), (in_a_thread, directly), (in_a_thread, in_a_thread)):
         lock = Lock(client, "lock", ttl=60)
         assert thread(lambda lock=lock: lock.acquire(T)) is True
@@ -186,7 +186,7 @@ def test_a_client_may_be_closed_while_another_thread_connects(client, monkeypatc
     assert [core.closed for core in made] == [True]
 
 
-def test_a_lock_of_a_closed_client_is_refused_without_a_warning(client, recwarn):
+def test_locking_on_a_closed_client_fails_without_a_warning(client, recwarn):
     gc.collect()  # the garbage of earlier tests may warn, too
     recwarn.clear()
     client.close()
@@ -195,7 +195,7 @@ def test_a_lock_of_a_closed_client_is_refused_without_a_warning(client, recwarn)
     assert [str(each.message) for each in recwarn] == []
 
 
-def test_the_client_of_a_thread_that_has_ended_can_be_closed(endpoints):
+def test_client_can_be_closed_after_its_thread_exits(endpoints):
     def make():
         gevent.sleep(0)  # so the thread has a loop
         client = Client(endpoints)

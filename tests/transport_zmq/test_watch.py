@@ -246,7 +246,7 @@ def query(revision=1, key=b"k"):
 
 
 @pytest.mark.contract("C4")
-def test_watches_are_bounded_for_each_client_and_for_all(tmp_path, closing):
+def test_watches_are_limited_per_client_and_in_total(tmp_path, closing):
     limits = ClientLimits(frame_bytes=1 << 20, watches=3, all_watches=5)
     node = one_node(tmp_path, closing, limits=limits)
     first, second = closing(RawClient(node.port.address)), closing(RawClient(node.port.address))

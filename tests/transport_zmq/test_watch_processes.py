@@ -35,7 +35,7 @@ class Writer:
 
 
 @pytest.mark.contract("C1")
-def test_a_watch_survives_the_kill_of_leaders_and_of_its_own_node(members, connect, closing):  # noqa: F811
+def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connect, closing):  # noqa: F811
     client = connect()
     client.put("k0", "before", PATIENT_S)
     collector = closing(Collector(client.watch(prefix="k", timeout=PATIENT_S)))

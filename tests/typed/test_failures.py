@@ -61,7 +61,7 @@ def at_level_4():
 
 
 @pytest.mark.contract("T2")
-def test_an_exception_fails_the_call_and_keeps_its_partial_effect():
+def test_exception_fails_the_call_and_keeps_its_partial_effect():
     machine = Faulty()
 
     with pytest.raises(CommandFailed, match="Faulty.fail failed .* may have had partial effect"):
@@ -98,7 +98,7 @@ def test_failed_timer_does_not_block_the_next():
     assert (machine.steps, machine.__quorate__.failures, machine.due_ms()) == (2, 1, None)
 
 
-def test_attributes_of_a_refusal_reach_new_clients_only():
+def test_refusal_attributes_reach_only_new_clients():
     with pytest.raises(Overdrawn) as refused:
         do(Faulty(), "withdraw")
 
@@ -124,7 +124,7 @@ def nested(depth):
     ],
     ids=lambda each: each if type(each) is str else "",
 )
-def test_a_request_beyond_a_limit_is_refused(head, arguments, problem):
+def test_request_over_a_limit_is_rejected(head, arguments, problem):
     machine, name = Faulty(), head.partition("(")[0]
     answer = (machine.read if name == "has" else machine.apply)(f"01 {head}".encode() + pack(arguments))
 
@@ -142,7 +142,7 @@ def test_large_and_deep_arguments_within_the_limits_are_stored_and_restored():
 
 
 @pytest.mark.contract("A3")
-def test_claimed_lengths_in_a_request_are_not_allocated():
+def test_request_length_fields_do_not_drive_allocation():
     claims = b"01 store(value)" + b"\xdc\x10\x00" * 900 + bytes(5000)
     tracemalloc.start()
     try:

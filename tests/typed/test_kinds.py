@@ -213,7 +213,7 @@ def test_set_encoding_is_independent_of_order():
     ],
     ids=str,
 )
-def test_a_value_of_another_type_is_refused(annotation, value, told):
+def test_value_of_the_wrong_type_is_rejected(annotation, value, told):
     with pytest.raises(Misfit) as refused:
         kind_of(annotation).encode(value, VALUE_2)
     assert refused.value.told("x") == told
@@ -265,7 +265,7 @@ class Now:
     a: str = ""
 
 
-def test_dataclasses_may_gain_lose_and_reorder_fields():
+def test_dataclass_fields_can_be_added_removed_and_reordered():
     then, now = kind_of(Then), kind_of(Now)
     assert now.read(then.encode(Then("x"), VALUE_2), VALUE_2) == Now(5, "x")
     with pytest.raises(Misfit):

@@ -154,7 +154,7 @@ def test_refusals_reach_the_caller_unchanged():
         (("\ud800",), {}, "First.add: a str cannot be encoded"),
     ],
 )
-def test_a_wrong_argument_is_refused_before_it_is_sent(args, kwargs, told):
+def test_invalid_argument_is_rejected_before_sending(args, kwargs, told):
     with pytest.raises(TypeError, match=told):
         request(First(), "add", *args, **kwargs)
 
@@ -292,7 +292,7 @@ def test_timer_calls_a_machine_method_with_simple_arguments():
 # Snapshots
 
 
-def test_a_snapshot_does_not_change_with_later_commands():
+def test_snapshot_is_unaffected_by_later_commands():
     machine = First()
     do(machine, "add", "a")
     expected, late = saved(machine), machine.snapshot()
@@ -392,7 +392,7 @@ def test_old_and_new_code_have_the_same_state_and_results_under_version_1():
         assert saved(old) == saved(new)
 
 
-def test_a_later_version_continues_the_state_and_migrates_it_once():
+def test_later_version_takes_over_the_state_and_migrates_it_once():
     old, _ = pair()
     do(old, "add", "a")
     new = copy(old, Second)

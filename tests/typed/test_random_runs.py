@@ -104,13 +104,13 @@ def test_replicas_agree_under_faults(seed):
 
 @pytest.mark.contract("T1")
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_members_change_the_encoding_at_the_same_entry(seed):
+def test_members_switch_encoding_at_the_same_entry(seed):
     upgrading(seed).run().check()
 
 
 @pytest.mark.contract("T1")
 @pytest.mark.parametrize("seed", range(5))
-def test_a_run_without_faults_names_the_field_that_a_restore_would_change(seed, monkeypatch):
+def test_fault_free_run_reports_the_field_that_a_restore_would_change(seed, monkeypatch):
     monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
 
     message = planning(seed, faults="none", second_process=False).run().violation.message
@@ -119,7 +119,7 @@ def test_a_run_without_faults_names_the_field_that_a_restore_would_change(seed, 
     assert ".notes is shared with another field" in message
 
 
-def test_a_difference_between_replicas_names_the_first_field():
+def test_replica_divergence_report_names_the_first_differing_field():
     class Forgetful(Tally):
         instance: int
 
@@ -133,7 +133,7 @@ def test_a_difference_between_replicas_names_the_first_field():
     assert "differ, first in the field instance" in result.violation.message
 
 
-def test_an_uncaught_failure_shows_the_exception_behind_it():
+def test_uncaught_failure_shows_the_underlying_exception():
     def careless(client):
         yield Planner.on(client).postpone(7, 7)
 

@@ -52,7 +52,7 @@ def test_generated_machines_detect_lost_object_sharing(monkeypatch):
     assert len(list(disagreements(range(10)))) >= 5
 
 
-def test_an_object_stays_shared_between_different_annotations():
+def test_object_sharing_is_preserved_across_different_annotations():
     machine = holder(a=list[int], b=Any, c=dict[str, list[str] | list[int]], settings={"b": None})()
     machine.a = machine.b = machine.c["key"] = [1]
 
@@ -67,7 +67,7 @@ class Node:
     next: "Node | None" = None
 
 
-def test_an_object_stays_shared_as_a_key_and_inside_one_tuple_that_has_two_owners():
+def test_object_sharing_is_preserved_in_dict_keys_and_shared_tuples():
     @dataclass(eq=False)
     class Seat:
         row: int
@@ -84,7 +84,7 @@ def test_an_object_stays_shared_as_a_key_and_inside_one_tuple_that_has_two_owner
     assert restored.seats[0] in restored.sold
 
 
-def test_a_long_cycle_needs_no_recursion():
+def test_long_reference_cycle_needs_no_recursion():
     machine = holder(head=Node)()
     last = machine.head
     for _ in range(5000):
@@ -159,13 +159,13 @@ class Calendar(Machine):
         return moment + timedelta(days=1)
 
 
-def test_arguments_and_results_keep_their_zone():
+def test_arguments_and_results_keep_their_time_zone():
     result = do(Calendar(), "tomorrow", datetime(2026, 3, 28, 9, tzinfo=BERLIN))
 
     assert (result.tzinfo, result.astimezone(UTC).hour) == (BERLIN, 7)
 
 
-def test_below_level_5_a_client_falls_back_to_the_offset():
+def test_client_falls_back_to_the_utc_offset_below_level_5():
     class Cluster:
         machine = Calendar()
 
@@ -178,7 +178,7 @@ def test_below_level_5_a_client_falls_back_to_the_offset():
 
 
 @pytest.mark.parametrize("key", ["Mars/Base", "../../etc/passwd", "Europe", "localtime", "zone.tab"])
-def test_an_unknown_zone_is_refused(key):
+def test_unknown_time_zone_is_rejected(key):
     answer = Calendar().apply(b"01 tomorrow(moment)" + pack([["2026-01-01T00:00:00", 0, key]]))
 
     with pytest.raises(Refused, match="moment has a time zone that is unknown here"):
@@ -200,7 +200,7 @@ def test_equivalent_annotations_have_one_canonical_name(text):
     assert canonical(text) == "dict[str, Literal['a|', 'b]'] | None]"
 
 
-def test_a_rewritten_annotation_changes_neither_snapshots_nor_what_is_accepted():
+def test_equivalent_annotation_changes_neither_snapshots_nor_accepted_values():
     def version(annotation):
         def put(self, value):
             self.values.append(value)
@@ -220,7 +220,7 @@ def test_a_rewritten_annotation_changes_neither_snapshots_nor_what_is_accepted()
     assert copy(old, type(new)).values == new.values
 
 
-def test_the_order_of_fields_changes_no_snapshot():
+def test_field_order_does_not_affect_snapshots():
     @dataclass
     class Reordered:
         owner: str | None
@@ -233,7 +233,7 @@ def test_the_order_of_fields_changes_no_snapshot():
 
 
 @pytest.mark.parametrize("level", [4, 5])
-def test_field_can_be_removed_only_if_oldest_allows_it(level):
+def test_field_can_be_removed_only_if_the_oldest_supported_version_allows_it(level):
     @dataclass
     class Shorter:
         id: str
@@ -251,7 +251,7 @@ def test_field_can_be_removed_only_if_oldest_allows_it(level):
     assert compared(new)[0] != compared(old)[0], "or the upgrade would stop members"
 
 
-def test_rename_is_rejected_regardless_of_oldest():
+def test_field_rename_is_rejected_regardless_of_the_oldest_supported_version():
     old = holder({"version": 2}, users=set[str])()
     old.users.add("ann")
 
@@ -259,7 +259,7 @@ def test_rename_is_rejected_regardless_of_oldest():
         copy(old, holder({"version": 3, "oldest": 2}, accounts=set[str]))
 
 
-def test_since_applies_inside_an_optional_and_is_rejected_when_nested_deeper():
+def test_since_marker_applies_inside_an_optional_and_is_rejected_when_nested_deeper():
     assert holder({"version": 2}, zone=Annotated[str, Since(2)] | None)._typed.fields["zone"].since == 2
     with pytest.raises(InvalidMachine, match="Holder.zones: Since in .* marks only a part of a value"):
         holder({"version": 2}, zones=list[Annotated[str, Since(2)]])
@@ -285,7 +285,7 @@ class Bank(Machine):
         return account
 
 
-def test_models_keep_their_values_their_sharing_and_what_was_set():
+def test_models_keep_their_values_object_sharing_and_fields_set():
     bank, first = Bank(), Account(name="ann", opened="2026-01-01T00:00:00+01:00")
     assert do(bank, "open", first).model_dump() == first.model_dump()
     do(bank, "open", Account(name="bob"))
@@ -297,7 +297,7 @@ def test_models_keep_their_values_their_sharing_and_what_was_set():
     assert restored[1].model_fields_set == {"name", "parent"}
 
 
-def test_a_request_cannot_make_each_member_call_a_default_factory():
+def test_request_cannot_trigger_a_default_factory_on_each_member():
     with pytest.raises(UnknownCommand):
         Bank._typed.calls["open"].answer(Bank().apply(b"01 open(account)" + pack([{"name": "ann"}])))
 
@@ -322,7 +322,7 @@ class Friend:
     friends: "set[Friend]" = field(default_factory=set)
 
 
-def test_a_set_of_mutable_recursive_objects_is_refused():
+def test_set_of_mutable_recursive_objects_is_rejected():
     with pytest.raises(InvalidMachine, match="hashes Friend, which is mutable and recursive"):
         holder(people=list[Friend])
 
@@ -345,14 +345,14 @@ def test_a_deep_recursive_union_does_not_take_exponential_time():
     assert copy(machine).terms == machine.terms
 
 
-def test_an_offset_of_a_microsecond_survives():
+def test_microsecond_utc_offset_round_trips():
     machine = holder(moments=list[datetime])()
     machine.moments.append(datetime(2026, 1, 1, tzinfo=timezone(timedelta(microseconds=1))))
 
     assert copy(machine).moments == machine.moments
 
 
-def test_below_level_5_since_inside_a_union_rejects_nothing():
+def test_since_marker_inside_a_union_rejects_nothing_below_level_5():
     class Zones(Machine):
         version = 2
 

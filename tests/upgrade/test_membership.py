@@ -25,7 +25,7 @@ def hand_over(cluster, id):
 
 @pytest.mark.contract("M6", "M10", "M11", "L3")
 @MIXES
-def test_mixed_cluster_replaces_moves_removes_and_upgrades(old, previous, tmp_path, closing):
+def test_mixed_version_cluster_replaces_moves_removes_and_upgrades_members(old, previous, tmp_path, closing):
     cluster = HeldDown(tmp_path, closing, dict.fromkeys(old, previous))
     cluster.start("n1", "n2")
     cluster.write()
@@ -64,7 +64,7 @@ def test_mixed_cluster_replaces_moves_removes_and_upgrades(old, previous, tmp_pa
 
 @pytest.mark.contract("M8", "M10")
 @pytest.mark.parametrize("witness_is_old", [True, False])
-def test_witness_takes_entries_and_snapshots_from_the_other_release(witness_is_old, previous, tmp_path, closing):
+def test_witness_accepts_entries_and_snapshots_from_the_other_release(witness_is_old, previous, tmp_path, closing):
     options = ("--witnesses", "n3", "--snapshot-entries", "10", "--snapshot-tail-entries", "0", *QUICK)
     *full, witness = [closing(daemon) for daemon in trio(tmp_path, options)]
     of_witness, of_full = (previous, TODAYS) if witness_is_old else (TODAYS, previous)

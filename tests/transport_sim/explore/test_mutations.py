@@ -57,7 +57,7 @@ if found:
 
 
 @pytest.mark.parametrize("name", BUGS)
-def test_a_deliberate_bug_is_found_and_its_trace_replays(name, tmp_path):
+def test_planted_bug_is_found_and_its_trace_replays(name, tmp_path):
     within, promises = BUGS[name]
     (mutation,) = [mutation for mutation in MUTATIONS if mutation.name == name]
     apply(mutation, tmp_path)

@@ -79,7 +79,7 @@ class Doubting(Space):
     ids=["commands", "crashes", "past"],
 )
 @pytest.mark.long
-def test_members_considered_equal_have_the_same_transitions(within):
+def test_member_states_treated_as_equal_have_the_same_transitions(within):
     space = Doubting(within)
     walk_all(Worlds(space), most=20_000)
     compared = 0
@@ -98,7 +98,7 @@ def test_members_considered_equal_have_the_same_transitions(within):
 
 
 @pytest.mark.long
-def test_dropped_messages_reach_no_states_beyond_delayed_ones():
+def test_dropping_messages_reaches_no_states_that_delaying_them_does_not():
     found = []
     for drops in (0, 2):
         worlds = Worlds(Space(bounds(nodes=2, max_timeouts=2, max_crashes=1, max_drops=drops)))

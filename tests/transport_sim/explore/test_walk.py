@@ -143,7 +143,7 @@ def test_death_of_a_worker_is_reported():
             shares.call_all("begin")
 
 
-def test_a_checkpoint_of_another_walk_is_refused(tmp_path):
+def test_checkpoint_from_another_walk_is_rejected(tmp_path):
     file = tmp_path / "walk"
     Walk(TWO_NODES, file=file).run(Limits(states=100))
 

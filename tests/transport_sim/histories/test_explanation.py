@@ -171,7 +171,7 @@ def test_exhausted_budget_is_not_treated_as_a_contradiction(most, monkeypatch):
     assert Search(problem_of(history_of_them, "register"), Budget()).run().order is None
 
 
-def test_core_is_all_completed_operations_after_the_deadline():
+def test_core_falls_back_to_all_completed_operations_after_the_deadline():
     operations = history("0 put 1 0-1\n0 put 2 2-3\n1 put 3 3-?\n1 get = 1 4-5")
     answers = [each for each in operations if each.end is not None]
     late = Core(operations, "register", 0.0, deadline=-math.inf)

@@ -36,7 +36,7 @@ def test_lines_are_parsed_into_operations(tmp_path):
     ]
 
 
-def test_a_history_may_have_a_byte_order_mark_and_windows_line_ends(tmp_path):
+def test_history_may_have_a_byte_order_mark_and_crlf_line_endings(tmp_path):
     put, get = (json.dumps(fields).encode() for fields in (PUT, GET))
 
     assert read(tmp_path, b"\xef\xbb\xbf" + put + b"\r", get + b"\r", b"\r", b"") == read(tmp_path, PUT, GET)
@@ -44,7 +44,7 @@ def test_a_history_may_have_a_byte_order_mark_and_windows_line_ends(tmp_path):
         read(tmp_path, json.dumps(PUT).encode("utf-16"))
 
 
-def test_fields_that_do_not_apply_may_be_null(tmp_path):
+def test_inapplicable_fields_may_be_null(tmp_path):
     everything = {**without(GET, "result"), "value": None, "expected": None, "result": None, "consistency": "stale"}
 
     assert read(tmp_path, everything)[0].is_stale

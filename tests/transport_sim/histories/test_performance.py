@@ -75,7 +75,7 @@ def test_history_of_many_keys_takes_bounded_work():
         ("counter", True, 200),
     ],
 )
-def test_an_operation_takes_a_bounded_number_of_calls(model, is_good, max_calls):
+def test_function_calls_per_operation_are_bounded(model, is_good, max_calls):
     """Each bound is about twice the count. The histories are short, because counting is slow."""
     operations = executed(1, model, 500)
     if not is_good:

@@ -77,7 +77,7 @@ def test_verdict_matches_brute_force_with_stale_reads(drawn):
 @settings(max_examples=300)
 @given(small_histories(), st.integers(-1000, 1000), st.permutations([0, 1, 2]), st.sampled_from([0.5, 1, 4]))
 @pytest.mark.long
-def test_neither_the_clock_nor_the_names_of_processes_change_the_verdict(drawn, shift, names, pace):
+def test_verdict_is_unchanged_by_shifting_or_scaling_time_or_renaming_processes(drawn, shift, names, pace):
     model, operations = drawn
     moved = [
         replace(

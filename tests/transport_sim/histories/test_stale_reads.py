@@ -47,7 +47,7 @@ def test_stale_reads_of_one_process_need_not_be_monotonic():
     assert check(history(WRITES + reads), "register").linearizable is True
 
 
-def test_stale_reads_see_the_same_order_of_writes_as_all_others():
+def test_stale_reads_see_the_same_write_order_as_other_reads():
     concurrent = """
         0 put 1 0-9
         1 put 2 0-9
@@ -60,7 +60,7 @@ def test_stale_reads_see_the_same_order_of_writes_as_all_others():
     assert check(history(concurrent + after_both), "register").linearizable is False
 
 
-def test_a_stale_read_does_not_see_what_its_process_writes_next():
+def test_stale_read_does_not_see_a_later_write_by_the_same_process():
     assert check(history("0 get = 1 0-1 stale\n0 put 1 1-2"), "register").linearizable is False
 
 

@@ -18,7 +18,7 @@ def test_documented_example_is_a_valid_trace(tmp_path):
         assert len(list(trace.events())) == 8
 
 
-def test_every_event_and_every_field_that_is_checked_is_described():
+def test_every_checked_event_and_field_is_documented():
     table = TEXT.split("## Events")[1].split("## Reading")[0]
     described = dict(re.findall(r"^\| `(\w[\w-]*)` \|(.*)$", table, re.MULTILINE))
     state = set(re.findall(r"`(\w+)`", table.split("The fields of a state:")[1]))
@@ -28,7 +28,7 @@ def test_every_event_and_every_field_that_is_checked_is_described():
         assert {field for field, _, _ in checks} <= fields | (state if event in ("start", "state") else set()), event
 
 
-def test_every_limit_is_named_with_its_value():
+def test_every_limit_is_documented_with_its_value():
     for name in ("MAX_LINE_BYTES", "MAX_EVENTS"):
         assert f"`{name}`" in TEXT
     assert reading.MAX_LINE_BYTES == 4 * 1024 * 1024

@@ -173,7 +173,7 @@ def test_init_state_is_emitted_once_the_configuration_is_known(story):
     assert first["state"] == {"term": 0, "vote": "0", "commit": 0}
 
 
-def test_a_candidate_votes_for_itself_once_that_is_durable(story):
+def test_candidates_self_vote_is_emitted_once_it_is_durable(story):
     events = story(
         {"event": "state", "node": "a", "term": 1, "vote": "a", "role": "candidate"},
         {"event": "durable", "node": "a", "write": 1, "term": 1, "vote": "a"},
@@ -286,7 +286,7 @@ def test_messages_unknown_to_the_specification_are_omitted(story, kind):
 # The command
 
 
-def test_the_command_writes_the_translation(trace, translated, tmp_path):
+def test_command_writes_the_translated_trace(trace, translated, tmp_path):
     output = tmp_path / "etcd.ndjson"
 
     ran = CliRunner().invoke(command, [str(trace), "--to", "etcd-tla", "--output", str(output), "--json"])

@@ -29,7 +29,7 @@ def page(trace, tmp_path_factory):
     return path.read_text(encoding="utf-8")
 
 
-def test_the_page_holds_the_whole_trace(page):
+def test_page_embeds_the_whole_trace(page):
     held = json.loads(between(page, '<script type="application/json" id="trace">', "</script>"))
 
     assert [held["header"], *held["events"], held["end"]] == [json.loads(line) for line in sample.lines(events=2_000)]

@@ -147,7 +147,7 @@ def test_page_loads_no_external_resources(page):
     assert page.run("return performance.getEntriesByType('resource').length") == 0
 
 
-def test_the_table_shows_every_node_as_of_the_cursor(page):
+def test_table_shows_each_nodes_state_at_the_cursor(page):
     for number in [*range(0, VIOLATION, 97), 0, 1, 1023, 1024, 1025, VIOLATION]:
         page.go_to(number)
         expected = {}

@@ -33,7 +33,7 @@ def read(tmp_path):
     return read_lines
 
 
-def test_a_trace_is_read_whole(trace):
+def test_trace_is_read_completely(trace):
     written = [json.loads(line) for line in sample.lines(events=2_000)]
 
     with opened(trace) as found:
@@ -44,7 +44,7 @@ def test_a_trace_is_read_whole(trace):
     assert [found.header.fields, *events, found.end] == written
 
 
-def test_unknown_events_and_fields_pass(read):
+def test_unknown_events_and_fields_are_accepted(read):
     events = ['{"at":1,"event":"eclipse","of":"the moon"}', '{"at":2,"event":"crash","node":"n1","because":"x"}']
 
     found = read(HEADER, *events, END)
@@ -56,13 +56,13 @@ def test_state_event_may_omit_unchanged_fields(read):
     assert len(read(HEADER, '{"at":1,"event":"state","node":"n1","vote":null}', END)) == 1
 
 
-def test_a_trace_may_have_a_byte_order_mark_windows_line_ends_and_blank_lines(read):
+def test_trace_may_have_a_byte_order_mark_crlf_line_endings_and_blank_lines(read):
     crash = '{"at":1,"event":"crash","node":"n1"}'
 
     assert read(f"\ufeff{HEADER}\r", "\r", f"{crash}\r", "", f"{END}\r", " ", "") == read(HEADER, crash, END)
 
 
-def test_a_trace_in_utf_16_is_named(tmp_path):
+def test_utf_16_trace_is_rejected_with_a_remedy(tmp_path):
     (tmp_path / "run.ndjson").write_text(f"{HEADER}\n{END}\n", encoding="utf-16")
 
     with pytest.raises(MalformedTrace, match="in UTF-16; save it as UTF-8"), opened(tmp_path / "run.ndjson"):
@@ -98,7 +98,7 @@ BAD_EVENTS = {
 
 
 @pytest.mark.parametrize(("line", "said"), BAD_EVENTS.values(), ids=BAD_EVENTS)
-def test_a_malformed_line_is_named(read, line, said):
+def test_malformed_line_is_reported(read, line, said):
     with pytest.raises(MalformedTrace) as raised:
         read(HEADER, line, END)
 
@@ -130,7 +130,7 @@ BAD_HEADERS = {
 
 
 @pytest.mark.parametrize(("header", "kind", "said"), BAD_HEADERS.values(), ids=BAD_HEADERS)
-def test_a_bad_header_is_named(read, header, kind, said):
+def test_invalid_header_is_reported(read, header, kind, said):
     with pytest.raises(kind) as raised:
         read(*([header] if header else []), newline_at_end=bool(header))
 
@@ -138,7 +138,7 @@ def test_a_bad_header_is_named(read, header, kind, said):
     assert said in raised.value.problem
 
 
-def test_a_trace_without_end_is_truncated(read):
+def test_trace_without_an_end_event_is_reported_as_truncated(read):
     with pytest.raises(TruncatedTrace, match="record it again"):
         read(HEADER, '{"at":1,"event":"heal"}')
 
@@ -148,7 +148,7 @@ def test_incomplete_last_line_is_reported_as_truncated(read):
         read(HEADER, '{"at":1,"event":"he', newline_at_end=False)
 
 
-def test_events_are_bounded(read):
+def test_event_count_is_limited(read):
     two = ['{"at":1,"event":"heal"}'] * 2
 
     assert len(read(HEADER, *two, END, max_events=2)) == 2
@@ -156,7 +156,7 @@ def test_events_are_bounded(read):
         read(HEADER, *two, END, max_events=1)
 
 
-def test_lines_are_bounded(read, monkeypatch):
+def test_line_length_is_limited(read, monkeypatch):
     monkeypatch.setattr(reading, "MAX_LINE_BYTES", 200)
 
     assert len(read(HEADER, '{"at":1,"event":"heal"}', END)) == 1
@@ -164,7 +164,7 @@ def test_lines_are_bounded(read, monkeypatch):
         read(HEADER, '{"at":1,"event":"heal","why":"' + "x" * 200 + '"}', END)
 
 
-def test_a_missing_file_is_named(tmp_path):
+def test_missing_file_is_reported(tmp_path):
     with (
         pytest.raises(UnreadableFile, match="none.ndjson: cannot be read: No such file"),
         opened(tmp_path / "none.ndjson"),

@@ -86,7 +86,7 @@ def test_every_field_is_described(runs):
             assert set(event) <= known | {"at", "event"}, event
 
 
-def test_a_violation_is_the_line_before_the_end():
+def test_violation_is_recorded_just_before_the_end_event():
     lines = []
     simulation = Simulation(1, seconds=2, trace=lines.append)
     simulation.scheduler.at(500_000, lambda: 1 // 0)
@@ -99,7 +99,7 @@ def test_a_violation_is_the_line_before_the_end():
     assert lines[-2]["message"] == result.violation.message
 
 
-def test_changes_of_state_add_up_to_the_final_state(runs):
+def test_state_deltas_add_up_to_the_final_state(runs):
     for simulation, *_, events, _ in runs:
         states = {}
         for event in events:
@@ -121,7 +121,7 @@ def test_changes_of_state_add_up_to_the_final_state(runs):
             assert now["durable_index"] == log.durable_index
 
 
-def test_every_message_that_arrives_or_is_lost_was_sent(runs):
+def test_every_delivered_or_lost_message_has_a_send_event(runs):
     for *_, events, _ in runs:
         sent, left = {}, Counter()
         for event in events:
@@ -142,7 +142,7 @@ def test_every_message_that_arrives_or_is_lost_was_sent(runs):
         assert min(left.values()) >= 0, "a message arrives more often than it was sent"
 
 
-def test_every_answer_belongs_to_one_request(runs):
+def test_every_response_matches_one_request(runs):
     for *_, events, _ in runs:
         asked = {}
         answered = set()

@@ -198,7 +198,7 @@ BAD_HEADERS = {
 
 
 @pytest.mark.parametrize(("fields", "error", "complaint"), BAD_HEADERS.values(), ids=BAD_HEADERS)
-def test_a_bad_header_is_a_typed_error_and_exit_code_2(changed, fields, error, complaint):
+def test_invalid_header_raises_a_typed_error_and_exits_with_code_2(changed, fields, error, complaint):
     def edit(lines):
         lines[0] = with_fields(lines[0], **fields)
 
@@ -270,7 +270,7 @@ def test_seed_is_replayed_with_the_given_fault_profile(climate):
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
-def test_a_seed_is_replayed_on_the_storage_it_is_given(storage):
+def test_seed_is_replayed_on_the_given_storage(storage):
     options = ["--seed", "3", "--nodes", "3", "--seconds", "1", "--storage", storage, "--json"]
     ran = CliRunner().invoke(command, options)
     assert ran.exit_code == 0

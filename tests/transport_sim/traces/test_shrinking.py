@@ -221,7 +221,7 @@ def test_usage_error_exits_immediately_with_code_2(good, arguments, complaint):
     assert complaint in ran.stderr
 
 
-def test_a_trace_that_is_cut_off_is_refused(good, tmp_path):
+def test_truncated_trace_is_rejected(good, tmp_path):
     lines = good.read_text(encoding="utf-8").splitlines(keepends=True)
     cut = tmp_path / "cut.ndjson"
     cut.write_text("".join(lines[:-1]), encoding="utf-8")

@@ -45,7 +45,7 @@ class Writer:
         self._greenlet.kill()
 
 
-def test_cluster_serves_survives_leader_loss_and_shuts_down_cleanly(daemons, closing):
+def test_cluster_serves_requests_survives_leader_loss_and_shuts_down_cleanly(daemons, closing):
     # All agree on who leads, and say so.
     leader = until(lambda: leader_of(daemons))
     statuses = [daemon.status for daemon in daemons]

@@ -57,7 +57,7 @@ def test_status_and_probe_routes_respond_and_unknown_path_is_404(server):
     assert get(server, "/nothing")[::2] == (404, b"not found; available paths: /, /events, /livez, /readyz, /status\n")
 
 
-def test_head_is_get_without_the_body(server):
+def test_head_matches_get_without_the_body(server):
     code, head, body = get(server, "/status", "HEAD")
 
     assert (code, body) == (200, b"")

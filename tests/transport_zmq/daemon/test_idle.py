@@ -24,7 +24,7 @@ def _status(task):
 
 
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="this system does not count switches")
-def test_an_idle_member_sleeps_nearly_all_the_time(tmp_path, closing):
+def test_idle_member_rarely_wakes(tmp_path, closing):
     members = [closing(each).start() for each in trio(tmp_path)]
     until(lambda: all(each.is_ready for each in members) and leader_of(members))
 

@@ -100,7 +100,7 @@ def test_cluster_with_witness_loses_a_full_member_and_adds_new_ones(tmp_path, cl
     assert not any("Traceback" in daemon.told for daemon in (*daemons, new, late))
 
 
-def test_a_full_member_is_not_added_as_a_witness(tmp_path, closing):
+def test_full_member_cannot_be_added_as_a_witness(tmp_path, closing):
     ports = free_ports(3)
     first = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}"))
     ready(started(first))

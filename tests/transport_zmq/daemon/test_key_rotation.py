@@ -47,7 +47,7 @@ def reload(daemons):
 
 
 @pytest.mark.contract("C4")
-def test_all_keys_are_replaced_and_no_write_fails(tmp_path, closing):
+def test_rotating_all_keys_fails_no_write(tmp_path, closing):
     keys = Keys(tmp_path)
     for id in IDS:
         keys.make(id, "peer")

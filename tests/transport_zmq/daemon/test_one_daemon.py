@@ -272,7 +272,7 @@ def test_config_show_prints_values_and_their_sources(tmp_path):
 
 
 @pytest.mark.contract("A3")
-def test_a_typed_client_of_a_renamed_class_is_served_and_a_huge_number_stays_out_of_the_log(tmp_path, closing):
+def test_renamed_typed_client_is_served_and_an_oversized_integer_is_not_appended(tmp_path, closing):
     class Renamed(Stock):
         name = "Stock"
 

@@ -20,7 +20,7 @@ def put(daemon, value):
     assert done.wait() == 0
 
 
-def test_commands_leave_no_sessions_once_the_level_allows_it(tmp_path, closing):
+def test_cli_commands_leave_no_sessions_once_the_feature_level_allows_closing(tmp_path, closing):
     daemon = closing(bootstrapper(tmp_path, "--max-sessions", "3", "--feature-level", "1"))
     ready(daemon.start(program=LATER))
     for number in range(4):

@@ -203,12 +203,12 @@ def test_invalid_value_error_names_option_value_bound_and_source(option, text, b
 
 
 @pytest.mark.parametrize("url", ["http://ann:secret@collector.example:4318", "https://collector.example/?key=secret"])
-def test_the_password_of_a_collector_is_not_shown(url):
+def test_collector_password_is_masked(url):
     with pytest.raises(InvalidSetting, match=r"otlp is '\*\*\*'.*without a password"):
         settled(otlp=url)
 
 
-def test_at_most_half_of_initial_members_are_witnesses_and_all_must_list_them():
+def test_witnesses_are_at_most_half_of_the_initial_members_and_listed_by_all():
     three = "n1=h:1,n2=h:2,n3=h:3"
     assert settled(peers=three, witnesses="n3").witnesses == ("n3",)
     assert settled(join="true", witness="true").witness is True

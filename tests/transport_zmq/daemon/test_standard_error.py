@@ -68,7 +68,7 @@ def test_unwritable_stderr_does_not_change_the_exit_code(kind):
     assert ran.returncode == 4
 
 
-def test_terminal_that_is_read_receives_all_output():
+def test_terminal_with_a_reader_receives_all_output():
     ours, terminal = pty.openpty()
     patient = WRITES.replace("0.05", str(T))
     with subprocess.Popen([sys.executable, "-c", patient], stderr=terminal, cwd=CHECKOUT), open(ours, "rb") as shown:
@@ -82,7 +82,7 @@ def test_failed_start_without_stderr_still_sets_the_exit_code():
         assert daemon.wait(T) == 2
 
 
-def test_a_terminal_does_not_stop_a_daemon_in_the_background():
+def test_terminal_does_not_suspend_a_background_daemon():
     ours, terminal = pty.openpty()
 
     def begin_session():

@@ -56,7 +56,7 @@ def test_member_removed_while_down_reports_it_and_can_be_added_again(serving):
 
 @pytest.mark.contract("M11", "M13")
 @pytest.mark.parametrize("part", [(), ("--learner",)], ids=["voter", "learner"])
-def test_a_member_is_replaced_on_another_host_while_the_old_one_still_runs(serving, closing, tmp_path, part):
+def test_member_is_replaced_on_another_host_while_the_old_process_still_runs(serving, closing, tmp_path, part):
     *others, old = serving
     old.kill()
     asked = ("--endpoints", ",".join(daemon.client_address for daemon in others), "--timeout", T)

@@ -333,7 +333,7 @@ def member(tmp_path, closing):
     return member
 
 
-def test_node_pushes_commits_is_silent_when_idle_and_closes_streams_on_shutdown(member, closing):
+def test_stream_pushes_commits_is_silent_when_idle_and_closes_on_shutdown(member, closing):
     watcher = closing(Watcher(str(member._http.address)))
     until(lambda: watcher.statuses)
     # Also where the log wants less.

@@ -59,7 +59,7 @@ def told(answer):
 
 
 @pytest.mark.contract("C4")
-def test_a_node_speaks_the_protocol(alone):
+def test_node_implements_the_maelstrom_protocol(alone):
     def ask(body):
         return told(alone.ask("c1", "n1", body, T))
 
@@ -129,7 +129,7 @@ def test_id_that_escapes_the_data_directory_is_rejected(tmp_path):
 
 
 @pytest.mark.contract("C2")
-def test_an_error_is_definite_only_if_the_command_entered_no_log(trio):
+def test_error_is_definite_only_if_the_command_was_never_appended(trio):
     leader = trio.leader()
     follower, other = [id for id in trio.ids if id != leader]
     assert trio.ask("c1", follower, write("x", 0), T)["type"] == "write_ok", "a follower forwards"
