@@ -31,23 +31,23 @@ Disk writes are asynchronous. A leader replicates entries while it still writes 
 acknowledgement) is held until the write it depends on is durable. Held replies are dropped when the term or the role
 changes.
 
-The log itself holds the membership, as configuration entries (`membership.py`), and a member is an id together with one
-disk (`members/identity.py`). A member that starts without a cluster asks the others before it helps to bootstrap one,
-because its disk may have been lost (`members/bootstrap.py`). A member that was removed while it was away learns of it
-from the first member it contacts, and stops campaigning (`members/removal.py`).
+Membership is stored in the log as configuration entries (`membership.py`), and a member is identified by its id plus
+one specific disk (`members/identity.py`). A member that starts without a cluster may have lost its disk, so it checks
+with its peers before it helps to bootstrap one (`members/bootstrap.py`). A member that was removed while offline learns
+of its removal from the first member it contacts, and stops campaigning (`members/removal.py`).
 
 Invariants, which the simulator checks after every event:
 
 - Term and vote change only in `_enter_term` and `cast_vote`. The term never decreases, and a vote is never withdrawn.
-- A message leaves only when the term that it states is durable (a leader's term is, from before its election).
+- A message is sent only once the term it carries is durable (a leader's term became durable before its election).
 - The role alone decides how a message is handled: one file per role, one method `on_...` per message. The two
   messages about the state machine go to `Node.extensions` instead, after the same checks in `step`.
-- The indexes of the log keep the order given in `log.py`.
+- The log's indexes satisfy the inequalities given in `log.py`.
 """
 
 DISTRIBUTION = "quorate-raft"  # distinguishes this package from others named `raft`
 
 
 def const(value):
-    """Return the value. MicroPython inlines such constants, and allocates no name for one that begins with `_`."""
+    """Return the value. MicroPython inlines such constants, and stores no global if the name starts with `_`."""
     return value

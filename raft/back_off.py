@@ -8,8 +8,8 @@ MAX_BACK_OFF = const(64)  # election timeouts
 class BackOff:
     """The delay before a leader transfers leadership to a member of higher priority (contract E12).
 
-    Each attempt doubles the delay. The node keeps it across its terms as leader: otherwise a member that takes over and
-    soon fails again would make leadership change forever.
+    Each attempt doubles the delay. The delay persists across the node's terms as leader: otherwise a member that keeps
+    failing soon after taking over would cause endless leader changes.
 
     Attributes:
         due_ms: when the next attempt may begin.
@@ -21,7 +21,7 @@ class BackOff:
         self.due_ms = 0
 
     def elected(self, now: int) -> None:
-        """Wait before the first attempt of a new term as leader."""
+        """Delay the first transfer attempt after this node is elected."""
         if now - self.due_ms > MAX_BACK_OFF * self._timeout_ms:
             self._pause_ms = self._timeout_ms
         self.due_ms = now + self._pause_ms

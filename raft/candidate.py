@@ -1,7 +1,7 @@
 """The two steps of an election: a pre-vote, then the vote.
 
-A pre-candidate changes nothing, not even its own term. Only when a majority would vote for it does it become a
-candidate and raise the term (thesis section 9.6). So a partitioned node rejoins without deposing the leader.
+A pre-candidate changes no state, not even its own term. It becomes a candidate and increments the term only once a
+majority would vote for it (thesis section 9.6), so a partitioned node rejoins without deposing the leader.
 """
 
 from .messages import PreVoteRequest, VoteRequest
@@ -18,8 +18,8 @@ class PreVote:
     """One round of pre-votes.
 
     Attributes:
-        campaign: its number. Unlike votes, pre-votes are not bound to a term, and a late reply to an earlier round
-            must not count (contract E2).
+        campaign: a random id for this round. Unlike votes, pre-votes are not bound to a term, and a late reply to an
+            earlier round must not count (contract E2).
         granted: the answer of each voter so far.
     """
 
@@ -42,7 +42,7 @@ class PreVote:
 
 
 class PreCandidate(Role):
-    """A node that asks whether it would be elected, because it knows of no leader."""
+    """A node that knows of no leader and is checking whether it could win an election."""
 
     name = "pre-candidate"
 
@@ -52,7 +52,7 @@ class PreCandidate(Role):
         self.deadline = now + node.eligibility.draw_timeout()
 
     def start(self, now: int) -> None:
-        """Ask every other voter; a single voter wins at once."""
+        """Send pre-vote requests to the other voters; a sole voter wins immediately."""
         self.node.tracer.campaign_begun(self.node.term + 1, "pre-vote")
         self.pre_vote.ask()
         self._count(now)
@@ -80,24 +80,24 @@ class PreCandidate(Role):
         self._count(now)
 
     def _count(self, now: int) -> None:
-        # A lost pre-vote waits for the deadline: asking again at once would bring the same answers.
+        # After losing a pre-vote, wait for the deadline: an immediate retry would get the same answers.
         if self.pre_vote.is_won:
             self.node.become_candidate(now)
 
 
 GRACE_TIMEOUTS = 12
-"""Election timeouts for which a candidate waits for voters that have not answered: twice what a slow disk may need."""
+"""How many election timeouts a candidate waits for unresponsive voters: twice the time allowed for a slow disk."""
 
 
 class Candidate(Role):
     """A node that requests votes in a new term. It campaigns only once per term, so the term identifies the campaign.
 
-    Until a voter rejects it, it resends its requests in the same term: a reply may be lost or held up by a slow disk,
-    and a new term would only give that disk more to write. A voter that grants its vote again also restarts its
-    election timer.
+    Until a voter rejects it, the candidate resends its requests in the same term: a reply may be lost or delayed by a
+    slow disk, and a new term would only give that disk more to write. A voter that grants its vote again also restarts
+    its election timer.
 
     Args:
-        transfer: whether the leader asked it to campaign (contract L3).
+        transfer: whether this campaign is part of a leadership transfer (contract L3).
     """
 
     name = "candidate"
@@ -107,10 +107,10 @@ class Candidate(Role):
         self.votes: "dict[str, bool]" = {}
         self.deadline = now + node.config.election_timeout_ms
         self._timeout_ms = node.eligibility.draw_timeout()  # how long to wait for the other votes after a rejection
-        self._asked_ms: "int | None" = None  # when the first requests were sent, with this node's own vote durable
+        self._asked_ms: "int | None" = None  # when requests were first sent, after this node's vote became durable
         self._is_refused = False
         self._transfer = transfer
-        self._incarnations = {node.id: node.identity.incarnation}  # of the voters that voted for this node
+        self._incarnations = {node.id: node.identity.incarnation}  # incarnation of each voter that granted its vote
 
     def start(self, now: int) -> None:
         """Vote for this node and request votes, once this vote and the advertised log are durable.
@@ -128,7 +128,7 @@ class Candidate(Role):
             node.outbox.send_when_durable(voter, request)
 
     def on_persisted(self, now: int) -> None:
-        """Count this node's own vote once it is durable, like any other."""
+        """Count this node's own vote once it is durable, as for any other voter."""
         if self._asked_ms is None and self.node.outbox.hard_state_is_durable:
             self._asked_ms = now
             self.votes[self.node.id] = True
@@ -149,11 +149,11 @@ class Candidate(Role):
         self.deadline = min(until, now + timeout_ms // 2)
 
     def _grace_ms(self) -> int:
-        """Return how long to wait for more votes after a rejection: voters may have to write them first."""
+        """Return how long to wait for more votes after a rejection, allowing time for voters to persist them."""
         return self._timeout_ms + 2 * self.node.eligibility.slowest_write_ms
 
     def on_vote_reply(self, message: "VoteReply", now: int) -> None:
-        """Count one vote per voter: its first reply."""
+        """Count each voter's first reply."""
         self.votes.setdefault(message.sender, message.granted)
         if message.granted:
             self._incarnations[message.sender] = message.incarnation

@@ -1,8 +1,9 @@
 """Requested membership changes, and the configurations that they lead through (thesis section 4).
 
-A change by one voter needs no joint configuration, because any majority of the old voters overlaps any majority of the
-new ones (thesis section 4.1). Every other change goes through a joint configuration, in which both sets must agree
-(section 4.3). So does a leader that removes itself, so that it can transfer leadership in between.
+Adding or removing a single voter needs no joint configuration, because any majority of the old voters overlaps any
+majority of the new voters (thesis section 4.1). Every other change goes through a joint configuration, in which both
+sets must agree (section 4.3). A leader's removal of itself does too, so that the leader can transfer leadership in
+between.
 """
 
 from . import const, errors
@@ -20,15 +21,16 @@ _NOT_PLAIN = const("contains a control character; use printable characters only"
 
 
 class Change:
-    """The new role of one member. A list of them is a single change, which takes effect as a whole or not at all.
+    """The requested role for one member. A list of `Change` objects is applied atomically.
 
     Attributes:
-        member: its id.
+        member: the member's id.
         part: `VOTER`, `LEARNER` or `REMOVED`.
-        address, priority: None to keep them (or "" and 0 for a new member).
-        incarnation: the one incarnation allowed to use the id. Required for a new member; 0 leaves an existing member's
-            unchanged.
-        witness: whether it stores no payloads (contract M8); None to keep that (or False for a new member).
+        address, priority: None keeps the current value ("" and 0 for a new member).
+        incarnation: the only incarnation allowed to use the id. Required for a new member; for an existing member, 0
+            keeps the current value.
+        witness: whether the member stores no payloads (contract M8); None keeps the current value (False for a new
+            member).
     """
 
     __slots__ = ("address", "incarnation", "member", "part", "priority", "witness")
@@ -56,7 +58,7 @@ class Change:
 def is_plain(text: str) -> bool:
     """Whether a string is printable, as new ids and addresses must be (contract A4).
 
-    Stored ones may not be: earlier releases did not check this.
+    Stored ids and addresses may be unprintable, because earlier releases did not check them.
     """
     for letter in text:
         for first, last in _ORDERS:
@@ -66,10 +68,10 @@ def is_plain(text: str) -> bool:
 
 
 def changed(configuration: Configuration, changes: "list[Change]") -> Configuration:
-    """Return the final configuration after the changes; the same one if they change nothing.
+    """Return the final configuration after the changes; it equals the current one if they are no-ops.
 
     Args:
-        configuration: the current one, which must not be joint.
+        configuration: the current configuration, which must not be joint.
         changes: at most one for each member.
 
     Raises:
@@ -126,7 +128,7 @@ def changed(configuration: Configuration, changes: "list[Change]") -> Configurat
 def _check_addresses(configuration: Configuration, target: Configuration) -> None:
     """Check that each new address is printable and not another member's.
 
-    Addresses already in the configuration are accepted: earlier releases did not check this.
+    Addresses already in the configuration are exempt, because earlier releases did not check them.
     """
     for member in sorted(target.addresses):
         address = target.addresses[member]

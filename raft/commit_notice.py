@@ -1,9 +1,9 @@
 """Delays commit notices, which followers need before they can apply their entries.
 
-The commit index is piggybacked on the next append, whereas a separate notice costs each follower a message and a
-wake-up per commit. So the leader waits a moment: while entries keep coming they carry the commit index, and when they
-stop, the notice follows soon. A heartbeat round sends it at once. So a read on a follower, which waits for a round
-anyway, is not delayed further, unless the follower's window is full.
+The commit index can be piggybacked on the next append, whereas a separate notice costs each follower a message and a
+wake-up per commit. The leader therefore waits briefly: under load, appends carry the commit index, and once they stop,
+a separate notice soon follows. A heartbeat round flushes pending notices, so follower reads, which wait for a round
+anyway, see no extra delay unless the follower's window is full.
 """
 
 TYPE_CHECKING = False
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class CommitNotice:
-    """Decides when followers must learn of a commit without new entries (see `Config.commit_delay_ms`).
+    """Decides when to send followers the commit index in an empty append (see `Config.commit_delay_ms`).
 
     Attributes:
         due_ms: the deadline for sending the notice; None if no notice is pending.
@@ -24,7 +24,7 @@ class CommitNotice:
         self.due_ms: "int | None" = None
 
     def is_due(self, now: int) -> bool:
-        """Whether a follower must be sent the commit index now, without entries; if not, the notice is delayed."""
+        """Whether to send a commit notice now; if not, record that one is being delayed."""
         may_wait = self._node.config.commit_delay_ms > 0 and (self.due_ms is None or now < self.due_ms)
         self._is_kept = self._is_kept or may_wait
         return not may_wait

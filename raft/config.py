@@ -1,4 +1,4 @@
-"""The settings of a node, each with unit, default, bounds and reason. All times are in milliseconds."""
+"""Node settings, each with its unit, default, bounds and rationale. All times are in milliseconds."""
 
 from .errors import InvalidConfig
 from .features import BASE_LEVEL, FEATURE_LEVEL
@@ -114,7 +114,7 @@ class Config:
     feature_level: int
 
     def __init__(self, **settings: int) -> None:
-        if "snapshot_entries" in settings or "snapshot_bytes" in settings:  # then nothing else delays snapshots
+        if "snapshot_entries" in settings or "snapshot_bytes" in settings:  # explicit thresholds disable deferral
             settings["snapshot_growth_percent"] = settings.get("snapshot_growth_percent", 0)
         names = []
         for name, default, _, _ in self._fields():
@@ -146,7 +146,7 @@ class Config:
     def replaced(self, **settings: int) -> "Config":
         """Return a copy with some settings replaced, keeping its class.
 
-        A new threshold for snapshots sets `snapshot_growth_percent` to 0, unless that is given, too.
+        Setting a snapshot threshold resets `snapshot_growth_percent` to 0, unless that is also given.
 
         Raises:
             InvalidConfig: as for the constructor.

@@ -1,8 +1,8 @@
 """Disk space accounting: the log accepts a command only if space is reserved for it (contract D2).
 
-The storage reserves space in advance and reports how much it has. Entries count against that as soon as they are in the
-log, long before they are written. Only commands are refused. No-ops and configuration entries, which keep the cluster
-running, are small, and the storage keeps a reserve for them.
+The storage reserves space in advance and reports the amount. Entries count against the reservation as soon as they
+enter the log, long before they are written. Only commands are refused: no-ops and configuration entries are small and
+keep the cluster running, so the storage sets space aside for them.
 """
 
 from . import const
@@ -19,11 +19,11 @@ _UNLIMITED = const(1 << 62)
 
 
 class DiskSpace:
-    """The disk space of one node.
+    """Tracks the disk space available to one node.
 
     Attributes:
-        limit_bytes: how many bytes of entries the storage can take, counted from the start of the node; None until it
-            reports a limit, which unlimited storage never does.
+        limit_bytes: the total size of entries that the storage can accept, counted from node startup; None until the
+            storage reports a limit, which unlimited storage never does.
         is_full: whether the disk is full, so that the limit will not rise soon.
     """
 
@@ -44,11 +44,11 @@ class DiskSpace:
 
     @property
     def free_bytes(self) -> int:
-        """How many more bytes of entries the storage can take."""
+        """How many more bytes of entries the storage can accept."""
         return _UNLIMITED if self.limit_bytes is None else max(self.limit_bytes - self._node.log.taken_bytes, 0)
 
     def problem(self, size_bytes: int) -> "ProposalRefused":
-        """Return why a command of this size is refused: the disk is full, or not enough is reserved yet."""
+        """Return the error for a command that does not fit: the disk is full, or too little is reserved so far."""
         left = self.free_bytes
         if self.is_full:
             return NoSpace(size_bytes, left)
@@ -58,7 +58,7 @@ class DiskSpace:
     def fitting(self, entries: "tuple[Entry, ...]") -> "tuple[Entry, ...]":
         """Return the leader's entries up to the first command for which there is no space.
 
-        Entries that the log already has need none.
+        Entries already in the log need no space.
         """
         if self.limit_bytes is None or sum([entry.size_bytes for entry in entries]) <= self.free_bytes:
             return entries

@@ -5,7 +5,7 @@ COMMAND = 1  # a command for the state machine
 CONFIGURATION = 2  # a new membership (thesis section 4.1), as encoded by `Configuration.encode`
 KINDS = (NOOP, COMMAND, CONFIGURATION)
 
-OVERHEAD_BYTES = 32  # counted for each entry on top of its payload, so that empty commands are bounded too
+OVERHEAD_BYTES = 32  # added to each entry's payload size, so that byte limits also bound empty commands
 
 
 class Entry:
@@ -16,8 +16,8 @@ class Entry:
         term: the term of the leader that created it, 1 or more.
         kind: `NOOP`, `COMMAND` or `CONFIGURATION`.
         data: the command, opaque to the core; empty for a no-op, and for every command on a witness.
-        stamp_ms: the entry's timestamp in log time: milliseconds since the log began, by the clocks of its leaders.
-            Never decreases along the log (thesis section 6.3).
+        stamp_ms: the entry's timestamp in log time: milliseconds since the log began, as measured by successive
+            leaders. Never decreases along the log (thesis section 6.3).
         size_bytes: the size that counts towards byte limits.
     """
 
@@ -29,12 +29,12 @@ class Entry:
         self.kind = kind
         self.data = data
         self.stamp_ms = stamp_ms
-        # Received data may have the wrong type. That is checked later; creating the entry must not fail.
+        # Received data may have the wrong type. Validation comes later, so construction must not fail.
         self.size_bytes = OVERHEAD_BYTES + (len(data) if type(data) is bytes else 0)
 
     def without_payload(self) -> "Entry":
         """Return the entry as a witness stores it (contract M8): without the command."""
-        is_command = self.data and self.kind != CONFIGURATION  # or the marker that a leader sent instead
+        is_command = self.data and self.kind != CONFIGURATION  # or the witness marker sent in its place
         return Entry(self.index, self.term, COMMAND, b"", self.stamp_ms) if is_command else self
 
     def __eq__(self, other: object) -> bool:

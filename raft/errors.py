@@ -1,11 +1,11 @@
 """The errors of the core. Each says what happened, which bound was exceeded, and what to do.
 
-`quorate.errors` describes the tree that they belong to.
+See `quorate.errors` for the exception hierarchy.
 """
 
 
 class PortableError(Exception):
-    """An error that can be pickled and sent to another process, whatever its constructor takes."""
+    """An error that can be pickled and sent to another process, regardless of its constructor's signature."""
 
     def __reduce__(self):
         return (_as_it_was, (type(self), self.args)) + tuple(super().__reduce__())[2:]
@@ -40,11 +40,11 @@ RaftError = QuorateError
 
 
 class NoEffect(QuorateError):
-    """The request had no effect, so it is safe to retry once the cause is gone."""
+    """The request had no effect, so it is safe to retry once the cause is resolved."""
 
 
 class UsageError(NoEffect):
-    """The call is wrong, and will fail again until the calling code or its settings change."""
+    """The call is invalid, and will keep failing until the calling code or its settings change."""
 
 
 class InvalidConfig(UsageError):
@@ -129,7 +129,7 @@ class NoSpace(ProposalRefused):
 
 
 class EntryTooLarge(ProposalRefused):
-    """The command is larger than one entry may be.
+    """The command exceeds the maximum entry size.
 
     Attributes:
         size_bytes: the size of the command.
@@ -186,7 +186,7 @@ class TransferFailed(NoEffect):
 
 
 class ReadFailed(NoEffect):
-    """The read failed; it is safe to read again."""
+    """The read failed; it is safe to retry."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(f"the read failed: {reason}; try again")
@@ -211,7 +211,7 @@ class ChangeRefused(ProposalRefused):
 
 
 class TermNotCommitted(ChangeRefused):
-    """The leader has committed nothing in its term yet, and cannot change the membership until it has (contract M2)."""
+    """Membership cannot change until the leader has committed an entry in its term (contract M2)."""
 
     def __init__(self, term: int) -> None:
         super().__init__(f"nothing is committed in term {term} yet; try again in a moment")
@@ -221,7 +221,7 @@ class ChangeInProgress(ChangeRefused):
     """Another membership change is in progress (contract M2).
 
     Attributes:
-        index: the configuration entry that is not committed yet, or still joint; 0 while new voters catch up.
+        index: the index of the configuration entry that is uncommitted or still joint; 0 while new voters catch up.
     """
 
     def __init__(self, index: int) -> None:
@@ -242,14 +242,14 @@ class InvalidChange(ChangeRefused):
 
 
 class SilentVoters(InvalidChange):
-    """Too few of the new voters answer, so the change would stop the cluster (contract M17). New members stay learners.
+    """Too few new voters respond, so the change would halt the cluster (contract M17). New members remain learners.
 
     Attributes:
-        member: the first of the voters that do not answer.
+        member: the first unresponsive voter.
     """
 
     def __init__(self, silent: "list[str]", voters: "tuple[str, ...]") -> None:
-        super(InvalidChange, self).__init__(  # its message is about one member
+        super(InvalidChange, self).__init__(  # skip `InvalidChange`'s single-member message
             f"the change would stop the cluster: the voters would be {', '.join(voters)}, and these do not answer or "
             f"cannot store entries: {', '.join(silent)}; repair them, or remove them first",
         )
@@ -264,18 +264,18 @@ class LastVoter(ChangeRefused):
 
 
 class WitnessMajority(ChangeRefused):
-    """The witnesses alone would form a majority, and no member would hold what they commit (contract M8)."""
+    """Witnesses alone would form a majority, and could commit entries whose data no member holds (contract M8)."""
 
     def __init__(self) -> None:
         super().__init__("the witnesses would form a majority by themselves; add full voters first")
 
 
 class NotCaughtUp(ChangeRefused):
-    """A new voter did not get close enough to the end of the leader's log (contract M4). It stays a learner.
+    """A new voter failed to catch up with the leader's log (contract M4). It remains a learner.
 
     Attributes:
-        member: its id.
-        match_index, last_index: the last entry that it has, and the leader's last entry.
+        member: the new voter's id.
+        match_index, last_index: the last log index of the new voter and of the leader.
     """
 
     def __init__(self, member: str, match_index: int, last_index: int) -> None:
@@ -289,12 +289,12 @@ class NotCaughtUp(ChangeRefused):
 
 
 class MemberTooOld(ChangeRefused):
-    """A new voter's release does not support the feature level in force (contract M10). It stays a learner.
+    """A new voter's release does not support the cluster's feature level (contract M10). It remains a learner.
 
     Attributes:
-        member: its id.
-        level: the level in force.
-        supported: the highest level that it supports.
+        member: the new voter's id.
+        level: the cluster's feature level.
+        supported: the highest level that the new voter supports.
     """
 
     def __init__(self, member: str, level: int, supported: int) -> None:
@@ -308,7 +308,7 @@ class MemberTooOld(ChangeRefused):
 
 
 class OutcomeUnknown(QuorateError):
-    """The command entered a log, but may or may not take effect.
+    """The command was appended to a log, but may or may not take effect.
 
     A later leader may still commit it.
     """
@@ -330,15 +330,15 @@ class MalformedConfiguration(FatalError):
 
 
 class StorageFailed(FatalError):
-    """Storage reported an error. Writes are never retried, because the failed data may already be dropped."""
+    """The storage reported an error. Failed writes are never retried, because their data may already be lost."""
 
 
 class WrongKind(FatalError):
     """A witness has the storage of a full member, or the other way round (contract M8).
 
     Attributes:
-        member: its id.
-        as_witness: whether the configuration has it as a witness.
+        member: the member's id.
+        as_witness: whether the configuration lists the member as a witness.
     """
 
     def __init__(self, member: str, as_witness: bool) -> None:
@@ -352,10 +352,10 @@ class WrongKind(FatalError):
 
 
 class ProgramTooOld(FatalError):
-    """The cluster is at a feature level that this release does not support (contract M10). None of it was stored.
+    """This release does not support the cluster's feature level (contract M10). No data of that level was stored.
 
     Attributes:
-        level: the level of the cluster.
+        level: the cluster's feature level.
         supported: the highest level that this release supports, or that its `Config.feature_level` allows.
     """
 
@@ -372,8 +372,8 @@ class MachineDiffers(FatalError):
     """This member's state machine differs from the cluster's in name or version (contract M15).
 
     Attributes:
-        name, version: those of the cluster's machine; the name is empty if it has none.
-        own_name, oldest, newest: those of this member's machine, and the range of versions it supports.
+        name, version: the name and version of the cluster's state machine; the name is empty if it has none.
+        own_name, oldest, newest: the name of this member's state machine, and the range of versions it supports.
     """
 
     def __init__(self, name: str, version: int, own_name: str, oldest: int, newest: int) -> None:
@@ -396,10 +396,10 @@ class MachineDiffers(FatalError):
 
 
 class StateDiffers(FatalError):
-    """This member's state has diverged from the majority's after the same entries (contract M16).
+    """This member's state differs from the majority's after applying the same entries (contract M16).
 
     Attributes:
-        index: the entry as of which the states were compared.
+        index: the log index at which the states were compared.
     """
 
     def __init__(self, index: int) -> None:
@@ -413,8 +413,8 @@ class StateDiffers(FatalError):
 class CommittedEntryConflict(FatalError):
     """A leader sent an entry that contradicts one already committed here.
 
-    Raft rules this out (State Machine Safety, paper section 5.4.3), unless a power loss took an acknowledged entry
-    under the `interval` policy (contract D6). Otherwise some member has damaged storage or a bug.
+    Raft rules this out (State Machine Safety, paper section 5.4.3), unless an acknowledged entry was lost in a power
+    failure under the `interval` sync policy (contract D6). Otherwise some member has damaged storage or a bug.
 
     Attributes:
         index: the index of both entries.
@@ -434,4 +434,4 @@ class CommittedEntryConflict(FatalError):
 
 
 class InvalidRestore(FatalError):
-    """The contents of storage contradict each other."""
+    """The stored state is inconsistent."""

@@ -1,12 +1,12 @@
-"""The feature level: what all members understand during a rolling upgrade (contract M10).
+"""Feature levels, which keep members of different releases compatible during a rolling upgrade (contract M10).
 
 A release supports every level up to its own, and each heartbeat response reports that level to the leader. The level
-*in force* is part of the configuration, so it is in the log and in snapshots, and a truncation restores the previous
-one. A leader raises it once all members support a higher one. It takes effect when it is committed, and is never
-lowered: from then on the log may hold entries that older releases do not understand.
+*in force* is part of the configuration, so it is stored in the log and in snapshots, and log truncation restores the
+previous level. A leader raises the level once all members support a higher one. The new level takes effect when it is
+committed, and is never lowered: from then on the log may hold entries that older releases do not understand.
 
-A node therefore never holds a log of a level that it does not support. It refuses to start if it finds such a level in
-its storage, and stops if it receives one, before any of it is on disk.
+A node therefore never stores a log at a level that it does not support. It refuses to start if it finds such a level in
+its storage, and if it receives one, it stops before writing any of that data to disk.
 """
 
 from . import errors
@@ -22,7 +22,7 @@ BASE_LEVEL = 1
 """The level that every release supports, and that is assumed for a member that reports none."""
 
 FEATURE_LEVEL = 5
-"""The highest level that this release supports. Raise it with the first code that older releases cannot follow."""
+"""The highest level that this release supports. Raise it with the first change that older releases cannot handle."""
 
 HIGHEST_LEVEL = 10_000
 
@@ -36,12 +36,12 @@ class Features:
     """The feature level of one node.
 
     Raises:
-        ProgramTooOld: the node's storage is of a level that it does not support.
+        ProgramTooOld: the stored data has a feature level that this node does not support.
 
     Attributes:
-        level: the level in force, once committed and on this node's own disk; after a restart, that of the newest
-            snapshot at first. A state machine must not make the effect of an entry depend on it, because members apply
-            the same entry at different times.
+        level: the level in force, once it is committed and on the local disk; after a restart it starts at the newest
+            snapshot's level. The effect of an entry must not depend on this value, because members apply the same entry
+            at different times.
     """
 
     def __init__(self, node: "Node") -> None:
@@ -51,7 +51,7 @@ class Features:
         self.level = node.log.configurations.at(self._known_index).feature_level
 
     def check(self, configuration: "Configuration") -> None:
-        """Stop the node if a configuration has a level that it does not support.
+        """Stop the node if it does not support the configuration's feature level.
 
         Raises:
             ProgramTooOld: the node must be stopped.
@@ -78,7 +78,7 @@ class Upgrade:
         self._leader = leader
 
     def advance(self, now: int) -> None:
-        """Raise the level as far as all members support; must not be called during a membership change (M2)."""
+        """Raise the level to the highest that all members support. Do not call during a membership change (M2)."""
         leader = self._leader
         node = leader.node
         configuration = node.configuration
@@ -91,7 +91,7 @@ class Upgrade:
             leader.append(CONFIGURATION, configuration.replaced(feature_level=level).encode(), now)
 
     def waits_for(self, now: int) -> "tuple[str, ...]":
-        """Return the members that keep the level below the one that the leader supports, sorted."""
+        """Return the members that block an upgrade to the leader's supported level, sorted."""
         node = self._leader.node
         wanted = node.config.feature_level
         if wanted <= node.configuration.feature_level:
@@ -101,7 +101,7 @@ class Upgrade:
     def _supported_by(self, member: str, now: int) -> int:
         """Return the highest level that a member is known to support, 0 if unknown.
 
-        A silent member counts as unknown: it may be restarting with another release.
+        An unresponsive member counts as unknown: it may be restarting with another release.
         """
         leader = self._leader
         if member == leader.node.id:

@@ -22,7 +22,7 @@ class Follower(Role):
     Args:
         leader: the leader of the current term, or None if it is not known yet.
         timer_start_ms: when the election timer was started.
-        timeout_ms: the election timeout, until a leader is heard from for the first time.
+        timeout_ms: the election timeout to use until the first contact with a leader.
     """
 
     name = "follower"
@@ -35,8 +35,8 @@ class Follower(Role):
         self._round = 0  # the newest heartbeat round received
         self._quiet_ms = 0  # how much longer than usual to wait for a quiescent leader
         self._campaigns = False  # whether to campaign at the deadline
-        self.pre_vote: "PreVote | None" = None  # started when the leader asked this node to take over
-        self._deadline_ms = 0  # when that pre-vote ends
+        self.pre_vote: "PreVote | None" = None  # started when the leader asks this node to take over
+        self._deadline_ms = 0  # when that pre-vote expires
         self.restart_timer(timer_start_ms)
 
     def hears_leader(self, now: int) -> bool:
@@ -45,7 +45,7 @@ class Follower(Role):
         return self.heard_ms is not None and now - self.heard_ms < grace_ms
 
     def restart_timer(self, now: int) -> None:
-        """Restart the election timer. A non-voter uses it to ask, after a while, whether it was removed."""
+        """Restart the election timer. When a non-voter's timer fires, it asks whether it has been removed."""
         node = self.node
         self.timer_start_ms = now
         self._campaigns = node.eligibility.may_campaign
@@ -53,7 +53,7 @@ class Follower(Role):
         self.deadline = None if wait_ms is None else now + wait_ms + self._quiet_ms
 
     def on_configuration(self, now: int) -> None:
-        """Start the election timer of a new voter; stop that of a member that no longer votes."""
+        """Restart the election timer if this node has gained or lost the right to campaign."""
         if self._campaigns != self.node.eligibility.may_campaign:
             self.restart_timer(now)
 
@@ -85,10 +85,11 @@ class Follower(Role):
         self.deadline = deadline
 
     def on_timeout_now(self, message: "TimeoutNow", now: int) -> None:
-        """Take over if this log is complete, once a majority has shown that it can be reached (contract L3).
+        """Campaign for a leadership transfer, if the log is up to date and a majority is reachable (contract L3).
 
-        A campaign raises the term and so deposes the leader, even if it cannot succeed. So this node first sends a
-        pre-vote request. Voters refuse it, because they hear from the leader, but any reply proves a working link.
+        A campaign raises the term and so deposes the leader, even if it cannot succeed. This node therefore sends a
+        pre-vote request first. Voters refuse it, because they still hear from the leader, but any reply proves a
+        working link.
 
         If the disk is full, decline explicitly, because the leader refuses proposals while it waits.
         """
@@ -105,7 +106,7 @@ class Follower(Role):
             self._count(self.pre_vote, now)
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
-        """Count a voter that this node can reach, if it was asked to take over."""
+        """During a leadership transfer, count the sender as reachable."""
         pre_vote = self.pre_vote
         if pre_vote is None or message.campaign != pre_vote.campaign:
             Role.on_pre_vote_reply(self, message, now)
@@ -128,7 +129,7 @@ class Follower(Role):
             self.node.reads.ask_leader(self.leader, now)
 
     def on_read_reply(self, message: "ReadReply", now: int) -> None:
-        """Take the read index from the leader."""
+        """Accept the read index from the leader."""
         if message.sender == self.leader:
             self.node.reads.on_reply(message)
 
@@ -155,7 +156,7 @@ class Follower(Role):
             return
         node = self.node
         if node.snapshots.installing is not None:
-            return  # the log is about to be replaced, with these entries; the leader will send them again
+            return  # a snapshot is about to replace the log; the leader will resend these entries
         log = node.log
         prev_index = message.prev_index
         matches = log.term_at(prev_index) == message.prev_term
@@ -178,8 +179,8 @@ class Follower(Role):
             node.identity.take_over(log.configurations.all, message.cluster)
         if truncated:
             node.tracer.truncated(truncated, message.sender)
-        # Acknowledge and commit only what this append has verified: after it the log may still hold entries that the
-        # leader does not have (contract R2).
+        # Acknowledge and commit only up to the last entry that this append has verified: beyond that, the log may still
+        # hold entries that the leader does not have (contract R2).
         verified = prev_index + len(entries)
         if log.commit_to(min(message.commit, verified)):
             node.tracer.committed()
@@ -200,8 +201,8 @@ class Follower(Role):
             return
         log.confirm(snapshot.index, snapshot.term, message.sender)
         if snapshot.index <= log.commit_index or log.term_at(snapshot.index) == snapshot.term:
-            # The log has everything that the snapshot covers: entries up to the commit index are never truncated, and
-            # an entry with the same index and term keeps the log after it (contract N3).
+            # The log already has everything that the snapshot covers: committed entries are never truncated, and if the
+            # snapshot's last entry matches in index and term, the entries after it are kept (contract N3).
             if log.commit_to(snapshot.index):
                 node.tracer.committed()
             self._acknowledge(message.sender, snapshot.index)
@@ -225,7 +226,7 @@ class Follower(Role):
             self._acknowledge(self.leader, index)
 
     def _acknowledge(self, leader: str, index: int) -> None:
-        """Tell the leader, once it is durable, that the logs match up to `index`."""
+        """Acknowledge the entries up to `index` once they are durable."""
         node = self.node
         node.outbox.send_when_durable(leader, AppendAccepted(node.id, node.term, index, self._round))
 
@@ -233,11 +234,11 @@ class Follower(Role):
         """Record contact with the leader; return False if this term already has another leader.
 
         Args:
-            quiet_ms: how much longer than usual to wait for the next one.
+            quiet_ms: how much longer than usual to wait for the leader's next message.
         """
         if self.leader is None:
             self.leader = leader
-            # Redrawn for each leader: the node with the shortest timeout campaigned, so the rest are biased long.
+            # Redraw for each leader: the node with the shortest timeout campaigned, so the remaining ones skew long.
             self.timeout_ms = self.node.eligibility.draw_timeout()
             self.node.tracer.role_changed()
             self.node.outbox.take_back_pre_votes()  # a node that hears from a leader must not help depose it

@@ -1,7 +1,7 @@
 """The leader: it orders commands, replicates them, and commits what a quorum holds durably (paper section 5.3).
 
-Its handlers send nothing but heartbeats. Appends are built when `Node.ready` asks for output at the end of a batch, so
-everything that arrived in it is sent together, one append per follower.
+Its handlers send nothing but heartbeats. Appends are built when `Node.ready` is called at the end of a batch, so all of
+the batch's proposals are sent together, in one append per follower.
 """
 
 from . import const, errors
@@ -41,11 +41,11 @@ class Leader(Role):
 
     Attributes:
         progress: a dict from every other member to its `Progress`.
-        witness_mode: decides what witnesses are sent.
+        witness_mode: decides which entries are sent to witnesses.
         reconfiguration: the membership change in progress, if any.
         transfers: transfers of leadership to a successor.
         round: the number of the last heartbeat round.
-        commit_notice: whether followers must still learn of a commit.
+        commit_notice: tracks delayed commit notices.
         first_index: the index of the first entry of this term.
     """
 
@@ -64,12 +64,12 @@ class Leader(Role):
         self.commit_notice = CommitNotice(node)
         self._stuck: "list[str]" = []  # followers reported as unhealthy
         self.round = 0
-        self._round_sent_ms: "list[int]" = []  # when each of the latest rounds was sent, newest last
+        self._round_sent_ms: "list[int]" = []  # send times of recent rounds, newest last
         # Log time continues from the last timestamp in the log, by this leader's own clock (contract C1).
-        self._stamp_ms = node.log.last_stamp_ms - now  # the log time when that clock was 0
+        self._stamp_ms = node.log.last_stamp_ms - now  # offset from the local clock to log time
         self.first_index = node.log.last_index + 1
-        self._pause_ms = 0  # until the next heartbeat round while quiescent, else 0
-        self._woke_ms = now  # when it was elected, or last stopped being quiescent
+        self._pause_ms = 0  # time between heartbeat rounds while quiescent, else 0
+        self._woke_ms = now  # when this leader was elected, or last left quiescence
         self._follow_members(now)
 
     def start(self, now: int, voted: "dict[str, int]") -> None:
@@ -78,8 +78,9 @@ class Leader(Role):
         Entries of earlier terms are never committed by counting replicas: Figure 8 of the paper shows how an entry that
         a majority holds can still be overwritten.
 
-        The first leader also binds every member that it has heard from, in particular those in `voted`, which elected
-        it. A later leader binds only disks that it hears from while it leads, see `Reconfiguration.advance`.
+        The first leader also binds the id of every member it has heard from to that member's incarnation, in particular
+        the voters in `voted`. A later leader binds only members that it hears from while it leads; see
+        `Reconfiguration.advance`.
         """
         node = self.node
         self.append(NOOP, b"", now)
@@ -91,7 +92,7 @@ class Leader(Role):
         self.on_deadline(now)
 
     def left(self) -> None:
-        """On losing leadership, fail a pending membership change and record how current the state machine is."""
+        """On losing leadership, fail any pending membership change and record the state machine's freshness."""
         self.reconfiguration.abandon()
         self.node.reads.note_current(self, self.node.now)
 
@@ -108,7 +109,7 @@ class Leader(Role):
     # Members
 
     def on_configuration(self, now: int) -> None:
-        """Track the members of the new configuration, and commit what its quorum holds (contract M7)."""
+        """Track the new configuration's members, and recompute the commit index for its quorum (contract M7)."""
         self._follow_members(now)
         self.commit()
 
@@ -124,7 +125,7 @@ class Leader(Role):
         self._stuck = [follower for follower in self._stuck if follower in self.progress]
 
     def bind(self, now: int) -> bool:
-        """Bind the ids heard from to their disks, and give the cluster an id; return whether there were any."""
+        """Bind newly seen ids to their incarnations, assigning a cluster id if needed; return whether any were new."""
         configuration = self.node.identity.bind(self.node.configuration)
         if configuration is not None:
             self.append(CONFIGURATION, configuration.encode(), now)
@@ -149,7 +150,7 @@ class Leader(Role):
     # Time
 
     def hears_leader(self, now: int) -> bool:
-        """Whether a quorum is in contact, or has had no chance to be since a pause; if so, pre-votes are refused."""
+        """Whether a quorum is in contact, or this leader has only just woken up; if so, pre-votes are refused."""
         return now - max(self.quorum_heard_ms(now), self._woke_ms) < self.grace_ms
 
     @property
@@ -158,7 +159,7 @@ class Leader(Role):
         return self.node.config.election_timeout_ms + 2 * self._pause_ms
 
     def on_deadline(self, now: int) -> None:
-        """Send heartbeats; step down without a quorum (thesis 6.2), or if this disk is stalled and another's is not."""
+        """Send heartbeats, or step down: on quorum loss (thesis 6.2), or if this disk stalls and a peer is ahead."""
         node = self.node
         if now - max(self.quorum_heard_ms(now), self._woke_ms) > self.grace_ms:
             # Others may have elected a leader that this node cannot see; clients must not wait here (contract E5).
@@ -167,7 +168,7 @@ class Leader(Role):
             self.transfers.resign(now)
             node.become_follower(node.term, None, now, "the own disk stands still")
         else:
-            is_announced = self._pause_ms > 0  # else the next round comes at the usual time: some may miss this one
+            is_announced = self._pause_ms > 0  # announce a pause one round early, since followers may miss a round
             self._pause_ms = self._next_pause_ms(now)
             self.deadline = now + ((self._pause_ms if is_announced else 0) or node.config.heartbeat_interval_ms)
             self.beat(now)
@@ -176,14 +177,14 @@ class Leader(Role):
     def beat(self, now: int) -> None:
         """Send a heartbeat round.
 
-        It does not move the deadline: reads cause extra rounds, and however many there are, the leader must still check
-        its quorum and its disk.
+        This does not move the deadline: reads trigger extra rounds, and however many there are, the leader must still
+        check its quorum and its disk.
         """
         node = self.node
         self.round += 1
         self.commit_notice.hurry(now)
         self._round_sent_ms.append(now)
-        # Older rounds are not needed; the newest round of a millisecond stands for all of it.
+        # Send times older than two election timeouts are no longer needed.
         while self._round_sent_ms[0] < now - 2 * node.config.election_timeout_ms:
             del self._round_sent_ms[0]
         heartbeat = Heartbeat(node.id, node.term, self.round, freshness_index(self), self._pause_ms)
@@ -204,10 +205,10 @@ class Leader(Role):
             self.deadline = now + self.node.config.heartbeat_interval_ms
             self.beat(now)
         else:
-            self.deadline = now  # it was stalled for too long, and steps down
+            self.deadline = now  # stalled for too long: step down on the next tick
 
     def _next_pause_ms(self, now: int) -> int:
-        """Return how long to pause: only once every member has acknowledged everything."""
+        """Return the length of the next quiescent pause; 0 unless every member has acknowledged everything."""
         node = self.node
         pause_ms = node.config.quiescent_timeouts * node.config.election_timeout_ms
         if not pause_ms:
@@ -248,7 +249,7 @@ class Leader(Role):
     # Reads
 
     def on_read_request(self, message: "ReadRequest", now: int) -> None:
-        """Let the next heartbeat round confirm a follower's reads."""
+        """Queue a follower's read request for confirmation by the next heartbeat round."""
         self.wake(now)
         self._read_rounds.request(message)
 
@@ -260,11 +261,11 @@ class Leader(Role):
             )
 
     def lease_holds(self, now: int) -> bool:
-        """Whether the promises of a quorum rule out another leader (contract L2).
+        """Whether the lease is valid: a quorum has promised not to elect another leader (contract L2).
 
-        A voter's promise counts from the time at which the round that it acknowledged was *sent*, shortened by the
-        possible clock drift. The leader's own vote is safe: it refuses pre-votes and votes for as long as a quorum
-        hears it.
+        A voter's promise is measured from when the acknowledged round was *sent*, and shortened by the maximum clock
+        drift. The leader's own vote is safe: it refuses pre-votes and votes for as long as it is in contact with a
+        quorum.
         """
         if not self.node.config.lease_promise_ms or self.transfers.sent_timeout_now or not self.has_committed:
             return False
@@ -333,7 +334,7 @@ class Leader(Role):
     # Replication
 
     def replicate(self, now: int) -> None:
-        """Send each follower the entries it lacks, as far as its window allows, or at least a commit that is due."""
+        """Send each follower its missing entries, as far as its window allows, or a commit notice if one is due."""
         node = self.node
         log = node.log
         if not self.reconfiguration.advance(now):
@@ -346,7 +347,7 @@ class Leader(Role):
             progress = self.progress[follower]
             last = self.sendable_to(follower)
             while not progress.was_sent_all(last, log) and progress.may_send(node.config):
-                self.wake(now)  # also when only a lost commit notice is repeated, see `append`
+                self.wake(now)  # even when only resending a lost commit notice, see `append`
                 first = progress.next_index
                 if progress.state == SNAPSHOT or first <= log.base_index:
                     self._send_chunk(follower, progress, now)
@@ -369,7 +370,7 @@ class Leader(Role):
         return self.node.log.last_index
 
     def _send_chunk(self, follower: str, progress: Progress, now: int) -> None:
-        """Request the next chunk of the snapshot that the follower needs; a transfer begins with the newest one."""
+        """Request the follower's next snapshot chunk from storage; a new transfer uses the newest snapshot."""
         node = self.node
         if progress.snapshot is None:
             assert node.snapshots.newest is not None, "N1: the log was cut off without a snapshot"
@@ -379,13 +380,13 @@ class Leader(Role):
         assert snapshot is not None
         progress.chunk_sent(now)
         if follower in node.configuration.witnesses:
-            # A witness has no state machine: it needs only the position and the configuration.
+            # A witness has no state machine: it needs only the snapshot's index, term and configuration.
             node.outbox.send(follower, marked_chunk(node.id, node.term, snapshot))
             return
         node.snapshots.ask_for_chunk(follower, snapshot, progress.snapshot_offset)
 
     def on_snapshot_gone(self, follower: str, snapshot: "Snapshot") -> None:
-        """Start again with the newest snapshot, unless it is the one that storage just failed to find."""
+        """Restart the transfer with the newest snapshot, unless that is the one that the storage could not find."""
         newest = self.node.snapshots.newest
         progress = self.progress.get(follower)
         if progress is not None and newest is not None and newest != snapshot and progress.snapshot == snapshot:
@@ -408,7 +409,7 @@ class Leader(Role):
         return Append(node.id, node.term, first - 1, log.term_at(first - 1) or 0, log.commit_index, entries), size_bytes
 
     def on_append_accepted(self, message: "AppendAccepted", now: int) -> None:
-        """Raise the follower's match index, and commit what a quorum holds."""
+        """Advance the follower's match index, and the commit index if a quorum now has more entries."""
         if message.match_index > self.node.log.last_index:
             self.node.drop("beyond the log", message.sender, "acknowledges entry", message.match_index)
             return
@@ -431,7 +432,7 @@ class Leader(Role):
         self.progress[message.sender].refused_for_space(message.prev_index, now)
 
     def on_heartbeat_echo(self, message: "HeartbeatEcho", now: int) -> None:
-        """Record that the follower hears this leader, and resend what was probably lost."""
+        """Record the follower's heartbeat response, and resend messages that were probably lost."""
         progress = self.progress[message.sender]
         age = self.round - message.round
         if not 0 <= age < len(self._round_sent_ms):
@@ -465,7 +466,7 @@ class Leader(Role):
     # Commitment
 
     def on_persisted(self, now: int) -> None:
-        """Count this node's own disk like a follower's: once the write is durable (contract R10, thesis 10.2.1)."""
+        """Count the leader's own entries towards the quorum once they are durable (contract R10, thesis 10.2.1)."""
         self.commit()
 
     def commit(self) -> None:
@@ -486,14 +487,14 @@ def lost_acknowledged(leader: "Leader", follower: str, next_index: int, now: int
     """Handle a follower that has provably lost entries which it had acknowledged (contract D6).
 
     If entries are synced at intervals (`Config.may_lose_acknowledged`), a power failure may cause this, and the
-    follower catches up from the real end of its log. If entries are synced before they are acknowledged, the disk has
-    lied, and may have lost anything else, a vote for example. Then the member's id is bound to an incarnation that
-    nobody has: from that entry on, all members reject its messages, under any leader, and report why (M6). It must be
+    follower catches up from the actual end of its log. If entries are synced before they are acknowledged, the disk is
+    faulty and may have lost other state too, such as a vote. The member's id is then bound to an unused incarnation:
+    from that entry on, all members reject its messages, under any leader, and report why (M6). The member must be
     removed, and added again with new storage.
 
     Args:
-        leader: the leader to which the follower had acknowledged more.
-        next_index: the first entry that it may lack.
+        leader: the leader that received the acknowledgements.
+        next_index: the first entry that the follower may be missing.
     """
     node = leader.node
     progress = leader.progress[follower]

@@ -1,9 +1,9 @@
 """Leadership transfer: on request, to a member of higher priority, or because this leader can no longer serve.
 
 The leader stops accepting proposals, brings the target's log up to date, and sends `TimeoutNow` (thesis section 3.10).
-The target campaigns as soon as it has reached a majority. Its vote requests carry a transfer flag, so that voters grant
-them although they hear from a leader or have made a lease promise. If the target has not taken over within an election
-timeout, the leader resumes.
+The target campaigns as soon as it has confirmed that a majority is reachable. Its vote requests carry a transfer flag,
+so that voters grant them even if they hear from a leader or have made a lease promise. If the target has not taken over
+within an election timeout, the leader resumes.
 """
 
 from .back_off import MAX_BACK_OFF as MAX_BACK_OFF
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 
 class Transfer:
-    """A transfer in progress. The node that started it keeps it after stepping down.
+    """A leadership transfer in progress. The initiating node keeps tracking it after stepping down.
 
     Attributes:
-        ticket: identifies it in the answer; 0 if the node began it by itself.
+        ticket: identifies the request in its `Answer`; 0 if the node started the transfer on its own initiative.
         term: the term in which it began.
         target: the intended leader.
-        deadline: when it fails, in milliseconds.
+        deadline: when the transfer times out, in milliseconds.
     """
 
     __slots__ = ("deadline", "target", "term", "ticket")
@@ -56,23 +56,23 @@ class Transfer:
         return True
 
     def _is_declined(self, node: "Node") -> bool:
-        """Whether the target has a full disk but the complete log: if so, it was asked to campaign and declined."""
+        """Whether the target declined to campaign, as implied by a full disk and an up-to-date log."""
         progress = None if node.leading is None else node.leading.progress.get(self.target)
         return progress is not None and progress.no_room and progress.match_index == node.log.last_index
 
 
 class Transfers:
-    """The transfers of one leader.
+    """Manages leadership transfers for one leader.
 
     Attributes:
-        sent_timeout_now: whether any member was sent `TimeoutNow`. From then on a delayed one may elect another leader
-            at any time, so this term has no more leases (contract L2).
+        sent_timeout_now: whether any member was sent `TimeoutNow`. A delayed copy could elect another leader at any
+            time, so leases are disabled for the rest of this term (contract L2).
     """
 
     def __init__(self, leader: "Leader", now: int) -> None:
         self._leader = leader
         self._sent_in_round = 0  # the heartbeat round in which the target was last sent `TimeoutNow`
-        self._asked: "dict[str, int]" = {}  # transfers of this term, by target; all but a current one have failed
+        self._asked: "dict[str, int]" = {}  # attempts per target in this term; all past attempts failed
         self.sent_timeout_now = False
         leader.node.back_off.elected(now)
 
@@ -107,7 +107,7 @@ class Transfers:
     def best(self, now: int, least_priority: int = 0) -> "str | None":
         """Return the best successor: a reachable full voter of enough priority, with disk space and the longest log.
 
-        Among those that have caught up, earlier targets come last: one that reaches only this leader can never win.
+        Among caught-up voters, earlier targets rank last: a voter that can reach only this leader can never win.
         """
         leader = self._leader
         configuration = leader.node.configuration
@@ -153,13 +153,13 @@ class Transfers:
         """Transfer leadership to a caught-up member of higher priority, backing off after each attempt (E12).
 
         A leader with a full disk transfers leadership to any member with space (D2), and after a failure tries the next
-        one without a pause. A member that took longer than an election timeout to store its last entries is skipped,
-        because it would soon be deposed for its disk.
+        member immediately. A member that took longer than an election timeout to store its last entries is skipped,
+        because its slow disk would soon force it to step down.
         """
         leader = self._leader
         node = leader.node
         if not node.configuration.priorities and not node.disk_space.is_full:
-            return  # as usual
+            return  # the common case
         waits = now < node.back_off.due_ms
         if node.transfer is not None or not leader.has_committed:
             return

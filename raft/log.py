@@ -21,25 +21,25 @@ if TYPE_CHECKING:
     from .snapshot import Snapshot
 
 APPLY_BYTES = 256 * 1024
-"""A batch of entries to apply ends once it has this many bytes: one entry may hold a hundred changes."""
+"""The size limit for a batch of entries to apply, needed because one entry may hold a hundred changes."""
 
 
 class Log:
     """The log of one node.
 
     Args:
-        entries: the entries found on disk, consecutive from the one after the base, all durable. The log copies a tuple
-            or a list; it takes ownership of any other container, see `ready.Restored`.
+        entries: the durable entries found on disk, consecutive and starting right after the base. The log copies a
+            tuple or a list; it takes ownership of any other container, see `ready.Restored`.
         base_index: index of the last entry removed by compaction, 0 for none.
         base_term: its term.
         base_stamp_ms: its log time.
-        configurations: the configurations known from before these entries, which add theirs; None for none.
+        configurations: the configurations that precede these entries, or None. Any found in the entries are added.
 
     Raises:
         InvalidRestore: the entries have a gap, or their terms decrease.
 
     Attributes:
-        last_index: index of the last entry; the base's if there is none.
+        last_index: index of the last entry, or the base index if the log is empty.
         commit_index: highest index known to be committed; not durable, so it starts at the base after a restart.
         applied_index: highest index applied to the state machine, or included in the snapshot that it is restored from.
         durable_index: highest index on this node's own disk.
@@ -47,7 +47,7 @@ class Log:
             (contract S7).
         pending_bytes: total size of the entries above `appliable_index`.
         taken_bytes: total size of all entries written or to be written since startup.
-        applied_bytes: total size of the entries returned for application since the last snapshot.
+        applied_bytes: total size of the entries handed to the state machine since the last snapshot.
         writes: the numbered writes that carry the log (and term and vote) to disk.
         configurations: the configurations in this log (contract M3).
         is_held: whether applying is suspended because the state machine is being restored.
@@ -85,23 +85,23 @@ class Log:
         self.taken_bytes = 0
         self.writes = Writes()
         self.appliable_index = base_index
-        self._applying_index = base_index  # last entry returned for application
-        self._unstaged_index = index + 1  # first index that no write carries yet
-        self._base_is_staged = True  # whether a write has carried the base
+        self._applying_index = base_index  # last entry handed to the state machine
+        self._unstaged_index = index + 1  # first index not yet included in a write
+        self._base_is_staged = True  # whether the current base was included in a write
         self._base_stamp_ms = base_stamp_ms
         self.applied_bytes = 0
         self.is_held = False
 
     @classmethod
     def restored(cls, restored: "Restored", configuration: Configuration) -> "Log":
-        """Return the log found on disk, reconciled with the snapshot found beside it.
+        """Return the log loaded from disk, reconciled with the stored snapshot.
 
         Args:
             restored: the contents of storage.
-            configuration: the initial one, in force until the log or the snapshot brings another.
+            configuration: the initial configuration, used unless the log or the snapshot has a newer one.
 
         Raises:
-            InvalidRestore: the contents of storage contradict each other.
+            InvalidRestore: the stored state is inconsistent.
         """
         snapshot = restored.snapshot
         base_index, base_term = restored.base
@@ -123,7 +123,7 @@ class Log:
 
     @property
     def last_term(self) -> int:
-        """Term of the last entry; the base's if there is none."""
+        """Term of the last entry, or the base term if the log is empty."""
         return self._entries[-1].term if self._entries else self.base_term
 
     @property
@@ -136,7 +136,7 @@ class Log:
         return self._entries[index - self.base_index - 1]
 
     def term_at(self, index: int) -> "int | None":
-        """Return the term of an entry from the base on (0 before the first entry), or None if it is not in the log."""
+        """Return the term at an index, or None if it is before the base or past the end. Index 0 has term 0."""
         position = index - self.base_index
         if position > 0:
             return self._entries[position - 1].term if position <= len(self._entries) else None
@@ -147,7 +147,7 @@ class Log:
         return entry.index <= self.base_index or self.term_at(entry.index) == entry.term
 
     def stamp_at(self, index: int) -> int:
-        """Return the log time of an entry from the base on, base_index <= index <= last_index."""
+        """Return the log time at an index, base_index <= index <= last_index."""
         return self.entry(index).stamp_ms if index > self.base_index else self._base_stamp_ms
 
     def is_up_to_date(self, last_index: int, last_term: int) -> bool:
@@ -199,10 +199,10 @@ class Log:
         self._add(entries)
 
     def merge(self, entries: "tuple[Entry, ...]", leader: str) -> int:
-        """Append the leader's entries; their predecessor is already known to match (paper section 5.3).
+        """Append the leader's entries; the preceding entry is already known to match (paper section 5.3).
 
-        Entries that are here already stay. Only a term conflict truncates the log: a delayed or repeated append must
-        not remove what a later one has added (contract R1). Entries before the base are skipped.
+        Entries already in the log are kept. Only a term conflict truncates the log: a delayed or duplicate append must
+        not remove entries that a later append added (contract R1). Entries before the base are skipped.
 
         Returns:
             The index from which the log was truncated, 0 if it was not.
@@ -229,9 +229,9 @@ class Log:
         return truncated
 
     def confirm(self, index: int, term: int, leader: str) -> None:
-        """Confirm that a leader's entry does not contradict what is committed here, as it may after a power loss (D6).
+        """Check that a leader's entry does not conflict with a committed one, as it may after a power loss (D6).
 
-        Terms before the base are not stored, but none of them is later than that of the base.
+        Terms before the base are not stored, but none of them exceeds the base term.
 
         Raises:
             CommittedEntryConflict: it contradicts a committed entry.
@@ -262,12 +262,12 @@ class Log:
         self.last_index = first - 1
         self.configurations.truncate(first)
         self._unstaged_index = min(self._unstaged_index, first)
-        # The disk still holds entries that this log no longer has: they stop counting as durable here, before the
-        # write that truncates them.
+        # The truncated entries are still on disk until a later write removes them, but they stop counting as durable
+        # now.
         self.durable_index = min(self.durable_index, first - 1)
 
     def _give_back(self, first: int) -> None:
-        """Stop counting the entries from `first` on that no write carries yet: they are about to be removed."""
+        """Release the disk space counted for unwritten entries from `first` on, which are about to be removed."""
         for index in range(max(first, self._unstaged_index), self.last_index + 1):
             self.taken_bytes -= self.entry(index).size_bytes
 
@@ -287,13 +287,13 @@ class Log:
 
     @property
     def readable_index(self) -> int:
-        """The index of the state machine's contents, 0 while it is being restored."""
+        """The applied index, or 0 while the state machine is being restored."""
         return 0 if self.is_held else self.applied_index
 
     def take_committed(self, max_entries: int) -> "tuple[Entry, ...]":
         """Return the next entries to apply: committed and on this node's own disk (contract S7).
 
-        There are at most `max_entries`, and the batch ends once it has `APPLY_BYTES`.
+        The batch has at most `max_entries` entries, and ends once it reaches `APPLY_BYTES`.
         """
         first = self._applying_index + 1
         last = min(self.appliable_index, self._applying_index + max_entries)
@@ -333,11 +333,11 @@ class Log:
         self._base_is_staged = False
 
     def start_at_snapshot(self, snapshot: "Snapshot") -> None:
-        """Reconcile the log found on disk with the snapshot beside it, from which the state machine was restored.
+        """Reconcile the log loaded from disk with the stored snapshot that the state machine was restored from.
 
-        A crash may have come after the snapshot was durable and before the log was compacted. If the log holds the
-        snapshot's last entry, with the same term, the entries after it stay; otherwise the whole log is obsolete and
-        removed (contract N3).
+        The node may have crashed after the snapshot became durable but before the log was compacted. If the log holds
+        the snapshot's last entry, with the same term, the later entries are kept; otherwise the whole log is obsolete
+        and is discarded (contract N3).
 
         Raises:
             InvalidRestore: the log begins after the snapshot ends, so entries are missing.
@@ -373,14 +373,14 @@ class Log:
 
     @property
     def has_unstaged(self) -> bool:
-        """Whether the log has changes that no write carries yet."""
+        """Whether the log has changes not yet included in a write."""
         return self._unstaged_index <= self.last_index or not self._base_is_staged
 
     def stage(self, now: int = 0) -> "tuple[int, tuple[Entry, ...]]":
-        """Return the number of a new write and the entries that it must carry: all from the first changed one on.
+        """Issue a write; return its number and its entries, which run from the first changed entry to the end.
 
-        The write replaces everything that the disk holds from its first entry on. Without changed entries it carries
-        none, and leaves the end of the stored log alone. The disk may remove entries up to the base.
+        The write replaces the stored log from its first entry on. If no entries have changed, it contains none and
+        leaves the end of the stored log alone. The storage may delete entries up to the base.
         """
         entries = tuple(self._entries[self._unstaged_index - self.base_index - 1 :])
         number = self.writes.issue(entries[0].index if entries else 0, now)
@@ -392,7 +392,7 @@ class Log:
         """Record that a write has completed; return whether the durable prefix of writes grew (contract R9)."""
         if not self.writes.complete(number, now):
             return False
-        # An entry is durable once no write in progress touches its index.
+        # An entry is durable once no in-flight write touches its index.
         durable = self._unstaged_index - 1
         touched = self.writes.first_touched
         if touched:

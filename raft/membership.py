@@ -17,13 +17,13 @@ _LEVEL = const("level ")  # precedes the feature level in an encoded configurati
 
 
 class Configuration:
-    """The members of a cluster and their roles. Immutable; every quorum is computed from one.
+    """The members of a cluster and their roles. Immutable; every quorum is computed from a configuration.
 
     Args:
         voters: ids of the voting members, at least one. An id is a string of 1 to 64 characters.
-        outgoing: while this configuration is joint, the voters of the old one, else empty.
-        learners: members that receive the log but do not count. One that is also an outgoing voter becomes a learner
-            when the joint configuration is left.
+        outgoing: in a joint configuration, the voters of the old configuration; otherwise empty.
+        learners: members that receive the log but do not vote. An outgoing voter listed here becomes a learner when the
+            cluster leaves the joint configuration.
         witnesses: the members that store no payloads and have no state machine (contract M8).
         addresses: a dict from id to address, a string of up to 255 characters that is opaque to the core.
         incarnations: a dict from id to the one incarnation allowed to use it, 1 to 2**64 - 1 (contract M6); a member
@@ -106,7 +106,7 @@ class Configuration:
 
     @classmethod
     def first(cls, member: str, configuration: "Configuration | None") -> "Configuration":
-        """Return a member's initial configuration: the one given, or an empty one if the member joins later.
+        """Return a member's initial configuration: `configuration`, or an empty one if the member joins later.
 
         Raises:
             InvalidConfig: the id is malformed, or missing in the configuration.
@@ -138,10 +138,11 @@ class Configuration:
         return bool(self.cluster and self.incarnations)
 
     def has(self, member: str, incarnation: int) -> bool:
-        """Whether this id and incarnation are a member: only then do its votes and acknowledgements count (M6).
+        """Whether this id and incarnation identify a member, so that its votes and acknowledgements count (M6).
 
-        Before bootstrap no incarnation is known, so any counts. Afterwards an unbound id counts towards the quorum size
-        but never towards reaching it: another log may have bound it to a disk that has since been lost.
+        Before bootstrap no incarnation is known, so any is accepted. Afterwards an unbound id counts towards the quorum
+        size, but its votes and acknowledgements are ignored: another log may have bound it to a disk that has since
+        been lost.
         """
         bound = self.incarnations.get(member, 0)
         return member in self.members and (bound == incarnation or not (bound or self.is_bootstrapped))
@@ -203,10 +204,10 @@ class Configuration:
     # Encoding
 
     def encode(self) -> bytes:
-        """Return the configuration as bytes: the cluster id, then five strings for each member, each with its length.
+        """Encode as length-prefixed strings: the cluster id, then five strings per member.
 
-        The feature level comes first, unless it is the base level. Every release finds it there, whatever format later
-        levels use for the rest.
+        The feature level comes first, unless it is the base level. Every release can read it there, even if later
+        levels change the format of the rest.
         """
         texts = [str(self.cluster)]
         if self.feature_level > BASE_LEVEL:
@@ -237,7 +238,7 @@ class Configuration:
 
         Raises:
             MalformedConfiguration: the bytes are not an encoded configuration.
-            ProgramTooOld: a newer release wrote them, in an unknown format.
+            ProgramTooOld: a newer release wrote the data in an unknown format.
         """
         try:
             configuration = cls._decoded(data)
@@ -330,11 +331,11 @@ def united(ids: "tuple[str, ...]", others: "tuple[str, ...]") -> "tuple[str, ...
 
 
 class Configurations:
-    """The configurations in one log that may still matter, so that truncation restores the previous one (contract M3).
+    """The history of configurations in a log, kept so that truncation can restore the previous one (contract M3).
 
     Args:
-        index: the entry from which the first one is known: the last one of a snapshot, or 0.
-        configuration: the first one.
+        index: the log index of the initial configuration: the snapshot's last index, or 0.
+        configuration: the initial configuration.
 
     Attributes:
         newest: the configuration in force, committed or not.
@@ -347,7 +348,7 @@ class Configurations:
 
     @property
     def all(self) -> "list[Configuration]":
-        """All of them, oldest first."""
+        """All retained configurations, oldest first."""
         return [known[1] for known in self._known]
 
     def at(self, index: int) -> Configuration:
@@ -362,7 +363,7 @@ class Configurations:
         return [self.at(index)] + [known[1] for known in self._known if known[0] > index]
 
     def append(self, entry: "Entry") -> None:
-        """Add the configuration in an entry at the end of the log."""
+        """Record the configuration from a newly appended entry."""
         if entry.index > self.newest_index:
             self._known.append((entry.index, Configuration.decode(entry.data)))
             self.newest_index, self.newest = self._known[-1]
@@ -374,13 +375,13 @@ class Configurations:
         self.newest_index, self.newest = self._known[-1]
 
     def forget_before(self, index: int) -> None:
-        """Of the configurations up to `index`, keep only the newest."""
+        """Discard the configurations that were already superseded at `index`."""
         while len(self._known) > 1 and self._known[1][0] <= index:
             self._known.pop(0)
 
 
 def _level_in_front(data: bytes) -> int:
-    """Return the feature level at the beginning of the bytes, whatever follows; the base level if there is none."""
+    """Return the feature level that prefixes `data`, ignoring the rest; the base level if there is none."""
     try:
         colon = data.index(b":")
         text = data[colon + 1 : colon + 1 + int(data[:colon].decode())].decode()

@@ -1,17 +1,16 @@
 """The messages between nodes: one small, immutable class each.
 
-`FIELDS` lists a class's fields in the order of the constructor's arguments, and every codec uses that order. `handler`
-names the method of a role that handles the message. `problem()` says what is malformed, so that a node can drop the
-message before it changes anything.
+`FIELDS` lists a class's fields in constructor order, which every codec also uses. `handler` names the role method that
+handles the message. `problem()` reports what is malformed, so that a node can drop the message without acting on it.
 
-- `binds_term` is false for messages that neither raise a term nor are refused for theirs: pre-votes (contract E3), and
-  rejections of the sender itself (M6).
-- `from_anyone` is true for requests and those rejections, which count towards no quorum. A node accepts them from any
-  node of its cluster, because its configuration may be older than the sender's (thesis section 4.1).
-- `from_leader` is true for the messages with which a leader asserts its term.
+- `binds_term` is false for messages that bypass the term check, so they neither raise the receiver's term nor are
+  rejected as stale: pre-votes (contract E3), and rejections of a node's identity (M6).
+- `from_anyone` is true for requests and identity rejections, which count towards no quorum. A node accepts them from
+  any node of its cluster, because its configuration may be older than the sender's (thesis section 4.1).
+- `from_leader` is true for messages that assert the sender's leadership of its term.
 
-A new field comes last. Its default must match the behaviour of releases without it, so that codecs can read their
-messages.
+Add new fields at the end, with a default that matches the behaviour of older releases, so that codecs can still decode
+messages from those releases.
 
 Besides its fields each message has the sender's `incarnation` and `cluster`, 0 for none. The node sets them when it
 sends the message.
@@ -81,7 +80,7 @@ class Message:
         return None
 
     def supersedes(self, older: "Message") -> bool:
-        """Whether this makes an older message of the same kind to the same receiver unnecessary."""
+        """Whether this message makes an older one of the same type to the same receiver redundant."""
         return True
 
     def __eq__(self, other: object) -> bool:
@@ -106,7 +105,7 @@ class PreVoteRequest(Message):
 
     Attributes:
         term: the term of the election that would follow, one above the sender's own.
-        campaign: a number drawn for this pre-vote; replies repeat it, so that late ones do not count.
+        campaign: a random id for this pre-vote; replies echo it, so that stale replies can be ignored.
         last_index: index of the sender's last entry.
         last_term: its term.
     """
@@ -148,7 +147,7 @@ class PreVoteReply(Message):
         self.granted = granted
 
     def problem(self) -> "str | None":
-        """As for every message, except that a voter without a term yet answers with term 0."""
+        """Validate like any message, but allow term 0, which a voter sends before its first term."""
         if type(self.sender) is not str or not 1 <= len(self.sender) <= MAX_ID_LENGTH:
             return "sender must be a member id"
         if not is_number(self.term) or not is_number(self.campaign):
@@ -162,8 +161,8 @@ class VoteRequest(Message):
     Attributes:
         last_index: index of the candidate's last entry.
         last_term: its term.
-        transfer: whether the leader asked for this campaign; then voters grant it although they hear from a leader or
-            have made a lease promise (L3).
+        transfer: whether the campaign is part of a leadership transfer; if so, voters grant the request even if they
+            hear from a leader or have made a lease promise (L3).
     """
 
     __slots__ = FIELDS = ("sender", "term", "last_index", "last_term", "transfer")
@@ -186,9 +185,10 @@ class VoteReply(Message):
     """Answers a `VoteRequest`.
 
     Attributes:
-        granted: whether the sender's vote of this term is for the candidate.
-        candidate: the incarnation that asked. It is not sent: the transport must deliver the reply only to that
-            incarnation, because a replaced disk may still run, and campaign under the same id in the same term.
+        granted: whether the sender voted for the candidate in this term.
+        candidate: the incarnation that requested the vote. Not sent on the wire: the transport must deliver the reply
+            only to that incarnation, because a node with the replaced disk may still be running, and campaigning under
+            the same id in the same term.
     """
 
     __slots__ = FIELDS = ("sender", "term", "granted")
@@ -205,7 +205,7 @@ class VoteReply(Message):
 
 
 class HigherTerm(Message):
-    """Tells a leader or candidate of an older term that there is a higher one (paper section 5.1)."""
+    """Tells a stale leader or candidate about the sender's higher term (paper section 5.1)."""
 
     __slots__ = FIELDS = ("sender", "term")
     handler = "on_higher_term"
@@ -219,7 +219,7 @@ class TimeoutNow(Message):
     """Asks the target of a leadership transfer to campaign at once (thesis section 3.10).
 
     Attributes:
-        last_index: the receiver must have the log up to here, else it ignores the message.
+        last_index: the receiver ignores the message unless its log reaches this index.
     """
 
     __slots__ = FIELDS = ("sender", "term", "last_index")
@@ -239,7 +239,7 @@ class WrongIncarnation(Message):
     """Tells the receiver that the configuration binds its id to another incarnation (contract M6).
 
     Attributes:
-        term: the sender's, at least 1.
+        term: the sender's term, at least 1.
         bound: the incarnation allowed to use that id.
     """
 
@@ -263,7 +263,7 @@ class NotMember(Message):
     """Tells the receiver that, as of a committed entry of its cluster, it is not a member (contract M13).
 
     Attributes:
-        term: the sender's, at least 1.
+        term: the sender's term, at least 1.
         commit_term, commit_index: the last entry that the sender knows to be committed.
         bound: the incarnation that the receiver's id is bound to as of that entry; 0 if no member has the id.
     """
@@ -346,8 +346,8 @@ class AppendAccepted(Message):
     """Acknowledges that the sender's log *durably* matches the leader's up to `match_index`.
 
     Attributes:
-        match_index: never more than the previous index plus the number of entries of the append that it answers.
-        round: the newest heartbeat round of this term that the sender has heard since its start, 0 for none.
+        match_index: at most the index of the last entry covered by the acknowledged append.
+        round: the newest heartbeat round of this term that the sender has received since it started, 0 for none.
     """
 
     __slots__ = FIELDS = ("sender", "term", "match_index", "round")
@@ -372,12 +372,12 @@ class AppendAccepted(Message):
 class AppendRejected(Message):
     """Rejects an append, because the sender's log has no entry at `prev_index`, or one of another term.
 
-    The hint lets the leader skip whole terms (paper, end of section 5.3). It is the sender's last entry up to
-    `prev_index` whose term is not above that of the leader's entry there.
+    The hint lets the leader skip whole terms (paper, end of section 5.3). It identifies the sender's last entry at or
+    before `prev_index` whose term is at most the append's `prev_term`.
 
     Attributes:
-        prev_index: as in the append that it answers.
-        hint_index: index of that entry; 0 if there is none.
+        prev_index: copied from the rejected append.
+        hint_index: index of the hinted entry; 0 if there is none.
         hint_term: its term.
         round: as in `AppendAccepted`; distinguishes a late rejection from proof that entries were lost (contract D6).
     """
@@ -407,7 +407,7 @@ class AppendRejected(Message):
 
 
 class NoRoom(Message):
-    """Rejects the entries after `prev_index`, although they match the log: the disk has no space (contract D2).
+    """Rejects the entries after `prev_index` because the sender's disk is full, although the logs match (contract D2).
 
     Attributes:
         prev_index: the last entry that the sender's log has, durable or not.
@@ -471,12 +471,12 @@ class SnapshotChunk(Message):
 class SnapshotReceived(Message):
     """Answers each chunk except the last, which `AppendAccepted` answers once the snapshot is installed.
 
-    While a state machine is being restored, the follower also reports its progress in this message, with each heartbeat
-    response and once at the end. Then `offset` is the size of the whole snapshot, where no chunk begins, and
-    `size_bytes` is what the state machine has consumed, which is less until the end.
+    A follower also uses this message to report restore progress, with each heartbeat response and once at the end. In
+    that case `offset` is the total snapshot size (never a valid chunk offset), and `size_bytes` is the number of bytes
+    that the state machine has consumed, which reaches `offset` only at the end.
 
     Attributes:
-        index: of the snapshot.
+        index: the snapshot's last index.
         offset: as in the chunk.
         size_bytes: how much of the snapshot has arrived; the leader continues from there.
     """
@@ -503,7 +503,7 @@ def _is_configuration(data: bytes) -> bool:
     except MalformedConfiguration:
         return False
     except errors.ProgramTooOld:
-        return True  # written by a newer release: a node that adds it to its log stops
+        return True  # written by a newer release; the node will stop if it appends this entry
     return True
 
 
@@ -515,10 +515,10 @@ class Heartbeat(Message):
 
     Attributes:
         round: the number of this heartbeat round within the term, from 1.
-        commit: the index that a state machine must have applied to have every entry that may be committed, from which a
-            follower computes its staleness; beyond the leader's log if the leader does not know.
-        pause_ms: how long the leader will now be silent unless something happens, 0 for the usual interval (contract
-            L4).
+        commit: an upper bound on the commit index, from which a follower computes its staleness: a state machine that
+            has applied this index is up to date. It is past the end of the leader's log if the leader knows no bound.
+        pause_ms: how long the leader will stay quiescent unless there is new work; 0 for the usual heartbeat interval
+            (contract L4).
     """
 
     __slots__ = FIELDS = ("sender", "term", "round", "commit", "pause_ms")
@@ -564,7 +564,7 @@ class HeartbeatEcho(Message):
         self.feature_level = feature_level
 
     def supersedes(self, older: Message) -> bool:
-        """Whether this acknowledges a later round."""
+        """Whether this acknowledges the same round or a later one."""
         return not isinstance(older, HeartbeatEcho) or self.round >= older.round
 
     def _body_problem(self) -> "str | None":
@@ -580,7 +580,7 @@ class ReadRequest(Message):
 
     Attributes:
         nonce: drawn at random when the sender started.
-        number: counts the sender's batches of reads since then.
+        number: the sequence number of this batch of reads since the sender started.
     """
 
     __slots__ = FIELDS = ("sender", "term", "nonce", "number")
@@ -642,4 +642,4 @@ MESSAGES = (
 )
 
 REFUSALS = (WrongIncarnation, NotMember)
-"""Messages addressed to whichever node just used an id, rather than to the member that owns the id."""
+"""Messages addressed to the node that just used an id, which may not be the member that owns the id."""

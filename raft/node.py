@@ -34,8 +34,8 @@ class Node:
 
     Args:
         id: this member's id; must be in `configuration`.
-        configuration: the initial membership, the same for each of the first members; None for a member that joins
-            later and receives it from the leader. A configuration found in storage takes precedence.
+        configuration: the initial membership, identical on all initial members; None for a member that joins later and
+            receives it from the leader. A configuration found in storage takes precedence.
         config: timeouts and limits; defaults if None.
         restored: the contents of storage; None for a new node.
         seed: seeds election timeouts and pre-vote campaigns; use a different one for each start of each member.
@@ -43,7 +43,7 @@ class Node:
 
     Raises:
         InvalidConfig: the id is not a member, or an argument has the wrong type.
-        InvalidRestore: the restored state contradicts itself.
+        InvalidRestore: the restored state is inconsistent.
         ProgramTooOld: the restored state needs a feature level that this release does not support (contract M10).
 
     Attributes:
@@ -51,18 +51,18 @@ class Node:
         vote: the member that this node voted for in this term, or None.
         configuration: the configuration in force: the newest in the log, committed or not (contract M3).
         features: the feature level in force (contract M10).
-        identity: the incarnation behind this id, and the cluster it belongs to (contract M6, M9).
+        identity: this node's incarnation and cluster id (contract M6, M9).
         outbox: messages to send.
         snapshots: snapshots being stored, received or installed.
         role: the current role, an instance of one of four classes.
-        leading: the role while this node leads, else None.
-        reads: reads of this node's clients.
+        leading: the `Leader` role while this node is the leader, else None.
+        reads: pending reads from this node's clients.
         transfer: the leadership transfer that this node has begun, or None.
         eligibility: decides whether this node may campaign and vote.
         back_off: the earliest time at which this node, as leader, transfers leadership to a member of higher priority.
-        disk_space: how much more the storage can take.
-        extensions: by class of message, the optional feature that handles it in place of the role.
-        dropped: the number of refused messages by reason.
+        disk_space: tracks how many more bytes the storage can accept.
+        extensions: maps a message class to the optional feature that handles it instead of the role.
+        dropped: the number of dropped messages, by reason.
         tracer: creates events for observers; creates none until `tracer.listen` is called.
     """
 
@@ -153,8 +153,8 @@ class Node:
             data: the command, 0 to `Config.max_entry_bytes` bytes.
 
         Returns:
-            The index of the new entry. The command has taken effect once the entry with this index and the current
-            term is applied; if an entry with this index and another term is applied, it never will.
+            The index of the new entry. The command takes effect when the entry with this index and the current term is
+            applied. If an entry with this index and another term is applied, the command will never take effect.
 
         Raises:
             ProposalRefused: `NotLeader`, `Overloaded`, `NoSpace`, `EntryTooLarge` or `InvalidCommand`; the log is
@@ -163,14 +163,14 @@ class Node:
         return self._as_leader(now).propose(data, self.now)
 
     def propose_all(self, commands: "list[bytes]", now: int) -> "tuple[int, int, ProposalRefused | None]":
-        """Append commands to the log, as `propose` does with each, up to the first that is refused.
+        """Append commands as `propose` does, stopping at the first one that is refused.
 
         Args:
-            commands: in the order in which they are to take effect.
+            commands: the commands, in the order in which they should take effect.
 
         Returns:
-            The index of the first new entry, how many commands were accepted, and why the next one was refused; None if
-            all were accepted. The commands after that one were not tried: a smaller one may fit.
+            A tuple: the index of the first new entry, the number of commands accepted, and the error for the refused
+            command (None if all were accepted). Later commands were not tried, and a smaller one may still fit.
         """
         try:
             leader = self._as_leader(now)
@@ -202,8 +202,8 @@ class Node:
     def staleness_ms(self, now: int) -> "int | None":
         """Return the time since the state machine was last known to be up to date; None if it never was.
 
-        A stale read may miss what was acknowledged since then. On a follower it may also miss what was acknowledged in
-        the election timeout before, and while the last heartbeat was in flight: see contract L5.
+        A stale read may miss writes acknowledged since then. On a follower it may also miss writes acknowledged during
+        the preceding election timeout, or while the last heartbeat was in flight: see contract L5.
         """
         return self.reads.staleness_ms(self._pass_time(now))
 
@@ -232,8 +232,8 @@ class Node:
             changes: one `Change` for each member concerned.
 
         Returns:
-            A ticket. `Ready.answers` reports the index of the configuration entry that completes the change, once it is
-            committed; `NotCaughtUp`; `InvalidChange` if the new voters have no majority that answers; or
+            A ticket. `Ready.answers` reports one of: the index of the configuration entry that completes the change,
+            once it is committed; `NotCaughtUp`; `InvalidChange` if a majority of the new voters does not respond; or
             `OutcomeUnknown` if leadership is lost meanwhile.
 
         Raises:
@@ -288,15 +288,15 @@ class Node:
 
     @property
     def has_work(self) -> bool:
-        """Whether `ready` would return something at once, because the last effects have been carried out."""
+        """Whether `ready` has more output now that the previous effects have been executed."""
         return self.log.has_committed or not self.outbox.is_empty or self.reads.can_serve
 
     @property
     def has_more(self) -> bool:
-        """Whether a write that has just become durable may give `ready` more to return.
+        """Whether `ready` may have more output after a write has just become durable.
 
-        It does if it commits entries, elects this node, or installs a snapshot. A witness may be sent what a full voter
-        has on disk.
+        That happens if the write commits entries, elects this node or installs a snapshot, and in clusters with
+        witnesses, which may be sent entries once a full voter has them on disk.
         """
         more = self.log.has_unstaged or self.snapshots.have_work or bool(self.configuration.witnesses)
         return more or self.has_work
@@ -306,7 +306,7 @@ class Node:
         return self.term == term and self.leading is not None
 
     def ready(self) -> "Ready | None":
-        """Return everything that must be done now, once, or None. Call it after each batch of input."""
+        """Drain and return all pending effects, or None if there are none. Call after each batch of input."""
         self.role.replicate(self.now)
         if self.reads.wait:
             self.reads.serve(self.now)
@@ -356,13 +356,13 @@ class Node:
         return self._tickets
 
     def answer(self, ticket: int, error: "Exception | None", value: object) -> None:
-        """Answer the request behind a ticket."""
+        """Queue the answer to the request with this ticket."""
         self.answers.append(Answer(ticket, error, value))
 
     # Terms
 
     def _pass_time(self, now: int) -> int:
-        """Advance the time, which never runs backwards here, whatever the caller's clock does (contract E9)."""
+        """Advance the node's time, which never goes backwards even if the caller's clock does (contract E9)."""
         if now > self.now:
             self.now = now
         return self.now
@@ -371,9 +371,10 @@ class Node:
         """Adopt a higher term, answer a lower one (paper section 5.1); return whether to handle the message."""
         if message.term < self.term:
             if isinstance(message, (Append, Heartbeat, SnapshotChunk, VoteRequest)):
-                # This also unblocks a node that rejoins with the highest term: its answer makes the leader step down,
-                # once, and the next election includes the node again (contract E6). A vote request gets no vote reply:
-                # the candidate may have asked again in this term and received the vote (E2).
+                # This also unblocks a node that rejoins with the highest term: its response makes the leader step down,
+                # once, and the next election includes the node again (contract E6). A stale vote request gets
+                # `HigherTerm` rather than a rejection, because the candidate may since have won this node's vote in the
+                # current term (E2).
                 self.outbox.send_in_term(message.sender, HigherTerm(self.id, self.term))
             return False
         reason = self.eligibility.why_ignored(message, now) if isinstance(message, VoteRequest) else None
@@ -390,7 +391,7 @@ class Node:
         self.outbox.term_entered()
 
     def cast_vote(self, candidate: str) -> None:
-        """Cast the vote of this term; it is never withdrawn within the term (contract E1)."""
+        """Cast this term's vote, which is never withdrawn (contract E1)."""
         self.vote = candidate
         self.outbox.vote_cast()
 
@@ -442,7 +443,7 @@ class Node:
         role.start(now)
 
     def become_leader(self, now: int, voted: "dict[str, int]") -> None:
-        """Lead the current term (paper section 5.2); `voted` has the voters with their incarnations."""
+        """Become leader of the current term (paper section 5.2). `voted` maps its voters to their incarnations."""
         from .leader import Leader  # imported lazily, because a witness never needs it
 
         self.tracer.campaign_won(voted)
@@ -451,7 +452,7 @@ class Node:
         role.start(now, voted)
 
     def _take_role(self, role: Role, leading: "Leader | None" = None) -> None:
-        # A node that gives up its campaign withdraws the vote requests that still wait for the disk: the log that they
+        # A node that abandons its campaign drops the vote requests still waiting for the disk: the log that they
         # advertise may be replaced before they are sent.
         if type(role) is not type(self.role):
             self.outbox.drop_held()
@@ -470,13 +471,13 @@ class Node:
     # Observing
 
     def drop(self, reason: str, *detail: object) -> None:
-        """Count a refused message, and pass the details to observers."""
+        """Count a dropped message, and pass the details to observers."""
         self.dropped[reason] = self.dropped.get(reason, 0) + 1
         self.tracer.dropped(reason, detail)
 
     def status(self) -> "Status":
         """Return a snapshot of the node's state, for monitoring."""
-        from .status import Status  # imported lazily, because boards show less
+        from .status import Status  # imported lazily, because boards do not need it
 
         return Status(self)
 

@@ -1,3 +1,3 @@
-"""The name of `quorate.events` in the manual of version 0.1; it must work even if nothing else was imported."""
+"""Alias of `quorate.events`, as documented in version 0.1. It must work even if it is the first import."""
 
 from .events.observer import *  # noqa: F403

@@ -1,7 +1,7 @@
 """Outgoing messages: sent at once, or once the write that they depend on is durable.
 
-A vote, an acknowledgement, or any message that states a term must not be sent before the disk holds what it says
-(contract E1). It waits here for the write that carries it, and is dropped when the term or the role changes.
+A vote, an acknowledgement, or any message that carries a term must not be sent before that state is durable (contract
+E1). The message is held here until the write completes, and is dropped if the term or the role changes.
 """
 
 from .messages import PreVoteReply
@@ -18,25 +18,25 @@ class Outbox:
     def __init__(self, node: "Node") -> None:
         self._node = node
         self._messages: "list[tuple[str, Message]]" = []
-        # Messages that wait for a write, by number of the write, receiver and handler. Only the newest of each kind is
+        # Messages waiting for a write, keyed by (write number, receiver, handler). Only the newest of each kind is
         # kept, so that replies do not pile up while the disk is stalled.
         self._held: "dict[tuple[int, str, str], Message]" = {}
-        self._hard_state_changed = False  # whether term or vote differ from those in the newest write
+        self._hard_state_changed = False  # whether the term or vote has changed since the last write
         self._hard_state_write = 0  # the write that carries the current term and vote
-        self._term_changed = False  # whether the term differs from that in the newest write
+        self._term_changed = False  # whether the term has changed since the last write
         self._term_write = 0  # the first write that carries the current term
 
     # Sending
 
     def send(self, receiver: str, message: "Message") -> None:
-        """Send a message at once, because it makes no promise."""
+        """Send a message immediately; only for messages that do not depend on a pending write."""
         self._node.identity.sign(message)
         self._messages.append((receiver, message))
         if self._node.tracer.traces:
             self._node.tracer.sent(receiver, message)
 
     def send_in_term(self, receiver: str, message: "Message") -> None:
-        """Send a message once the term that it states is durable, which it usually is."""
+        """Send a message once its term is durable, which is usually immediately."""
         issued = self._node.log.writes.issued
         self._send_after(issued + 1 if self._term_changed else self._term_write, receiver, message)
 
@@ -56,7 +56,7 @@ class Outbox:
             self._held[held] = message
 
     def persisted(self, done: int) -> None:
-        """Release the messages held for a write up to this number."""
+        """Release the messages that were waiting for writes up to number `done`."""
         for held in sorted(self._held):
             if held[0] > done:
                 break
@@ -95,7 +95,7 @@ class Outbox:
 
     @property
     def hard_state_is_unstaged(self) -> bool:
-        """Whether no write carries the current term and vote yet."""
+        """Whether the current term and vote have not been included in a write yet."""
         return self._hard_state_changed
 
     @property
@@ -104,7 +104,7 @@ class Outbox:
         return not self._hard_state_changed and self._hard_state_write <= self._node.log.writes.done
 
     def stage_hard_state(self, write: int) -> bool:
-        """Return whether the write of this number must carry the term and the vote."""
+        """Return whether the write with this number must include the term and vote, and record that it does."""
         if not self._hard_state_changed:
             return False
         self._hard_state_changed = False

@@ -20,43 +20,45 @@ if TYPE_CHECKING:
 PROBE = "probe"
 REPLICATE = "replicate"
 SNAPSHOT = "snapshot"
-# heartbeat responses without a restore report after which the state machine counts as restored
+# A restore counts as finished after this many heartbeat responses without a progress report.
 _SILENT_ECHOES = const(2)
-PRESUMED = (0, 1)  # restore progress of a follower that has just received a snapshot and not reported on it yet
+PRESUMED = (0, 1)  # placeholder restore progress between receiving a snapshot and the first report
 
 
 class Progress:
     """The leader's view of one follower.
 
     Args:
-        next_index: where to begin: the index after the leader's last entry.
-        now: milliseconds, the time of the election.
+        next_index: the first index to probe: the one after the leader's last entry.
+        now: the time of the election, in milliseconds.
 
     Attributes:
         state: `PROBE`, `REPLICATE` or `SNAPSHOT`.
         match_index: the follower's durable log is known to match up to here. Only replies to appends raise it (contract
             R2), and only proof that the follower has lost entries lowers it (D6). Always 0 <= match_index < next_index.
-        matched_round: the leader's newest heartbeat round when match_index last rose.
-        trusted_round: acknowledgements from before the follower heard this round do not count: it may have lost their
-            entries since.
+        matched_round: the leader's latest heartbeat round when match_index last advanced.
+        trusted_round: acknowledgements sent before the follower received this round are ignored, because it may have
+            lost those entries since.
         has_lost: whether the follower has lost entries that it had acknowledged to this leader.
         next_index: the next entry to send.
         sent_commit: the commit index last sent.
-        sent_commit_round: the last heartbeat round when that index was first sent.
+        sent_commit_round: the leader's latest heartbeat round when `sent_commit` was first sent.
         echoed_round: the newest heartbeat round that the follower has acknowledged.
-        feature_level: the highest level that it supports, from that response; 0 before the first.
-        heard_ms: when that round was *sent*; the time of the election at first.
+        feature_level: the highest level that the follower supports, from its latest heartbeat response; 0 before the
+            first.
+        heard_ms: when `echoed_round` was *sent*; initially the time of the election.
         promised_until_ms: a lower bound, by the leader's clock, on when the follower's lease promise expires (contract
             L2).
         no_room: whether its last reply to an append said that its disk is full (contract D2).
-        advanced_ms: when match_index last rose, more of a snapshot had arrived than ever before, or the follower last
-            had everything.
-        heard_since_ms: when, by the leader's clock, it was first heard from after the last silence.
-        standstill_ms: how long the entries that it last acknowledged had been waiting while it was reachable.
+        advanced_ms: when the follower last made progress (a higher match index or new snapshot bytes), or was last
+            fully caught up.
+        heard_since_ms: when the follower last became reachable again, by the leader's clock.
+        standstill_ms: how long the follower took to acknowledge its latest entries, excluding time when it was
+            unreachable.
         snapshot: the snapshot being sent, or None.
-        snapshot_offset: how many bytes of it have arrived.
-        restoring: (bytes consumed, total bytes) of the snapshot from which its state machine is being restored; None if
-            it is not, as far as is known.
+        snapshot_offset: how many bytes of that snapshot the follower has received.
+        restoring: (bytes consumed, total bytes) while the follower is known to be restoring its state machine from a
+            snapshot, else None.
         restored_ms: when the restore last made progress.
     """
 
@@ -113,7 +115,7 @@ class Progress:
         self.snapshot_offset = 0
         self.restoring: "tuple[int, int] | None" = None
         self.restored_ms = now
-        self._max_restored = (0, 0)  # (snapshot index, bytes): the furthest that any restore has got
+        self._max_restored = (0, 0)  # high-water mark of restore progress: (snapshot index, bytes)
         self._echoes_since = 0  # heartbeat responses since the last restore report
         self._max_bytes = 0  # high-water mark of the current snapshot's received bytes
         self._probe_sent_ms: "int | None" = None  # when the one outstanding probe, or chunk, was last sent
@@ -124,13 +126,13 @@ class Progress:
         self._flying_bytes = 0
 
     def was_sent_all(self, last_index: int, log: "Log") -> bool:
-        """Whether the follower was sent everything that it may have: entries up to `last_index`, and every commit."""
+        """Whether the follower has been sent all entries up to `last_index` and the latest commit index."""
         first = self.next_index
         is_sent = self.state == REPLICATE and first > last_index and first > log.base_index
         return is_sent and self.sent_commit >= log.commit_index
 
     def may_send(self, config: "Config") -> bool:
-        """Whether an append with entries may be sent now. An oversized one is sent when nothing is in flight."""
+        """Whether the window allows another append. An oversized append is allowed if nothing is in flight."""
         if self.state != REPLICATE:
             return self._probe_sent_ms is None
         return len(self._flights) < config.window_messages and (
@@ -176,7 +178,7 @@ class Progress:
         installed = self.snapshot is not None and match_index >= self.snapshot.index
         if probed or installed:
             if self.snapshot is not None and self._max_restored[0] < self.snapshot.index:
-                # Its state machine may need to be restored, and the first report about that is still in flight.
+                # The follower may now be restoring its state machine, with its first progress report still in flight.
                 self.restoring = PRESUMED
                 self.restored_ms = now
                 self._echoes_since = 0
@@ -199,7 +201,7 @@ class Progress:
         self._probe_sent_ms = now
 
     def chunk_received(self, index: int, offset: int, size_bytes: int, now: int) -> None:
-        """Record that the follower, having received the chunk at `offset`, has this many bytes of the snapshot.
+        """Record the follower's reply to the chunk at `offset`: it now has `size_bytes` of the snapshot.
 
         Only the reply to the chunk in flight counts: a repeated reply must not send the next chunk twice.
         """
@@ -215,9 +217,9 @@ class Progress:
         self._probe_is_answered(now)
 
     def _restore_reported(self, index: int, taken_bytes: int, size_bytes: int, now: int) -> None:
-        """Record how much of a snapshot the follower's state machine has consumed; all of it once it is restored.
+        """Record the follower's restore progress; `taken_bytes` equals `size_bytes` once it has finished.
 
-        A late reply to a chunk may look the same. The next heartbeat responses correct that.
+        A late reply to a chunk can be mistaken for a progress report. The next heartbeat responses correct that.
         """
         self.restoring = (taken_bytes, size_bytes) if taken_bytes < size_bytes else None
         self._echoes_since = 0
@@ -227,7 +229,7 @@ class Progress:
             self.restored_ms = now
 
     def rejected(self, prev_index: int, next_index: int, now: int) -> None:
-        """Record that the append after `prev_index` did not match, and that `next_index` is the one to try next."""
+        """Record that the append after `prev_index` was rejected, and probe at `next_index` next."""
         if self.state == PROBE:
             if prev_index != self.next_index - 1 or prev_index <= self.match_index:
                 return  # a reply to an earlier probe, or one that a later reply contradicts
@@ -237,9 +239,9 @@ class Progress:
             self._probe_again()
 
     def refused_for_space(self, prev_index: int, now: int) -> None:
-        """Record that the disk had no space for what follows `prev_index`; try again later, as if it were lost."""
+        """Record that the follower had no space for entries after `prev_index`; retry later, as for a lost append."""
         if prev_index < self.match_index or self.state == SNAPSHOT:
-            return  # it had space later
+            return  # stale, or a snapshot is being sent
         if self.state == REPLICATE:
             self._probe_again()
         self.no_room = True
@@ -247,19 +249,19 @@ class Progress:
         self._probe_is_repeat = True
 
     def disproves(self, prev_index: int, round: int) -> bool:
-        """Whether rejecting the append after `prev_index` proves that the follower has lost what it acknowledged.
+        """Whether a rejection at `prev_index` proves that the follower has lost acknowledged entries.
 
-        A leader never makes a follower truncate entries which that follower has acknowledged to it. So a rejection sent
-        after the acknowledgement is proof. It was sent later if it names a heartbeat round newer than the leader's
-        newest when the acknowledgement arrived.
+        A leader never makes a follower truncate entries that the follower has acknowledged to it, so a rejection sent
+        after the acknowledgement proves a loss. The rejection is known to be later if its heartbeat round began after
+        the acknowledgement arrived.
         """
         return prev_index <= self.match_index and round > self.matched_round
 
     def lost(self, next_index: int, trusted_round: int, now: int) -> None:
         """Record that the follower has lost entries which it had acknowledged, and continue at `next_index`.
 
-        How much of its log is durable is unknown until it acknowledges again after it has heard `trusted_round`, which
-        no earlier acknowledgement can have.
+        The follower's durable index is unknown until it sends an acknowledgement that carries `trusted_round` or later,
+        which no acknowledgement from before the loss can do.
         """
         self.has_lost = True
         self.match_index = 0
@@ -278,7 +280,7 @@ class Progress:
     def echoed(self, round: int, sent_ms: int, promised_until_ms: int = 0, feature_level: int = BASE_LEVEL) -> bool:
         """Record a heartbeat response; return whether it is the newest so far.
 
-        An older response does not count, and neither do its promise (contract L2) and its feature level.
+        An older response is ignored, including its lease promise (contract L2) and feature level.
         """
         if round <= self.echoed_round:
             return False
@@ -296,12 +298,12 @@ class Progress:
         self.heard_since_ms = now
 
     def missed_commit(self, commit: int, round: int) -> None:
-        """Record the commit index that the follower knew in some round; if it was sent more before, that was lost."""
+        """Resend the commit index if the follower's response to `round` shows that it missed a commit notice."""
         if round > self.sent_commit_round:
             self.sent_commit = min(self.sent_commit, commit)
 
     def retry_lost(self, now: int, least_ms: int, max_ms: int) -> None:
-        """Resend what has been unanswered for too long: a lost probe or chunk, or an append by probing again.
+        """Retry after a timeout: resend a lost probe or chunk, or return to probing after a lost append.
 
         Args:
             least_ms: lower bound of the retry timeout. The timeout is twice the recent latency, because a follower with
@@ -335,7 +337,7 @@ class Progress:
         self._latency_ms = max(latency_ms, self._latency_ms * 7 // 8)
 
     def note_if_current(self, last_index: int, now: int) -> None:
-        """Restart the clock of `is_stuck` while the follower has every entry up to `last_index`."""
+        """Reset the `is_stuck` timer if the follower has every entry up to `last_index`."""
         if self.match_index >= last_index:
             self.advanced_ms = now
 

@@ -17,11 +17,11 @@ def majority(size: int) -> int:
 def reached(values: "dict[str, int]", voter_sets: "tuple[tuple[str, ...], ...]") -> int:
     """Return the largest value that a majority of each voter set has reached.
 
-    For match indexes this is the index that may be committed (paper section 5.3); for times it is the latest moment at
-    which a quorum was heard.
+    For match indexes this is the index that may be committed (paper section 5.3); for timestamps it is the time of the
+    last contact with a quorum.
 
     Args:
-        values: a dict from every voter id to its integer.
+        values: maps every voter id to its value.
     """
     lowest = []
     for half in voter_sets:

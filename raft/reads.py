@@ -5,7 +5,7 @@ a heartbeat round that was *sent after the read arrived* (ReadIndex). A follower
 With leases the leader need not confirm each read: every heartbeat response carries its voter's promise to elect nobody
 else for a while, so until the promises of a quorum expire there is no other leader (thesis section 6.4.1).
 
-No read is dropped silently. Each is answered with an index, and may be served once that is applied, or with an error.
+No read is dropped silently. Each gets either an error or a read index, and may be served once that index is applied.
 """
 
 from . import const
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from .messages import Heartbeat
     from .node import Node
 
-GRACE_TIMEOUTS = 4  # election timeouts after which a read fails: time for an election and another round
+GRACE_TIMEOUTS = 4  # read timeout, in election timeouts: enough for an election and another round
 
 UNCONFIRMED = "no leader confirmed it in time"
 BEHIND = const("this node did not apply the entries committed before the read in time")
@@ -28,9 +28,9 @@ class Read:
     """One read by a client of this node.
 
     Attributes:
-        ticket: identifies it in the answer.
-        by_lease: whether a lease is enough.
-        deadline: when it fails, in milliseconds.
+        ticket: identifies the read in its `Answer`.
+        by_lease: whether the read may be served under a lease.
+        deadline: when the read times out, in milliseconds.
         index: the read index: the read may be served once this is applied; None while unknown.
     """
 
@@ -58,14 +58,14 @@ class Reads:
         self._asked: "list[Read]" = []  # awaiting confirmation by the leader or a quorum
         self._leased: "list[Read]" = []  # covered by the lease, while it holds
         self._confirmed: "list[Read]" = []  # waiting only for their index to be applied
-        # A nonce drawn at each start: a reply to an earlier run must not answer a read of this one.
+        # Drawn at each start, so that a reply meant for an earlier run cannot confirm a read in this run.
         self._nonce = node.prng.draw()
         self._batch = 0
         self._asked_ms = 0
         self._wakes_leader = False  # whether to send a request even without reads
         self.current_ms: "int | None" = None
-        # The commit index of some moment, until the state machine has applied it.
-        self._expected: "tuple[int, int, int] | None" = None  # index, moment in milliseconds, term of the leader
+        # A commit index learned from a heartbeat, kept until the state machine has applied it.
+        self._expected: "tuple[int, int, int] | None" = None  # (index, time in milliseconds, leader's term)
         self._heard_round = (0, 0, 0)  # the last heartbeat round received: term, number, time
         self.served = 0
         self.served_by_lease = 0
@@ -78,10 +78,10 @@ class Reads:
         return None if self.current_ms is None else now - self.current_ms
 
     def note_current(self, leader: "Leader", now: int) -> None:
-        """Record how current this leader's state machine is; later, without leadership, it cannot know."""
+        """Record when the leader's state machine was last up to date; this is unknown after it steps down."""
         log = self._node.log
         if leader.has_committed and log.applied_index >= log.commit_index:
-            # Another leader may have committed more since, but not before a quorum last acknowledged this one.
+            # A newer leader may have committed more, but only after a quorum last acknowledged this leader.
             self._is_current_as_of(leader.quorum_heard_ms(now))
 
     def _is_current_as_of(self, moment_ms: int) -> None:
@@ -119,7 +119,7 @@ class Reads:
 
     @property
     def deadline(self) -> "int | None":
-        """When the oldest read fails, or None if there is none. The first of each list is its oldest."""
+        """When the oldest read times out, or None if there are no reads. Each list is ordered oldest first."""
         oldest: "int | None" = None
         if not self.wait:
             return oldest
@@ -129,7 +129,7 @@ class Reads:
         return oldest
 
     def give_up(self, now: int) -> None:
-        """Fail the reads that have waited too long."""
+        """Fail the reads that have timed out."""
         self._fresh = self._given_up(self._fresh, now)
         self._asked = self._given_up(self._asked, now)
         self._leased = self._given_up(self._leased, now)
@@ -153,9 +153,9 @@ class Reads:
         self._asked = []
 
     def heard_commit(self, message: "Heartbeat", now: int) -> None:
-        """Record the commit index that a new heartbeat round carries, and the moment that it stands for.
+        """Record the commit index from a new heartbeat round, and the time at which it was known to be current.
 
-        That moment is now, unless the leader announces a pause. It will only know after the pause whether it was still
+        That time is now, unless the leader announces a pause: it learns only after the pause whether it was still the
         leader (contract L4). It does know that all members acknowledged the previous round, so that round's time is
         used.
         """
@@ -262,11 +262,11 @@ def _is_due(read: Read, applied_index: int) -> bool:
 
 
 def freshness_index(leader: "Leader") -> int:
-    """Return the index that a state machine must have applied to be current now.
+    """Return the index that a state machine must have applied to be up to date.
 
-    A leader that has not committed an entry of its term does not know how much its predecessors committed, but all of
-    that precedes its first entry. If no quorum has responded to it recently, a successor may have committed more: then
-    it returns the index of its next entry, and if that is ever committed, there was no successor.
+    A leader that has not committed an entry in its term does not know how much its predecessors committed, but all of
+    that precedes its first entry. If no quorum has responded recently, a successor may have committed more. In that
+    case the result is the leader's next index: if that entry is ever committed, there was no successor.
     """
     log = leader.node.log
     now = leader.node.now
@@ -279,7 +279,7 @@ class Round:
     """A heartbeat round that confirms reads.
 
     Attributes:
-        number: of the round.
+        number: the round's number.
         index: the commit index when it was sent.
         reads: the leader's own reads.
         requests: the requests of followers, as (follower, nonce, number).
@@ -323,7 +323,7 @@ class ReadRounds:
         return waiting and not self._rounds and self._leader.has_committed
 
     def round_sent(self, number: int) -> None:
-        """Let the round that was just sent confirm all waiting reads."""
+        """Assign all waiting reads to the round that was just sent."""
         node = self._leader.node
         if self._leader.has_committed and (self._requests or node.reads.are_fresh):
             self._rounds.append(Round(number, node.log.commit_index, node.reads.ask_quorum(), self._requests))

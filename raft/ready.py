@@ -9,17 +9,17 @@ if TYPE_CHECKING:
 
 
 class Write:
-    """One numbered write, durable once all of it is. `driver/ports.py` says what a crash may leave.
+    """One numbered write, durable only once all its parts are. See `driver/ports.py` for crash semantics.
 
     Attributes:
         number: counts up from 1 without gaps; the runtime passes it to `Node.persisted`.
         term: the current term, to be stored together with `vote`; None if neither has changed.
         vote: the member voted for in that term, or None.
-        entries: consecutive entries; if there are any, they replace the stored log from the first of them on.
-        base: (index, term) of the entry before the log. Stored entries up to it may be deleted; if storage does not
-            hold it with that term, the whole stored log must be deleted before the entries are stored.
-        install: a `Snapshot` whose chunks have all been handed to storage: it becomes the stored snapshot and, with the
-            entries of this write, replaces the whole stored log; or None.
+        entries: consecutive entries; if there are any, they replace the stored log from their first index on.
+        base: (index, term) of the entry just before the log. Stored entries up to that index may be deleted. If the
+            storage does not have that entry with that term, it must delete its whole log before storing `entries`.
+        install: None, or a `Snapshot` whose chunks have all been handed to the storage. It becomes the stored snapshot
+            and, together with this write's entries, replaces the whole stored log.
         cluster: the cluster id to store (contract M9); 0 if it has not changed.
     """
 
@@ -71,7 +71,7 @@ class Answer:
 
 
 class Ready:
-    """Everything to be done now. The parts are independent: messages need not wait for the write.
+    """The effects that the runtime must execute now. They are independent: messages need not wait for the write.
 
     Attributes:
         write: a `Write` to begin, or None. Writes must take effect in the order of their numbers.
@@ -81,8 +81,8 @@ class Ready:
         chunks: a list of received `SnapshotChunk` to store, in order. They need not be durable before the write that
             installs their snapshot; after the last one call `Snapshots.checked`.
         chunk_requests: a list of `ChunkRequest`: pieces of the stored snapshot to read and to send.
-        restore: an installed `Snapshot` that must replace the state machine, after `committed` is applied; then call
-            `Snapshots.restored`. Or None.
+        restore: None, or an installed `Snapshot` to restore the state machine from after `committed` is applied; then
+            call `Snapshots.restored`.
         answers: a list of `Answer`, to be delivered before anything in `committed` is applied.
         events: a list of events for observers (see `events/observer.py`), oldest first.
     """
@@ -111,17 +111,17 @@ class Ready:
 
 
 class Restored:
-    """What a node finds in its storage at start.
+    """The state that a node loads from its storage at startup.
 
     Args:
         term: the stored term, 0 for a new node.
         vote: the member voted for in that term, or None.
-        entries: the stored log: consecutive entries after `base`. A tuple; or a container with the operations of a list
-            that `log.Log` uses, in which the node then keeps its log: boards have one of fixed size.
+        entries: the stored log: consecutive entries after `base`. Either a tuple, or a list-like container that
+            `log.Log` then uses as its backing store; boards pass a fixed-size container.
         base: (index, term) of the entry before the first stored one.
         snapshot: the newest stored `Snapshot`, from which the state machine was restored, or None.
-        incarnation: drawn at random when the storage was created, 1 to 2**64 - 1 (contract M6); 0 for storage without
-            one, which can only join a cluster whose members have none.
+        incarnation: drawn at random when the storage was created, 1 to 2**64 - 1 (contract M6). 0 if the storage has
+            none; such a node can only join a cluster that does not use incarnations.
         is_witness: whether the storage was created for a witness (contract M8); None if unknown.
         cluster: the stored cluster id (contract M9), 0 if none was stored.
         download: a `Download`: the intact part of a newer snapshot that was being received, or None.

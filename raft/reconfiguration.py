@@ -1,12 +1,13 @@
 """How a leader carries out a membership change (thesis section 4).
 
-New voters first catch up as learners, in rounds. A round replicates everything that the log had when it began; once one
-takes less than an election timeout, the next will be short too (section 4.2.1). Then the new configuration enters the
-log, directly or after a joint one, which the leader leaves once it is committed (section 4.3). Every leader leaves a
-joint configuration that it finds in its log, whoever started the change.
+New voters first catch up as learners, in rounds. Each round replicates all entries that were in the log when it began;
+once a round takes less than an election timeout, the next will be short too (section 4.2.1). The leader then appends
+the new configuration, either directly or once a joint configuration is committed (section 4.3). Any leader that finds a
+joint configuration in its log completes the change, no matter who started it.
 
-A configuration counts from the moment it is in the log, and only a majority of its own voters can revert it. So just
-before the voters change, the leader checks with a fresh heartbeat round that the new ones have a majority.
+A configuration takes effect as soon as it is in the log, and only a majority of its own voters can revert it. Just
+before changing the voters, the leader therefore checks with a fresh heartbeat round that a majority of the new voters
+is reachable.
 """
 
 from . import const, errors
@@ -36,11 +37,11 @@ class CatchUp:
     """A new voter that is catching up.
 
     Attributes:
-        member: its id.
-        goal: the current round ends when it has this entry.
+        member: the new voter's id.
+        goal: the index that the member must reach to finish the current round.
         began_ms: when that round began.
         asked_ms: when the first round began.
-        rounds: how many rounds were too long.
+        rounds: how many rounds took too long.
     """
 
     __slots__ = ("asked_ms", "began_ms", "goal", "member", "rounds")
@@ -57,7 +58,7 @@ class Reconfiguration:
     """The membership change that a leader carries out, if any.
 
     Attributes:
-        ticket: identifies the change in the answer; 0 if nobody waits for one.
+        ticket: identifies the change in its `Answer`; 0 if no request is pending.
         upgrade: raises the feature level while no change is in progress.
         roll_call: the heartbeat round that the new voters must acknowledge, and the deadline; None at other times.
     """
@@ -66,11 +67,11 @@ class Reconfiguration:
         self._leader = leader
         self.ticket = 0
         self.upgrade = Upgrade(leader)
-        self._target: "Configuration | None" = None  # the configuration to enter once all have caught up
+        self._target: "Configuration | None" = None  # the final configuration, entered once new voters catch up
         self._catching_up: "list[CatchUp]" = []
         self.roll_call: "tuple[int, int] | None" = None
         self._final_index = 0  # the entry that completes the current change, once it is in the log
-        self._handed_over = False  # whether a leader that is removed has tried to transfer leadership
+        self._handed_over = False  # whether a leader that is being removed has tried to transfer leadership
 
     def begin(self, changes: "list[Change]", ticket: int, now: int) -> None:
         """Begin a change; the ticket is answered when it ends.
@@ -128,12 +129,12 @@ class Reconfiguration:
             self._follow_rounds(now)
         if not committed or not leader.has_committed:
             return True
-        # Binding a late member gives it a vote, so it waits for the same commits as any change of voters.
+        # Binding a late member gives it a vote, so binding has the same preconditions as any other voter change.
         if node.identity.unbound and node.transfer is None and leader.bind(now):
             return True
         if self._target is not None and not self._catching_up:
             if node.transfer is not None:
-                self.roll_call = None  # another entry would put the transfer's target behind again
+                self.roll_call = None  # another entry would make the transfer's target fall behind again
             elif self._has_quorum(self._target, now):
                 self._enter_target(self._target, now)
             return True
@@ -146,7 +147,7 @@ class Reconfiguration:
             if self._target is None and node.transfer is None:
                 self.upgrade.advance(now)
             return True
-        # This leader is no longer a voter, and the entry that says so is committed (thesis section 4.2.2).
+        # This leader's removal from the voters is committed, so it steps down (thesis section 4.2.2).
         leader.transfers.resign(now)
         node.become_follower(node.term, None, now, "it is no voter any more")
         return False
@@ -168,8 +169,7 @@ class Reconfiguration:
         silent = []
         for id in target.voters:
             progress = leader.progress.get(id)  # None for this leader
-            # Heartbeat responses do not wait for the disk, and a voter that cannot store the change is of no use
-            # either.
+            # Heartbeat responses do not wait for the disk, so also check that the voter can store the change.
             if progress is None:
                 if node.disk_space.is_full or node.eligibility.disk_is_stalled(now):
                     silent.append(id)
@@ -187,7 +187,7 @@ class Reconfiguration:
     def _enter_target(self, target: "Configuration", now: int) -> None:
         node = self._leader.node
         bound = dict(target.incarnations)
-        bound.update(node.configuration.incarnations)  # some may have been bound in the meantime
+        bound.update(node.configuration.incarnations)  # members may have been bound in the meantime
         target = target.replaced(incarnations=bound, cluster=node.configuration.cluster)
         self._target = self.roll_call = None
         step = next_step(node.configuration, target, node.id)
@@ -220,7 +220,7 @@ class Reconfiguration:
                 return
             grace_ms = _STUCK_TIMEOUTS * timeout_ms
             if progress.restoring is not None:
-                # Its log may be complete, but it could not lead yet: start the round again once it is restored.
+                # Its log may be complete, but it cannot lead yet, so restart the round once the restore finishes.
                 one.goal = leader.sendable_to(one.member)
                 one.began_ms = now
                 if now - max(progress.restored_ms, one.asked_ms) >= grace_ms:
@@ -242,7 +242,7 @@ class Reconfiguration:
                 return
 
     def _has_handed_over(self, now: int) -> bool:
-        """Whether a leader that the change removes has tried to transfer leadership first (contract M5)."""
+        """Whether this leader may leave the joint configuration: if removed, it tries a transfer first (M5)."""
         leader = self._leader
         node = leader.node
         if node.id in node.configuration.voters:

@@ -1,4 +1,4 @@
-"""The base of all roles: it votes, and ignores the messages that only another role handles.
+"""The base class of all roles. It handles voting, and ignores messages meant for other roles.
 
 A node replaces its role object when its role changes. `Node.step` compares terms first: when a handler runs, the
 message has the node's own term, except for pre-votes, which never touch the term.
@@ -74,8 +74,8 @@ class Role:
         """Answer whether this node would grant its vote, without changing anything (thesis section 9.6).
 
         A rejection carries this node's term. A candidate with a lower term but a longer log adopts it and can win next
-        time (contract E4). While this node writes a vote for another candidate it sends no answer: that election goes
-        first.
+        time (contract E4). While this node is persisting a vote for another candidate it does not respond, so that the
+        election in progress can finish first.
         """
         node = self.node
         if node.vote not in (None, node.id, message.sender) and not node.outbox.hard_state_is_durable:
@@ -93,27 +93,26 @@ class Role:
         node.outbox.send_in_term(message.sender, PreVoteReply(node.id, node.term, message.campaign, granted))
 
     def on_vote_request(self, message: "VoteRequest", now: int) -> None:
-        """Grant the vote of this term, or grant it again, to a candidate whose log is up to date (paper 5.4.1)."""
+        """Grant this term's vote, or repeat the grant, if the candidate's log is up to date (paper 5.4.1)."""
         node = self.node
         is_up_to_date = node.log.is_up_to_date(message.last_index, message.last_term)
         if node.vote == message.sender and not is_up_to_date:
-            # The stored vote names only an id: this is a late copy, or comes from a replaced disk that had the id.
+            # The stored vote records only an id. This is a stale duplicate, or from an old incarnation of that id.
             return
         granted = node.vote == message.sender or (node.vote is None and self.leader is None and is_up_to_date)
         withheld = node.eligibility.why_no_vote(message, now) if granted and node.vote is None else None
         if withheld is not None:
-            # No response rather than a rejection: the candidate may ask again when the reason is gone (contract L2,
-            # M12).
+            # Stay silent rather than reject, so the candidate can retry once the reason is gone (contract L2, M12).
             node.drop(withheld, message.sender)
             return
         node.tracer.vote_answered(message, granted, now)
         if granted and node.vote is None:
             node.cast_vote(message.sender)
         if granted and not node.outbox.hard_state_is_durable:
-            # This comes first, because a role change discards held replies. A repeated request for a vote that was
-            # already sent may come from a candidate that receives nothing; it must not delay other campaigns.
+            # Do this before replying, because a role change discards held replies. Skip it if the vote was already
+            # sent: a candidate that keeps asking may be unable to receive, and must not delay other campaigns.
             self.on_vote_granted(now)
-        # The reply waits until the vote and the log that it was judged by are durable (contract E1).
+        # Hold the reply until the vote, and the log used to decide it, are durable (contract E1).
         reply = VoteReply(node.id, node.term, granted)
         reply.candidate = message.incarnation
         node.outbox.send_when_durable(message.sender, reply)
@@ -121,7 +120,7 @@ class Role:
     def on_vote_granted(self, now: int) -> None:
         """Give the candidate time to win; matters only to roles that might campaign against it."""
 
-    # The other messages concern one role each. In any other role they have come too late and are dropped.
+    # Each remaining message is meant for one role. Any other role drops it as stale.
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
         """Handled by a pre-candidate, and by a node that asks whether a cluster exists already (contract M12)."""

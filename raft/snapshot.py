@@ -44,13 +44,13 @@ class Snapshot:
 class Download:
     """An incomplete download of a leader's snapshot.
 
-    The same snapshot may consist of different bytes on different members. So a download may continue with another
-    leader only if that leader's snapshot has the same fingerprint.
+    The same snapshot may be encoded differently on different members, so a download can resume from another leader only
+    if that leader's snapshot has the same fingerprint.
 
     Attributes:
         snapshot: the snapshot.
-        fingerprint: of its whole content, see `SnapshotChunk`.
-        size_bytes: how much of it has arrived, from the beginning on.
+        fingerprint: the fingerprint of the whole snapshot, see `SnapshotChunk`.
+        size_bytes: the length of the prefix received so far.
     """
 
     __slots__ = FIELDS = ("snapshot", "fingerprint", "size_bytes")

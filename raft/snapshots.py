@@ -1,9 +1,9 @@
 """Snapshots and log compaction (paper section 7).
 
 The core handles only snapshot metadata; the bytes stay with the storage and the state machine. A leader sends a
-snapshot to a follower that needs entries which the log no longer has. It sends one chunk at a time, waits for the
-reply, and never delays heartbeats for it. The first chunk is small: the reply says how much the follower has already,
-from another leader or from before a restart, and the transfer continues there.
+snapshot to a follower that needs compacted entries. It sends one chunk at a time, waits for each reply, and never
+delays heartbeats to do so. The first chunk is small, because the reply may show that the follower already has a prefix,
+from another leader or from before a restart; the transfer then resumes from there.
 """
 
 from .messages import SnapshotChunk, SnapshotReceived
@@ -17,18 +17,19 @@ if TYPE_CHECKING:
 
 
 PATIENCE = 8
-"""While a follower receives a snapshot, the next one may be deferred up to this multiple of its threshold."""
+"""While a follower downloads a snapshot, the next snapshot may be deferred up to this multiple of the threshold."""
 
 FIRST_CHUNK_BYTES = 1024
 """The maximum size of the first chunk."""
 
 
 class Snapshots:
-    """The snapshots of one node: the stored one, the one being received, and the one being installed.
+    """Tracks one node's snapshots: stored, being received, and being installed.
 
-    An installation has these steps: all chunks are returned for storage, and the storage confirms their fingerprint. A
-    write then makes them the stored snapshot and deletes the log. When that is durable, the state machine is restored.
-    When that is done, or continues in the background, the log starts again after the snapshot.
+    Installation has four steps. First, all chunks are handed to the storage, which verifies their fingerprint. Second,
+    a write makes them the stored snapshot and deletes the log. Third, once that write is durable, the state machine is
+    restored. Finally, when the restore finishes or moves to the background, the log is reset to start after the
+    snapshot.
 
     Args:
         restored: the contents of storage.
@@ -37,10 +38,10 @@ class Snapshots:
         newest: the newest `Snapshot` that is durable here, or None.
         download: the current `Download`, or None.
         installing: a `Snapshot` that has arrived completely and is being installed, or None.
-        chunks: received chunks, not returned for storage yet.
-        requests: chunks to be read for followers, not returned yet.
+        chunks: received chunks not yet handed to the storage.
+        requests: chunk reads for followers, not yet handed to the storage.
         restoring: the progress of a state machine that is being restored while the node runs, or None.
-        goal: a snapshot is due as soon as this entry is applied, whatever the thresholds say.
+        goal: a snapshot is due as soon as this index is applied, regardless of the thresholds.
     """
 
     def __init__(self, node: "Node", restored: "Restored") -> None:
@@ -55,14 +56,14 @@ class Snapshots:
         self._rests_until_ms = 0  # no download starts before this time
         self._is_checked = False  # whether the snapshot to install matches its fingerprint
         self._install_write = 0  # the write that installs it: 0 before it is issued, -1 once it is durable
-        self._restore: "Snapshot | None" = None  # installed, to be returned for restoring the state machine
+        self._restore: "Snapshot | None" = None  # installed, and waiting to be restored into the state machine
         self.restoring: "Restoring | None" = None
 
     # Taking a snapshot
 
     @property
     def is_due(self) -> bool:
-        """Whether enough was applied since the last snapshot for another (contract N1)."""
+        """Whether enough entries have been applied since the last snapshot to take a new one (contract N1)."""
         log = self._node.log
         config = self._node.config
         covered = 0 if self.newest is None else self.newest.index
@@ -86,8 +87,8 @@ class Snapshots:
     def _is_awaited(self) -> bool:
         """Whether a follower is making progress with the current snapshot.
 
-        The next snapshot would compact the entries after it, and finally replace it: a follower that takes longer than
-        that would restart its download forever (contract N6).
+        A new snapshot would compact the entries that follow the current one, and eventually delete it, so a slow
+        follower would restart its download forever (contract N6).
         """
         node = self._node
         if node.leading is None:
@@ -100,12 +101,12 @@ class Snapshots:
         )
 
     def describe(self) -> Snapshot:
-        """Describe a snapshot of the current state machine (contract N4), and start counting towards the next one."""
+        """Return metadata for a new snapshot (contract N4), and reset the byte count towards the next one."""
         self._node.log.applied_bytes = 0
         return self.present()
 
     def present(self) -> Snapshot:
-        """Describe a copy of the current state machine; at least one entry must have been applied."""
+        """Return snapshot metadata for the current state. At least one entry must have been applied."""
         log = self._node.log
         index = log.applied_index
         term = log.term_at(index)
@@ -122,7 +123,7 @@ class Snapshots:
     # Sending a snapshot
 
     def ask_for_chunk(self, follower: str, snapshot: Snapshot, offset: int) -> None:
-        """Request that a chunk of a snapshot be read, to be sent to a follower."""
+        """Ask the storage to read a snapshot chunk for a follower."""
         node = self._node
         limit_bytes = node.config.snapshot_chunk_bytes
         if offset == 0:
@@ -145,8 +146,8 @@ class Snapshots:
     def receive(self, chunk: "SnapshotChunk") -> int:
         """Accept a chunk if it is the next one, and return how many bytes of the snapshot have arrived.
 
-        Only a first chunk begins another download: a late chunk of an obsolete snapshot must not discard the current
-            one.
+        Only a chunk at offset 0 starts a new download: a late chunk of an obsolete snapshot must not discard the
+        current download.
         """
         download = self.download
         if download is None or not download.is_of(chunk.snapshot, chunk.fingerprint):
@@ -171,7 +172,7 @@ class Snapshots:
         """Record whether a completely received snapshot matches its fingerprint.
 
         If it does not, or if there was no space for it, the storage has deleted it and it must be sent again. The
-        leader resends unacknowledged chunks, and gets an answer only after an election timeout, because the cause may
+        leader resends unacknowledged chunks, but this node ignores them for an election timeout, because the cause may
         persist.
         """
         is_whole = snapshot == self.installing
@@ -185,7 +186,7 @@ class Snapshots:
 
     @property
     def rests(self) -> bool:
-        """Whether it is too early for a download: the last one has just failed, or the machine is being restored."""
+        """Whether downloads are paused, because one has just failed or the state machine is being restored."""
         return self._node.now < self._rests_until_ms or self.restoring is not None
 
     @property
@@ -194,7 +195,7 @@ class Snapshots:
         return self._is_checked and self.installing is not None and self._install_write == 0
 
     def stage(self, number: int) -> "Snapshot | None":
-        """Return the snapshot that the write of this number must install, or None."""
+        """Return the snapshot to install in the write with this number, or None."""
         if not self.have_unstaged:
             return None
         self._install_write = number
@@ -215,7 +216,7 @@ class Snapshots:
         self._node.log.is_held = True
         self._node.tracer.restore_progress(restoring, restoring.size_bytes)
         if self._node.role.leader is not None:
-            self.report_restoring(self._node.role.leader, restoring)  # before it learns that the log is complete
+            self.report_restoring(self._node.role.leader, restoring)  # must precede the acknowledgement
         if self.installing is not None:
             self._reset_log(restoring.snapshot)
 
@@ -228,7 +229,7 @@ class Snapshots:
         node.outbox.send_in_term(leader, SnapshotReceived(node.id, node.term, snapshot.index, size_bytes, taken_bytes))
 
     def restored(self, snapshot: Snapshot) -> None:
-        """Record that the state machine has been restored from a snapshot: the installed one, if there is one."""
+        """Record that the state machine has been restored, and complete any pending installation."""
         if self.installing is not None:
             self._reset_log(snapshot)
         restoring, self.restoring = self.restoring, None

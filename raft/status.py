@@ -15,8 +15,8 @@ class FollowerStatus:
     Attributes:
         id: the member.
         state: "probe", "replicate" or "snapshot" (see `progress.py`).
-        match_index: up to where its durable log is known to match the leader's.
-        stuck: whether it makes no progress although it lacks entries (contract R8).
+        match_index: the highest index at which the member's durable log is known to match the leader's.
+        stuck: whether the member is lagging and making no progress (contract R8).
         heard: whether it has acknowledged a recent heartbeat round: one sent within an election timeout, or within two
             pauses of a quiescent leader.
         silent_ms: the age of the last heartbeat round that it acknowledged; the time since the election if there is
@@ -82,16 +82,16 @@ class Status:
         restoring: (bytes consumed, total bytes) while the state machine is being restored from a snapshot, else None.
         configuration: the `Configuration` in force at the node, committed or not; without members while the node waits
             to be added.
-        learner: whether the node is a learner: it receives the log but does not count.
-        witness: whether the node is a witness: it counts, but has no state machine.
+        learner: whether the node is a learner, which receives the log but does not vote.
+        witness: whether the node is a witness, which counts towards quorums but has no state machine.
         witness_mode: how the leader uses its witnesses, `NORMAL` or `DEGRADED` (contract M8); None if there are none,
             or if the node does not lead.
         removed: whether the node has learned that it was removed from the cluster (contract M13).
         disk_full: whether the node's disk is full, so that it accepts no commands (contract D2).
         feature_level: the level in force, as far as the node knows (contract M10).
         supported_level: the highest level that it supports, or that its `Config` allows.
-        upgrade_waits_for: the members that keep the level below the one that the leader supports, because they support
-            a lower one or are unreachable, sorted; empty unless the node leads.
+        upgrade_waits_for: the members that block an upgrade to the leader's supported level, because they support a
+            lower level or are unreachable, sorted; empty unless the node is the leader.
         transfer: the member that the node is transferring leadership to, or None.
         followers: a tuple of `FollowerStatus`, empty unless the node leads.
     """

@@ -4,13 +4,13 @@
 class Writes:
     """The writes that a node has given to its storage, numbered from 1.
 
-    Completions may arrive in any order and more than once. They count only as a contiguous prefix: a write builds on
-    the earlier ones, and is worthless if one of those is lost (contract R9).
+    Completions may arrive in any order and more than once. Only a contiguous prefix counts, because each write builds
+    on the earlier writes and is useless if any of them is lost (contract R9).
 
     Attributes:
         issued: number of the newest write.
         done: every write up to this number has completed.
-        waiting_since_ms: when the oldest incomplete write became the oldest; None if all have completed.
+        waiting_since_ms: when the oldest incomplete write reached the head of the queue; None if all have completed.
         slowest_ms: recent duration of writes: a slowly decaying maximum.
     """
 
@@ -25,7 +25,7 @@ class Writes:
         self._completed: "set[int]" = set()  # completed out of order
 
     def issue(self, first_index: int, now: int = 0) -> int:
-        """Return the number of a new write, which replaces the log from `first_index` on (0: leaves it alone)."""
+        """Return the number of a new write that replaces the log from `first_index` on (0 if it has no entries)."""
         self.issued += 1
         if self.waiting_since_ms is None:
             self.waiting_since_ms = now

@@ -1,9 +1,9 @@
-"""A Raft node as an actor over ports, the same under every runtime.
+"""A Raft node wrapped as an actor. All I/O goes through ports, so the same code runs under every runtime.
 
-A runtime passes each message of the mailbox to `on_receive`, and calls `on_drained` when the mailbox is empty.
-Everything in between is one *batch*: the clock is read once, all messages are handled, and then there is at most one
-write, one send and one run of applied entries. Draining the mailbox is thus the only batching. If the write is durable
-at once, the same batch also does the work that it unblocks.
+A runtime passes each mailbox message to `on_receive`, and calls `on_drained` when the mailbox is empty. That makes one
+*batch*: the clock is read once, all messages are handled, and then there is at most one write, one send and one run of
+applied entries. Draining the mailbox is the only batching mechanism. If the write completes synchronously, the same
+batch also does the work that was waiting for it.
 """
 
 from ..entries import COMMAND
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Persisted:
-    """From the storage: the write of this number is durable."""
+    """From the storage: the write with this number is durable."""
 
     __slots__ = ("number",)
 
@@ -43,10 +43,10 @@ class StorageBroke:
 
 
 class SpaceLeft:
-    """From the storage: how much it is guaranteed to accept (contract D2).
+    """From the storage: how many bytes of entries it guarantees to accept (contract D2).
 
     Args:
-        limit_bytes: the total size of entries (see `Entry.size_bytes`) that it can take, counted from its start.
+        limit_bytes: the total size of entries (see `Entry.size_bytes`) that it can accept, counted from startup.
         is_full: whether the disk is full, so that the limit will not rise soon.
     """
 
@@ -71,7 +71,7 @@ class ChunkRead:
 
     Args:
         request: the `ChunkRequest`.
-        fingerprint: of the whole content of the snapshot, see `Storage.receive_chunk`.
+        fingerprint: the fingerprint of the whole snapshot, see `Storage.receive_chunk`.
         data: the chunk, or None if the snapshot has been deleted.
         last: whether it is the last chunk.
     """
@@ -107,7 +107,7 @@ class Tick:
 
 
 class RaftActor:
-    """Runs one `Node`: passes it the messages of the mailbox, carries out its effects, and replies to requests.
+    """Runs one `Node`: feeds it mailbox messages, executes its effects, and replies to requests.
 
     An exception from `on_receive` or `on_drained` means that the node must stop (crash-stop). The runtime then calls
     `abandon`, and may start another actor from the same storage.
@@ -123,11 +123,11 @@ class RaftActor:
             as it is due, and one that fails stops the node.
         duties: periodic work on behalf of the state machine; see `LogTimer`.
         failover: shortens the election timeout when the transport reports that the leader's process has exited.
-        is_late: returns whether the batch has lasted so long that the rest of its work should wait for the next one:
-            entries to apply, reads, blocking queries. None if batches are never cut short.
+        is_late: returns whether the batch has used up its time budget, so that remaining work (entries to apply, reads,
+            blocking queries) should wait for the next batch. None if batches are never cut short.
 
     Raises:
-        InvalidConfig: the observer's level does not exist.
+        InvalidConfig: the observer's level is invalid.
     """
 
     def __init__(
@@ -157,8 +157,8 @@ class RaftActor:
         self._observer = observer
         self._now: "int | None" = None  # the time of the current batch
         self._alarm: "int | None" = None  # the deadline that the timer is set to
-        # Proposals without an outcome, in the order of the log: index of the first entry, index after the last one, the
-        # request, and the position of the first entry's command in it.
+        # Pending proposals in log order, as (first index, index after the last, request, position of the first command
+        # within the request).
         self._proposals: "list[tuple[int, int, Propose | ProposeAll, int]]" = []
         self._proposals_term = 0  # the term in which those entries were proposed
         self._asked = {}  # type: ignore[var-annotated]  # pending replies by ticket, and the query of a read
@@ -188,7 +188,7 @@ class RaftActor:
         for feature in (snapshots, failover):
             if feature is not None:
                 self._handlers.update(feature.handlers)  # type: ignore[arg-type]  # as in `on_receive`
-        # These two are imported only if the state machine needs them, which a board's rarely does.
+        # Imported only if the state machine needs them, which is rare on boards.
         self._log_timer: "LogTimer | None" = None
         if duties or hasattr(machine, "due") or hasattr(machine, "amendment"):
             from .log_timer import LogTimer
@@ -212,7 +212,7 @@ class RaftActor:
         self.on_drained()
 
     def on_receive(self, message: object) -> None:
-        """Handle one message of the mailbox; its effects wait for `on_drained`."""
+        """Handle one mailbox message; its effects are deferred until `on_drained`."""
         now = self._now
         if now is None:
             now = self._now = self._clock.now_ms()
@@ -244,7 +244,7 @@ class RaftActor:
                 goes_on = self._carry_out(ready, now) and node.has_more
                 has_changed = has_changed or bool(ready.committed or ready.restore)
             if self._proposals and not node.leads(self._proposals_term):
-                # Before the next round, which may apply entries that have replaced those proposed here.
+                # Fail them now: the next iteration may apply entries that have overwritten these proposals.
                 self._abandon_proposals("leadership was lost before the command was known to be committed")
         if self._blocking_queries is not None:
             self._blocking_queries.settle(has_changed)
@@ -260,7 +260,7 @@ class RaftActor:
         self._now = None
 
     def _carry_out(self, ready: Ready, now: int) -> bool:
-        """Carry out the node's effects; return whether they included a write that is durable already."""
+        """Execute the node's effects; return whether they included a write that completed synchronously."""
         node = self.node
         for chunk in ready.chunks:
             self._storage.receive_chunk(chunk)
@@ -307,7 +307,7 @@ class RaftActor:
             proposal.settle(error, None, place, place + end - first)
 
     def _restore(self, snapshot: Snapshot) -> None:
-        """Restore the state machine from a stored snapshot, in this batch unless a `Restoration` takes over."""
+        """Restore the state machine from a stored snapshot: via the `Restoration` if there is one, else inline."""
         if self._restoration is not None:
             self._restoration.begin(snapshot)
             return
@@ -356,7 +356,7 @@ class RaftActor:
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
         if self._log_timer is not None and self._proposals_term != self.node.term and self.node.leading is not None:
             self._log_timer.deadline(now)
-            self._log_timer.settle(now)  # what must precede the first command of a term
+            self._log_timer.settle(now)  # propose anything that must precede the term's first command
         commands = list(proposal.commands)
         place = 0
         while place < len(commands):
@@ -428,8 +428,8 @@ class RaftActor:
     def _settle(self, first: int, answers: "list[object]") -> None:
         """Deliver the results of consecutive entries, starting at `first`, to their proposers.
 
-        These entries are the ones proposed here, even if leadership was lost in this batch: an entry that has replaced
-        a proposed one cannot be on this node's disk yet, and the proposers are answered before it is.
+        These are still the entries proposed by this node, even if it lost leadership in this batch: an entry that
+        overwrote a proposal cannot be on the local disk yet, and the proposers are answered before it gets there.
         """
         end = first + len(answers)
         proposals = self._proposals
@@ -449,8 +449,8 @@ class RaftActor:
             self._observer.observe(event)
 
     def _set_alarm(self, now: int) -> None:
-        # If the deadline has moved later, the timer is left alone: the early tick finds nothing due and sets it again.
-        # That costs one wake-up per timeout, whereas following each move would cost one timer per message.
+        # If the deadline has moved later, leave the timer alone: the early tick finds nothing due and re-arms it. That
+        # costs one wake-up per timeout, rather than one timer reset per message.
         queries = self._blocking_queries
         has_work = self.node.has_work or self._reads.ready or (queries is not None and queries.unchecked)
         deadline = now if has_work else self.node.deadline

@@ -1,8 +1,8 @@
-"""Blocking queries: they wait until the state machine has an answer.
+"""Blocking queries: reads that wait until the state machine has an answer.
 
-A state machine with a method `watcher` supports them. There is no polling: each node checks again after it has applied
-entries. A waiting query also ends when the node has lost its leader, because the node would then learn nothing new, and
-the client should try another node.
+They require a state machine with a `watcher` method. There is no polling: each node rechecks its queries after applying
+entries. A waiting query fails when the node loses its leader, because the node would then learn nothing new and the
+client should try another node.
 """
 
 from ..errors import ReadFailed, TooManyReads
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 
 class WaitFor:
-    """Ask the state machine a query that it may only be able to answer later.
+    """Submit a query that blocks until the state machine can answer it.
 
-    The answer is committed, but may be older than what other nodes have.
+    The answer reflects committed state, but may be stale compared with other nodes.
 
     Args:
         query: passed to `StateMachine.watcher`.
@@ -32,7 +32,7 @@ class WaitFor:
 
 
 class StopWaiting:
-    """Cancel a `WaitFor`; it gets no reply unless it has had one already.
+    """Cancel a `WaitFor`, which gets no reply after that.
 
     Args:
         reply: called once, as reply(None, None).
@@ -49,7 +49,7 @@ class BlockingQueries:
     """The blocking queries at one node.
 
     Args:
-        machine: its state machine, which has `watcher`.
+        machine: the node's state machine, which must have a `watcher` method.
         is_late: returns whether the rest of a batch's work should wait for the next batch.
 
     Attributes:
@@ -91,7 +91,7 @@ class BlockingQueries:
         stop.reply(None, None)
 
     def settle(self, has_changed: bool) -> None:
-        """End a batch: answer the queries that can be answered, as far as the batch has time.
+        """End a batch: answer the queries that now have a result, within the batch's time budget.
 
         Args:
             has_changed: whether the state machine may have changed.

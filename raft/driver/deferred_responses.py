@@ -1,7 +1,7 @@
-"""Heartbeat responses that need not wake the leader: it handles them in its next batch, by the next heartbeat.
+"""Heartbeat responses that need not wake the leader: they can wait for its next batch, at most one heartbeat away.
 
-So an idle leader wakes once for each heartbeat round, rather than once per follower as well. Handling a message late is
-equivalent to network delay, which every guarantee tolerates.
+An idle leader thus wakes once per heartbeat round, and not again for each follower's response. Handling a message late
+is equivalent to network delay, which every guarantee tolerates.
 
 Boards omit this module.
 """

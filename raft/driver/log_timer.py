@@ -1,12 +1,12 @@
-"""Commands that the leader proposes on behalf of the state machine, when log time requires one.
+"""Commands that the leader proposes on behalf of the state machine, such as those that advance log time.
 
-Log time passes only with entries (see `Entry.stamp_ms`), so without commands nothing would ever expire. A state machine
-with a method `due` says when something expires; the leader then proposes a command whose only effect is its timestamp.
-There is no polling, just one more timer while something is due.
+Log time advances only with new entries (see `Entry.stamp_ms`), so without commands nothing would ever expire. A state
+machine's `due` method reports the next expiry; at that time the leader proposes a command whose only effect is its
+timestamp. There is no polling, just one extra timer while an expiry is pending.
 
-A state machine with a method `amendment` can have each new leader replicate a setting that must be the same on all
-members, but is configured locally. There is at most one such command per term, so members that disagree cannot make the
-log grow without bound.
+Through its `amendment` method, a state machine can have each new leader replicate a setting that is configured locally
+but must be the same on all members. There is at most one such command per term, so members that disagree cannot make
+the log grow without bound.
 
 The timer also runs *duties*: `members/machine_versions.py` and `members/state_comparison.py`.
 """
@@ -22,9 +22,9 @@ class LogTimer:
     """Proposes the commands that a state machine asks for.
 
     Args:
-        node: the node; it proposes only while it leads.
+        node: the node; commands are proposed only while it is the leader.
         machine: the state machine, which has `due` or `amendment` (see `ports.StateMachine`).
-        duties: objects with the same `deadline` and `settle` methods as this one, which calls them.
+        duties: objects with `deadline` and `settle` methods, which this timer calls from its own.
     """
 
     def __init__(self, node: "Node", machine, duties=()) -> None:
@@ -92,7 +92,7 @@ class LogTimer:
         return deadline if self._retry_ms is None else max(deadline, self._retry_ms)
 
     def _amendment(self) -> "bytes | None":
-        """Return the state machine's amendment, once it has applied every entry from before this term."""
+        """Return the state machine's amendment, but only once all entries from earlier terms are applied."""
         node = self._node
         leader = node.leading
         if not self._amends or leader is None or self._amended_term == node.term:
@@ -105,7 +105,7 @@ class LogTimer:
         command: "bytes | None" = self._machine.amendment(level)
         if command is None:
             self._content = (node.term, level)
-            if level == node.config.feature_level:  # the highest that this release supports
+            if level == node.config.feature_level:  # the level cannot rise any further
                 self._amended_term = node.term
         return command
 

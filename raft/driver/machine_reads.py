@@ -1,7 +1,8 @@
-"""Reads of the state machine, once the node may serve them.
+"""Executes reads against the state machine once the node has confirmed them.
 
-A batch must be short, because other work shares the event loop. So each batch serves what it has time for, and leaves
-the rest to the next ones. A read that is served later is still linearizable, because the state machine only advances.
+Batches must be short, because other work shares the event loop, so each batch serves as many reads as its time budget
+allows and leaves the rest for later batches. A delayed read is still linearizable, because the state machine only moves
+forward.
 """
 
 from ..errors import ReadFailed
@@ -33,7 +34,7 @@ class MachineReads:
         self._is_late = is_late
 
     def serve_some(self) -> None:
-        """Serve at least one of the ready reads, and more while the batch has time."""
+        """Serve at least one ready read, and more while the batch's time budget lasts."""
         ready = self.ready
         served = 0
         while served < len(ready):
@@ -50,7 +51,7 @@ class MachineReads:
         self.ready = ready[served:]
 
     def _serve(self, read: ReadAll) -> None:
-        """Answer at least one of its queries, and more while the batch has time."""
+        """Answer at least one query of `read`, and more while the batch's time budget lasts."""
         if self._node.snapshots.restoring is not None:
             _fail(read, RESTORING)
             return
@@ -69,7 +70,7 @@ class MachineReads:
             _answer(read, answers)
 
     def serve(self, read: "Read | Backup", now: "int | None") -> None:
-        """Read the state machine; `now` is the time of a stale read, else None."""
+        """Read the state machine. `now` is the current time for a stale read, and None for any other."""
         try:
             if self._node.snapshots.restoring is not None:
                 raise ReadFailed(RESTORING)

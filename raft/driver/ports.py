@@ -1,8 +1,8 @@
 """The ports: what the actor needs from its environment. Each runtime implements them once.
 
 They are plain classes, because the core imports nothing. An implementation need not inherit from them; it only needs
-the same methods. No method may block, except for a write that takes less time than a later report would. None may call
-back into the actor: whatever happens later arrives as a message in the actor's mailbox.
+the same methods. No method may block, except for a write that is faster to complete inline than to report
+asynchronously. No method may call back into the actor: later results arrive as messages in the actor's mailbox.
 """
 
 
@@ -10,7 +10,7 @@ class Clock:
     """A monotonic clock."""
 
     def now_ms(self) -> int:
-        """Return the milliseconds of a monotonic clock, never a wall clock, that also counts suspended time."""
+        """Return the time in milliseconds. The clock must be monotonic and keep counting during suspend."""
         return 0
 
 
@@ -32,55 +32,57 @@ class Storage:
     """The stable storage of one member."""
 
     def load(self):
-        """Return everything durable as a `Restored`. Called once, before the actor starts.
+        """Return all durable state as a `Restored`. Called once, before the actor starts.
 
         Must raise if the stored data is damaged, so that no node starts from it.
         """
 
     def write(self, write) -> bool:
-        """Begin a `Write`; return True if it is durable already, with all before it.
+        """Begin a `Write`; return True if it and all earlier writes are already durable.
 
         Otherwise return False, and put `Persisted(number)` into the mailbox once it is durable, or `StorageBroke` if it
         fails.
 
-        Writes take effect in the order of their numbers. After a crash the storage has the effect of all writes up to
-        some number. Of the next write it may have the term and vote, and with them, if it had any, the first entries.
+        Writes take effect in numerical order. After a crash, the storage reflects all writes up to some number. The
+        next write may be partly present: its term and vote (if it has them), possibly followed by a prefix of its
+        entries.
 
-        After a failure report nothing as durable: only the next start shows what is. A full disk is not a failure.
-        Storage that reserves space puts `SpaceLeft` into the mailbox before anything else, and whenever it has more;
-        the node never gives it more commands than that. Anything else that does not fit must wait.
+        After a failure, report nothing more as durable: only the next startup can tell what reached the disk. A full
+        disk is not a failure. Storage that reserves space puts `SpaceLeft` into the mailbox before any other message,
+        and again whenever it has reserved more; the node never submits commands beyond that limit. Any other write that
+        does not fit must wait.
         """
         return False
 
     def save_snapshot(self, snapshot, chunks) -> None:
-        """Begin to store a `Snapshot`. Its content, an iterable of bytes, no longer changes and may be read slowly.
+        """Begin storing a `Snapshot`. `chunks` is an immutable iterable of bytes, so it may be read slowly.
 
-        Put `SnapshotSaved(snapshot)` into the mailbox once it, or a newer one, is durable. `load` then returns it. Keep
-        at least the previous snapshot too: a follower may still be downloading it.
+        Put `SnapshotSaved(snapshot)` into the mailbox once this snapshot, or a newer one, is durable. `load` then
+        returns it. Keep at least the previous snapshot too: a follower may still be downloading it.
 
-        Reading the content may raise whatever the state machine raises. Then delete what was stored of this snapshot,
-        change nothing else, and put `SnapshotAborted` into the mailbox; or, if the actor has no `SnapshotScheduler`,
-        let the error propagate, which stops the node.
+        Iterating over `chunks` may raise any exception from the state machine. In that case delete the partial
+        snapshot, change nothing else, and put `SnapshotAborted` into the mailbox. If the actor has no
+        `SnapshotScheduler`, let the error propagate instead, which stops the node.
         """
 
     def receive_chunk(self, chunk) -> None:
-        """Store a received `SnapshotChunk`; one with offset 0 begins a new snapshot and deletes unfinished ones.
+        """Store a received `SnapshotChunk`. Offset 0 starts a new snapshot and deletes any unfinished ones.
 
-        The last chunk completes the content. If that matches the fingerprint in its chunks, put
-        `DownloadChecked(snapshot, True)` into the mailbox; otherwise delete it, and put `DownloadChecked(snapshot,
-        False)`. If there is no space for a chunk, do the same. The write that installs the snapshot comes only after
-        that, and makes it durable. Before, a crash may leave any part from the beginning on; `load` says how much.
+        After the last chunk, verify the content against the chunks' fingerprint. If it matches, put
+        `DownloadChecked(snapshot, True)` into the mailbox. If it does not, or if there is no space for a chunk, delete
+        the download and put `DownloadChecked(snapshot, False)`. The snapshot becomes durable only with the later write
+        that installs it. Until then, a crash may leave any prefix of the download; `load` reports its length.
 
-        A fingerprint has 64 bits and is the same for the same bytes on every member; 0 stands for none.
+        A fingerprint is a 64-bit hash of the content, computed identically on every member; 0 means none.
         """
 
     def read_chunk(self, request) -> None:
-        """Read the chunk that a `ChunkRequest` names, and put a `ChunkRead` into the mailbox."""
+        """Read the chunk described by a `ChunkRequest`, and put a `ChunkRead` into the mailbox."""
 
     def read_snapshot(self, snapshot):
         """Return the content of a stored snapshot as an iterable of bytes.
 
-        If that has an attribute `size_bytes`, the status can show the progress of restoring it.
+        If the iterable has a `size_bytes` attribute, the node's status can show restore progress.
         """
         return ()
 
@@ -91,8 +93,8 @@ class StateMachine:
     def apply(self, entry):
         """Apply one committed `Entry` of kind COMMAND, and return the result for the proposer.
 
-        Must be deterministic: no clock, no randomness, nothing from outside. An exception stops the node, because
-        members that fail halfway could diverge; answer bad commands with a result that says so.
+        Must be deterministic: no clocks, randomness or external input. An exception stops the node, because members
+        that fail halfway could diverge, so return an error result for an invalid command instead of raising.
         """
 
     def read(self, query):
@@ -105,45 +107,45 @@ class StateMachine:
         """
 
     def due(self):
-        """Return the log time at which something expires, and a command without other effects; or None.
+        """Return the log time of the next expiry and a no-op command, or None if nothing will expire.
 
         The leader proposes the command at that time, so that its timestamp reaches every member. Optional.
         """
 
     def amendment(self, feature_level: int):
-        """Return a command that replicates a setting of this member which must be the same everywhere, or None.
+        """Return a command that replicates a local setting which all members must share, or None.
 
-        A new leader asks for it, and proposes it, once its state machine has applied everything from before its term,
-        and again when the feature level has risen (see `features.py`). Optional.
+        A new leader calls this and proposes the result once it has applied all entries from earlier terms, and again
+        when the feature level rises (see `features.py`). Optional.
         """
 
     def follow_levels(self, level_at) -> None:
-        """Receive a function that returns the feature level as of the entry that is being applied, given its index.
+        """Receive a function that maps the index of the entry being applied to the feature level at that entry.
 
         The level is the same on every member. Called once, before anything is applied, if the machine has `amendment`:
-        an entry that looks like one below its level may come from a client of an older release.
+        below the required level, an entry that looks like an amendment may be a command from an older client.
         """
 
     version = None
-    """Which versions the machine supports, and which one is in force: a `machines.machine_version.MachineVersion`.
+    """The machine's supported versions and its active version: a `machines.machine_version.MachineVersion`.
 
-    A state machine without this attribute never changes.
+    A state machine without this attribute is unversioned.
     """
 
     state = None
-    """The digest of the state, for comparison: a `machines.state_digest.StateDigest`. Optional."""
+    """The state digest, used to compare replicas: a `machines.state_digest.StateDigest`. Optional."""
 
     def snapshot(self):
         """Return what `restore` needs to reproduce the current state, as an iterable of bytes.
 
-        It is read incrementally while more commands are applied, which must not change it. Without this method there
-        are no snapshots, and the log is never compacted. If it raises, the node tries again later, if it has a
-        `SnapshotScheduler`.
+        The iterable is read incrementally while more commands are applied, and those must not change its content.
+        Without this method there are no snapshots, and the log is never compacted. If the method raises, a node with a
+        `SnapshotScheduler` retries later.
         """
         return ()
 
     def restore(self, chunks) -> None:
-        """Reproduce the state for which `snapshot` returned these bytes; the chunks may be divided differently."""
+        """Restore the state from the bytes that `snapshot` returned; chunk boundaries may differ."""
 
 
 _OPTIONAL = ("read", "watcher", "due", "amendment", "follow_levels", "version", "state", "snapshot", "restore")
@@ -152,7 +154,7 @@ _OPTIONAL = ("read", "watcher", "due", "amendment", "follow_levels", "version", 
 class MachineWrapper:
     """Base for a `StateMachine` that wraps another. A subclass defines `apply`; the rest of the port is passed through.
 
-    The actor detects optional methods with `hasattr`, so the wrapper has exactly those of the wrapped machine.
+    The actor detects optional methods with `hasattr`, so the wrapper exposes only those that the wrapped machine has.
     """
 
     def __init__(self, machine) -> None:
@@ -165,10 +167,10 @@ class Restorer:
     """Lets the node run while its state machine is restored. Without a restorer the restore blocks the node."""
 
     def restore(self, machine, chunks, size_bytes: "int | None") -> bool:
-        """Have `machine.restore(chunks)` called; return True if it is done, which is best for short restores.
+        """Run `machine.restore(chunks)`; return True if it has already finished, as is best for short restores.
 
-        Otherwise return False, and put `MachineRestored` into the mailbox when it is done, or has raised. Until then
-        the node does not use the state machine. The node may run each time the machine takes the next chunk.
+        Otherwise return False, and put `MachineRestored` into the mailbox when the restore finishes or raises. Until
+        then the node does not use the state machine. The node may run each time the machine consumes a chunk.
 
         Args:
             chunks: the content of the snapshot, an iterable of bytes.

@@ -22,17 +22,18 @@ class Propose:
         return [self.data]
 
     def settle(self, error, answers, start: int, stop: int) -> None:
-        """Reply as `ProposeAll` does."""
+        """Adapt a `ProposeAll`-style reply to this request's callback."""
         self.reply(error, None if answers is None else answers[0])
 
 
 class ProposeAll:
-    """Ask the node to replicate several commands. Those that it accepts become consecutive entries, in this order.
+    """Ask the node to replicate several commands. Accepted commands become consecutive entries, in the given order.
 
     Args:
-        commands: a list or a tuple of them.
-        reply: called as reply(error, results, start, stop), once for each command: `commands[start:stop]` have these
-            results, or all have this error; see `Propose`. Without `start` and `stop` it concerns all commands.
+        commands: a list or tuple of commands.
+        reply: called as reply(error, results, start, stop) with the results, or the shared error, of
+            `commands[start:stop]`; see `Propose`. Each command is covered by exactly one call. A call without `start`
+            and `stop` covers all commands.
     """
 
     __slots__ = ("commands", "reply")
@@ -43,7 +44,7 @@ class ProposeAll:
 
     @property
     def settle(self):
-        """The same as `reply`."""
+        """An alias for `reply`."""
         return self.reply
 
 
@@ -53,12 +54,13 @@ STALE = "stale"
 
 
 class Read:
-    """Ask the state machine a query that changes nothing.
+    """Run a read-only query against the state machine.
 
     Args:
         query: passed to `StateMachine.read`.
-        consistency: `LINEARIZABLE` sees every write acknowledged before, confirmed by a quorum; `LEASE` sees the same,
-            by the leader's lease if it has one; `STALE` sees whatever this node has.
+        consistency: `LINEARIZABLE` sees every previously acknowledged write, and is confirmed by a quorum; `LEASE`
+            gives the same guarantee, but relies on the leader's lease if it has one; `STALE` reads the local state as
+            is.
         reply: called once, as reply(error, result). The error is None, a `ReadFailed`, or an exception that the state
             machine raised for this query. The result of a stale read is (result, staleness in milliseconds or None),
             see `Node.staleness_ms`.
@@ -73,17 +75,17 @@ class Read:
 
 
 class ReadAll:
-    """Ask the state machine several queries that change nothing, confirmed together.
+    """Run several read-only queries against the state machine, sharing one leadership confirmation.
 
     Args:
-        queries: a list of them.
+        queries: a list of queries.
         consistency: `LINEARIZABLE` or `LEASE`, see `Read`.
-        reply: called as that of `ProposeAll`, in the order of the queries.
-        encode: converts each result to its reply, within the batch's time budget for reads; None for the result itself.
-            An exception from it becomes the error of that query.
+        reply: called like `ProposeAll.reply`, in query order.
+        encode: converts each result to its reply, within the batch's time budget; None leaves results unchanged. If it
+            raises, the exception becomes that query's error.
 
     Attributes:
-        served: how many of them have an answer.
+        served: how many queries have been answered.
     """
 
     __slots__ = ("consistency", "encode", "queries", "reply", "served")
@@ -97,7 +99,7 @@ class ReadAll:
 
 
 class Backup:
-    """Ask for a linearizable copy of the state machine: one that has every write acknowledged before.
+    """Request a linearizable copy of the state machine, which includes every previously acknowledged write.
 
     Args:
         reply: called once, as reply(error, result). The error is None, a `ReadFailed`, or an exception that the state
@@ -133,8 +135,8 @@ class ChangeMembership:
 
     Args:
         changes: a list of `Change`.
-        reply: called once, as reply(error, index). The error is None once the entry of that index has completed the
-            change; otherwise it is `NotLeader`, a `ChangeRefused` or an `OutcomeUnknown`.
+        reply: called once, as reply(error, index). On success the error is None, and the index is that of the entry
+            that completed the change; otherwise the error is `NotLeader`, a `ChangeRefused` or an `OutcomeUnknown`.
     """
 
     __slots__ = ("changes", "reply")

@@ -1,7 +1,7 @@
 """Restores a state machine from a snapshot while its node keeps running.
 
-Restoring a large snapshot takes long. Meanwhile the node still responds to heartbeats, votes, and stores entries. Only
-what needs the state machine waits: the node applies nothing, serves no reads, takes no snapshots, and does not
+Restoring a large snapshot is slow. Meanwhile the node still responds to heartbeats, votes, and stores entries, but work
+that needs the state machine waits: the node applies nothing, serves no reads, takes no snapshots, and does not
 campaign. Each heartbeat response reports the progress to the leader.
 """
 
@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 
 class MachineRestored:
-    """From the restorer: the state machine is restored, or has failed.
+    """From the restorer: the restore has finished or failed.
 
     Args:
-        error: the exception that it raised, or None.
+        error: the exception that the state machine raised, or None.
     """
 
     __slots__ = ("error",)
@@ -29,7 +29,7 @@ class Restoring:
     """The progress of restoring a state machine.
 
     Args:
-        size_bytes: the size of its content; None if unknown.
+        size_bytes: the size of the snapshot; None if unknown.
 
     Attributes:
         taken_bytes: how much of the content the state machine has consumed.
@@ -44,7 +44,7 @@ class Restoring:
 
     @property
     def size_bytes(self) -> int:
-        """The size of the content, if known; always more than was consumed, since the restore is not finished."""
+        """The snapshot's size if known, and always above `taken_bytes`, since the restore is unfinished."""
         return max(self._size_bytes, self.taken_bytes + 1)
 
     @property
@@ -58,7 +58,7 @@ class Restoration:
 
     Args:
         restorer: see `ports.Restorer`.
-        scheduler: learns the size of each restored snapshot and how long it took, to plan the next ones.
+        scheduler: is given each restored snapshot's size and restore time, to schedule later snapshots.
 
     Attributes:
         report: the class of the message that `end` handles.
@@ -89,7 +89,7 @@ class Restoration:
             snapshots.restored(snapshot)
 
     def _counted(self, restoring: Restoring, content):
-        """Yield the content, and count what the machine has processed: everything before the current chunk."""
+        """Yield the chunks, counting each as processed once the machine asks for the next."""
         node = self._node
         for chunk in content:
             yield chunk

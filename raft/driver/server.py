@@ -10,7 +10,7 @@ from .snapshot_schedule import SnapshotScheduler
 
 
 def server_actor(node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late) -> RaftActor:
-    """Return an actor over these ports (see `ports.py`); for `is_late` see `RaftActor`."""
+    """Return an actor that uses these ports (see `ports.py`). `is_late` is described in `RaftActor`."""
     snapshots = SnapshotScheduler(node, machine, storage, clock)
     duties: "list[object]" = []
     if hasattr(machine, "version"):

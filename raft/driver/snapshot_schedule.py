@@ -1,15 +1,15 @@
-"""Snapshots of a state machine that may fail, take long or be large (contract N8 to N10).
+"""Scheduling for snapshots that may fail, be slow or be large (contract N8 to N10).
 
 If a snapshot fails, the node continues and retries later.
 
 Rewriting a large state too often would cost more than the commands do, so the log must first grow to a fraction of the
 state's size. Each member then waits for its own *slot*, so that a majority is always free to serve commands.
 
-The machine's `snapshot` blocks the node. If that takes long, the node looks dead: followers depose a blocked leader,
-and a leader with too many blocked followers steps down. So members stagger long snapshots, in slots derived from the
-log index, which all of them know. A leader transfers leadership first, and takes its snapshot as a follower.
+The machine's `snapshot` method blocks the node. If it is slow, the node looks dead: followers depose a blocked leader,
+and a leader with too many blocked followers steps down. Members therefore stagger slow snapshots, in slots derived from
+the log index, which they all know. A leader transfers leadership first, and takes its snapshot as a follower.
 
-Boards omit this module, because their memory is small: there a snapshot that fails stops the node.
+Boards omit this module to save memory, so a failed snapshot stops the node there.
 """
 
 from ..back_off import BackOff
@@ -23,12 +23,12 @@ if TYPE_CHECKING:
     from ..leader import Leader
     from ..node import Node
 
-SHORT = 4  # a stall shorter than the election timeout divided by this goes unnoticed
-ENOUGH = 5  # times the threshold; slots add up to half, so all come before `PATIENCE`
+SHORT = 4  # a stall shorter than election timeout / SHORT goes unnoticed
+ENOUGH = 5  # threshold multiple that ends deferral; slots add up to 50%, which stays below `PATIENCE`
 
 
 class SnapshotAborted:
-    """From the storage: the content of a snapshot could not be read. Earlier snapshots are still there.
+    """From the storage: reading the snapshot's content failed. Earlier snapshots are intact.
 
     Args:
         error: the exception that the state machine raised.
@@ -46,7 +46,7 @@ class SnapshotScheduler:
     Attributes:
         size_bytes: the size of the newest snapshot's content; 0 if unknown.
         failure: the exception that made the last attempt fail, or None.
-        handlers: the actor's messages that this object handles, by class.
+        handlers: maps each mailbox message class that this object handles to its handler.
     """
 
     def __init__(self, node: "Node", machine, storage, clock) -> None:
@@ -60,19 +60,19 @@ class SnapshotScheduler:
         self._is_busy = False  # whether the storage is saving a snapshot
         self._covered_bytes = 0  # the size of the entries that this snapshot will replace
         self._content_bytes = 0  # how much of the content the storage has read
-        self._looks_at = 0  # the index at which to check again whether to wait
+        self._looks_at = 0  # the log index at which to re-evaluate the deferral
         self._retries = BackOff(node.config.election_timeout_ms)
-        self._expected_ms = 0  # how long the first snapshot will take
-        self._lasted_ms = 0  # how long the last ones took
+        self._expected_ms = 0  # estimated duration of the first snapshot
+        self._lasted_ms = 0  # duration of recent snapshots
         self._has_handed_over = False  # whether a leadership transfer was tried for the due snapshot
-        self._goal = (0, 0)  # the entry that the next snapshot must cover, and when that was asked for
-        self._led_ms = -node.config.election_timeout_ms  # when the node last led while a snapshot was due
+        self._goal = (0, 0)  # (index that the next snapshot must cover, time of that request)
+        self._led_ms = -node.config.election_timeout_ms  # when the node was last the leader while a snapshot was due
 
     def begin(self, now: int) -> None:
-        """Begin to save a snapshot, because one is due, unless it should wait."""
+        """Start saving a snapshot that is due, unless it should be deferred."""
         if self._is_busy or now < self._retries.due_ms:
             return
-        if self._should_wait(now) if self.is_long else self._is_early():  # each has its own slots
+        if self._should_wait(now) if self.is_long else self._is_early():  # each case has its own slots
             return
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes
@@ -96,7 +96,6 @@ class SnapshotScheduler:
             yield chunk
 
     def _on_saved(self, message: SnapshotSaved, now: int) -> None:
-        """Record that the snapshot is durable."""
         self._is_busy = False
         self.size_bytes = self._content_bytes
         self.failure = None
@@ -106,7 +105,6 @@ class SnapshotScheduler:
     # Failures
 
     def _on_failed(self, message: SnapshotAborted, now: int) -> None:
-        """Record that the content of the snapshot could not be read."""
         self._is_busy = False
         self._failed(message.error, now)
 
@@ -139,7 +137,7 @@ class SnapshotScheduler:
         """Whether the log has grown enough, and it is this member's slot.
 
         Args:
-            entries: what the next snapshot adds to the last one.
+            entries: the number of entries applied since the last snapshot.
         """
         node = self._node
         log = node.log
@@ -149,7 +147,7 @@ class SnapshotScheduler:
         members = node.configuration.members
         if node.id not in members:
             return True
-        turn = 1  # entries; all slots together span a quarter to a half of the snapshot's new entries
+        turn = 1  # slot length in entries; all slots together span a quarter to half of `entries`
         while 4 * len(members) * turn <= entries:
             turn *= 2
         return members[log.applied_index // turn % len(members)] == node.id
@@ -172,7 +170,7 @@ class SnapshotScheduler:
     # Long snapshots
 
     def expect(self, milliseconds: int) -> None:
-        """Expect the first snapshot to take as long as the machine took to be restored."""
+        """Use the restore time as the estimated duration of the first snapshot."""
         self._expected_ms = milliseconds
 
     @property
@@ -181,7 +179,7 @@ class SnapshotScheduler:
         return SHORT * max(self._lasted_ms, self._expected_ms) >= self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:
-        """Whether it is another member's slot, or this one should transfer leadership first."""
+        """Whether to defer: it is another member's slot, or this node should transfer leadership first."""
         node = self._node
         configuration = node.configuration
         members = [voter for voter in configuration.voters if configuration.may_lead(voter)]
@@ -194,7 +192,7 @@ class SnapshotScheduler:
         leading = node.leading
         if leading is None:
             self._has_handed_over = False
-            return now - self._led_ms < node.config.election_timeout_ms  # its clients look for the new leader first
+            return now - self._led_ms < node.config.election_timeout_ms  # let clients find the new leader
         self._led_ms = now
         if node.transfer is not None:
             return True
@@ -208,9 +206,9 @@ class SnapshotScheduler:
         return True
 
     def _has_turn(self, members: "list[str]", waited_ms: int) -> bool:
-        """Whether it is this member's slot, not too late in it, and the first snapshot in it.
+        """Whether the log is in the first half of this member's slot, and the slot has no snapshot yet.
 
-        All slots together span a little less than the log may grow by. A log that has grown further does not wait.
+        All slots together span slightly less than the maximum log growth. Beyond that maximum, nobody waits for a slot.
         """
         node = self._node
         config = node.config
@@ -239,5 +237,5 @@ def _told(error: Exception) -> str:
     name = type(error).__name__
     try:
         return f"{name}: {error}"
-    except Exception:  # its own method raises
+    except Exception:  # the exception's `__str__` raised
         return name

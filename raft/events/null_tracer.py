@@ -31,7 +31,6 @@ class NullTracer:
             self._node.tracer.listen(level)
 
     def take(self) -> "list[Event]":
-        """Return no events."""
         return self.events
 
     def _ignore(self, a: object = None, b: object = None, c: object = None, d: object = None) -> None:

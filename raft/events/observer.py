@@ -1,7 +1,8 @@
 """Events: what a node reports to its observer. They are values, returned with `Ready`; the core makes no callbacks.
 
 The observer chooses a level: `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE`, each of which includes those before it, or None
-for no events. Events above that level are never created; see `tracer.py`. This file has all events, by level.
+for no events. Events above that level are never created; see `tracer.py`. This file defines all events, grouped by
+level.
 """
 
 TYPE_CHECKING = False
@@ -10,9 +11,9 @@ if TYPE_CHECKING:
     from ..messages import Message
 
 NOTHING = 0
-ESSENTIAL = 1  # leaders, members, and whatever needs an operator
+ESSENTIAL = 1  # leader and membership changes, and anything that needs an operator
 INFO = 2  # elections, transfers, snapshots, membership changes
-DEBUG = 3  # each step: votes, commits, applications, reads, writes, truncations, refusals
+DEBUG = 3  # each step: votes, commits, applies, reads, writes, truncations, dropped messages
 TRACE = 4  # every message
 
 
@@ -61,7 +62,7 @@ class RoleChanged(Event):
 
 
 class ConfigurationChanged(Event):
-    """A new configuration is in force at the node, committed or not (contract M3).
+    """A new configuration has taken effect at the node, whether or not it is committed (contract M3).
 
     Attributes:
         index: the index of its entry.
@@ -92,13 +93,13 @@ class Refused(Event):
 
 
 class RefusalEnded(Event):
-    """The last refusal was withdrawn, and the node takes part in bootstrapping the cluster (contract M12)."""
+    """No member refuses the node any more, so it takes part in bootstrapping the cluster (contract M12)."""
 
     __slots__ = FIELDS = ("node",)
 
 
 class Removed(Event):
-    """The node was removed from the cluster. It stops campaigning, but listens: it may be added again (M13).
+    """The node was removed from the cluster. It stops campaigning, but keeps listening in case it is re-added (M13).
 
     Attributes:
         by: the member that reports it.
@@ -109,7 +110,7 @@ class Removed(Event):
 
 
 class FollowerHealth(Event):
-    """A follower has stopped making progress although it lacks entries, or makes progress again (contract R8).
+    """A lagging follower has stopped making progress, or has resumed (contract R8).
 
     Attributes:
         node: id of the leader.
@@ -129,9 +130,9 @@ class AcknowledgedLost(Event):
         node: id of the leader.
         follower: id of the follower.
         acknowledged: the last entry that it had acknowledged.
-        kept: the last entry up to which its log may still match the leader's.
-        replace: True if its messages no longer count: remove it, and add it again with new storage. False if its sync
-            policy permits the loss; then it catches up.
+        kept: the highest index up to which the follower's log may still match the leader's.
+        replace: True if the follower's messages no longer count: remove it, and add it again with new storage. False if
+            its sync policy permits the loss, in which case it catches up.
     """
 
     __slots__ = FIELDS = ("node", "follower", "acknowledged", "kept", "replace")
@@ -157,7 +158,7 @@ class SnapshotFailed(Event):
 
     Attributes:
         reason: the exception.
-        retry_ms: when the next attempt follows, in milliseconds from now.
+        retry_ms: milliseconds until the next attempt.
     """
 
     __slots__ = FIELDS = ("node", "reason", "retry_ms")
@@ -166,7 +167,7 @@ class SnapshotFailed(Event):
 
 
 class SpaceChanged(Event):
-    """The node's disk is full, so the node accepts no commands (contract D2), or has space again.
+    """The node's disk has filled up, or has free space again. While it is full, commands are refused (contract D2).
 
     Attributes:
         full: whether the disk is full.
@@ -183,7 +184,7 @@ class CampaignBegun(Event):
     """The node starts a pre-vote or an election.
 
     Attributes:
-        term: the term that it wants to lead.
+        term: the term that the node is campaigning for.
         kind: "pre-vote", "vote", or "transfer" for an election that the previous leader asked for.
     """
 
@@ -208,10 +209,10 @@ class CampaignWon(Event):
 
 
 class CampaignLost(Event):
-    """The node gives up a campaign; it may start another.
+    """The node abandons a campaign; it may start another.
 
     Attributes:
-        term: the term that it wanted to lead.
+        term: the term that the node campaigned for.
         reason: a short fixed string.
     """
 
@@ -236,7 +237,7 @@ class LeadershipLost(Event):
 
 
 class TransferBegun(Event):
-    """The leader begins to transfer leadership, on request or by itself (contract L3).
+    """The leader begins a leadership transfer, on request or on its own initiative (contract L3).
 
     Attributes:
         term: the term that it leads.
@@ -253,10 +254,10 @@ class TransferEnded(Event):
     """A leadership transfer has succeeded or failed.
 
     Attributes:
-        node: id of the node that began it.
+        node: id of the node that started the transfer.
         target: the intended leader.
         leader: the current leader, as far as the node knows.
-        succeeded: whether the target leads a later term.
+        succeeded: whether the target became leader in a later term.
     """
 
     __slots__ = FIELDS = ("node", "target", "leader", "succeeded")
@@ -295,12 +296,12 @@ class SnapshotOffered(Event):
 
 
 class DownloadBegun(Event):
-    """The node begins to receive a snapshot from a leader that had not sent it any of it before (contract N2).
+    """The node starts or resumes a snapshot download from a leader that has not sent it any chunks yet (contract N2).
 
     Attributes:
         leader: the leader.
         index: the last entry that the snapshot covers.
-        size_bytes: how much of it the node has already, from another leader or from before a restart.
+        size_bytes: how many bytes the node already has, from another leader or from before a restart.
     """
 
     __slots__ = FIELDS = ("node", "leader", "index", "size_bytes")
@@ -311,7 +312,7 @@ class DownloadBegun(Event):
 
 
 class DownloadRefused(Event):
-    """The node has discarded what it had received of a snapshot; the leader must send it again.
+    """The node has discarded a snapshot download; the leader must resend the snapshot.
 
     The content did not match its fingerprint, or the disk has no space for it.
 
@@ -339,7 +340,7 @@ class SnapshotInstalled(Event):
 
 
 class RestoreProgress(Event):
-    """A state machine is being restored while its node keeps running; reported at each tenth, and at the end.
+    """Progress of a background restore of the state machine; reported every 10%, and at the end.
 
     Attributes:
         index: the last entry that the snapshot covers.
@@ -355,7 +356,7 @@ class RestoreProgress(Event):
 
 
 class ChangeBegun(Event):
-    """The leader begins a membership change; each step that enters the log is a `ConfigurationChanged`.
+    """The leader begins a membership change. Each step appended to the log is reported as `ConfigurationChanged`.
 
     Attributes:
         target: the final `Configuration`.
@@ -367,11 +368,11 @@ class ChangeBegun(Event):
 
 
 class CaughtUp(Event):
-    """A new voter's log is close enough to the leader's for it to vote (contract M4).
+    """A new voter has caught up closely enough with the leader's log to be promoted (contract M4).
 
     Attributes:
         member: id of the new voter.
-        match_index: up to where its log is known to match the leader's.
+        match_index: the highest index at which its log is known to match the leader's.
     """
 
     __slots__ = FIELDS = ("node", "member", "match_index")
@@ -381,11 +382,11 @@ class CaughtUp(Event):
 
 
 class ChangeEnded(Event):
-    """A membership change has ended, as far as the leader that began it knows.
+    """A membership change has succeeded or failed, from the viewpoint of the leader that started it.
 
     Attributes:
-        index: the committed entry that completed it; 0 if it has failed.
-        reason: why it has failed; empty if it has succeeded.
+        index: the index of the committed entry that completed the change; 0 on failure.
+        reason: why the change failed; empty on success.
     """
 
     __slots__ = FIELDS = ("node", "index", "reason")
@@ -395,7 +396,7 @@ class ChangeEnded(Event):
 
 
 class FeatureLevelRaised(Event):
-    """The node has learned that a higher feature level is in force (contract M10).
+    """The node has learned that the cluster's feature level was raised (contract M10).
 
     Attributes:
         feature_level: the level.
@@ -410,7 +411,7 @@ class FeatureLevelRaised(Event):
 
 
 class MessageDropped(Event):
-    """The node refused a message before it changed anything.
+    """The node dropped a message without acting on it.
 
     Attributes:
         reason: a short fixed string, also the key of the counter in `Node.dropped`.
@@ -428,7 +429,7 @@ class VoteAnswered(Event):
 
     Attributes:
         candidate: id of the candidate.
-        term: the term that it wants to lead.
+        term: the term that the candidate is campaigning for.
         is_pre_vote: whether it was a pre-vote request.
         granted: the answer.
         reason: why it was refused, a short fixed string; empty if it was granted.
@@ -444,7 +445,7 @@ class VoteAnswered(Event):
 
 
 class Committed(Event):
-    """The node's commit index has risen.
+    """The node's commit index has advanced.
 
     Attributes:
         index: the commit index.
@@ -489,7 +490,7 @@ class WriteBegun(Event):
     """The node has begun a write to stable storage (see `Write`).
 
     Attributes:
-        number: its number.
+        number: the write's sequence number.
         entries: how many entries it carries.
         ballot: whether it carries a term and vote.
     """
@@ -531,7 +532,7 @@ class Truncated(Event):
 
 
 class MessageReceived(Event):
-    """A message has arrived and was not checked yet.
+    """A message has arrived and has not been validated yet.
 
     Attributes:
         message: the message, whatever its type.
@@ -543,7 +544,7 @@ class MessageReceived(Event):
 
 
 class MessageSent(Event):
-    """A message is ready to send: everything that it states is durable.
+    """A message is ready to send: all state that it depends on is durable.
 
     Attributes:
         receiver: id of the receiver.

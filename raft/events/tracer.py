@@ -1,8 +1,8 @@
-"""Creates events, if anybody observes the node: one method per event, and one short call wherever something happens.
+"""Creates events for the node's observer, if any: one method per event, so that each call site stays short.
 
-The caller passes only what it has at hand. Everything else is looked up here, after the level check, so that an
-unwanted event costs one call and one comparison. Messages are too frequent even for that: code that handles them checks
-`traces` first.
+Callers pass only the values they have at hand. Everything else is looked up here, after the level check, so a disabled
+event costs one call and one comparison. Messages are too frequent even for that, so their call sites check `traces`
+first.
 """
 
 from ..errors import InvalidConfig
@@ -64,12 +64,12 @@ if TYPE_CHECKING:
 
 
 class Tracer:
-    """The events of one node.
+    """Creates and buffers the events of one node.
 
     Attributes:
         level: events up to this level are created; `NOTHING` at first.
-        traces: whether there are events for messages.
-        events: events not returned yet, oldest first.
+        traces: whether an event is created for each message.
+        events: buffered events, oldest first.
     """
 
     def __init__(self, node: "Node") -> None:
@@ -83,7 +83,7 @@ class Tracer:
         """Create events up to a level from now on, or none if it is None.
 
         Raises:
-            InvalidConfig: the level does not exist.
+            InvalidConfig: the level is invalid.
         """
         if level is not None and (type(level) is not int or not ESSENTIAL <= level <= TRACE):
             raise InvalidConfig("level", level, "ESSENTIAL, INFO, DEBUG or TRACE, or None for no events")
@@ -218,7 +218,7 @@ class Tracer:
     # Debug
 
     def dropped(self, reason: str, detail: "tuple[object, ...]") -> None:
-        """Report a refused message; the parts of the detail are joined with spaces."""
+        """Report a dropped message; the items of `detail` are joined with spaces."""
         if self.level >= DEBUG:
             text = " ".join([str(part) for part in detail])
             self.events.append(MessageDropped(self._node.id, reason, text))
@@ -232,7 +232,7 @@ class Tracer:
             self.events.append(answered)
 
     def _refusal(self, is_pre_vote: bool, term: int, now: int) -> str:
-        """Return the first reason that applies; the last one is the fallback."""
+        """Return the first applicable reason for refusing the vote."""
         node = self._node
         if is_pre_vote and term <= node.term:
             return "the term is not higher"
@@ -251,7 +251,7 @@ class Tracer:
             self.events.append(Committed(self._node.id, self._node.log.commit_index))
 
     def applied(self, index: int) -> None:
-        """Report the entries applied up to an index, if any are new; must be called before `Log.applied_to`."""
+        """Report newly applied entries up to `index`, if any; must be called before `Log.applied_to`."""
         if self.level >= DEBUG and index > self._node.log.applied_index:
             self.events.append(Applied(self._node.id, self._node.log.applied_index + 1, index))
 
@@ -275,9 +275,9 @@ class Tracer:
     # Trace
 
     def received(self, message: object) -> None:
-        """Report a received message; to be called only if `traces`."""
+        """Report a received message. Call only if `traces` is set."""
         self.events.append(MessageReceived(self._node.id, message))
 
     def sent(self, receiver: str, message: "Message") -> None:
-        """Report a sent message; to be called only if `traces`."""
+        """Report a sent message. Call only if `traces` is set."""
         self.events.append(MessageSent(self._node.id, receiver, message))

@@ -1,1 +1,1 @@
-"""Membership beyond the thesis: bootstrap, identity, removal, witnesses, recovery, and checks across members."""
+"""Membership features beyond the thesis: bootstrap, identity, removal, witnesses, recovery, cross-member checks."""

@@ -1,12 +1,12 @@
-"""Bootstrapping a cluster: the initial members make sure that none exists yet (contract M12).
+"""Cluster bootstrap: the initial members first verify that no cluster exists yet (contract M12).
 
-A member that has lost its disk starts with the same command as on its first start, and with as little state. Two such
-members of three are a majority, and would bootstrap an empty cluster alongside the third member, which has all the
-data. So a member that knows of no cluster asks the others before it votes or campaigns. It sends a `PreVoteRequest`,
-which changes nothing. A member of a cluster that has bound this id to another incarnation, or does not know the id,
-refuses.
+A member that has lost its disk looks exactly like one starting for the first time: same command, no state. Two such
+members out of three are a majority, and would bootstrap an empty cluster alongside the third member, which has all the
+data. A member that knows of no cluster therefore probes its peers before it votes or campaigns, using a
+`PreVoteRequest`, which changes no state. A peer refuses if its cluster has bound the sender's id to another
+incarnation, or does not know the id.
 
-On a real first start everybody answers within a round trip, long before anybody campaigns.
+On a real first start, all peers respond within a round trip, long before any election timeout.
 """
 
 from .. import const
@@ -21,19 +21,19 @@ _ASKING_TIMEOUTS = const(3)  # election timeouts to wait for members that do not
 
 
 class Bootstrapper:
-    """The bootstrap procedure of a member that knows of no cluster. It ends when the log names the cluster.
+    """The bootstrap check of a member that knows of no cluster. It ends once the log contains a cluster id.
 
     Args:
-        now: milliseconds, when the node started.
+        now: the node's start time, in milliseconds.
 
     Attributes:
         is_free: whether the member may vote and campaign.
-        deadline: when to ask next, or to stop waiting; None if there is nobody to ask.
+        deadline: when to probe again, or to stop waiting; None if there is nobody left to probe.
     """
 
     def __init__(self, node: "Node", now: int) -> None:
         self._node = node
-        self._number = node.prng.draw()  # replies repeat this number
+        self._number = node.prng.draw()  # replies echo this number
         self._pending = [member for member in node.configuration.members if member != node.id]
         self._refusing: "list[str]" = []
         self._deadline_ms = now + _ASKING_TIMEOUTS * node.config.election_timeout_ms
@@ -42,9 +42,9 @@ class Bootstrapper:
 
     @staticmethod
     def of(node: "Node", now: int) -> "Bootstrapper | None":
-        """Return the procedure for a node that starts; None if it knows a cluster, or waits to be added to one.
+        """Return a bootstrapper for a starting node, or None if it has a cluster or is waiting to join one.
 
-        Without incarnations a member cannot be distinguished from its predecessor, so that also gives None.
+        Also returns None if the storage has no incarnation, since a replaced disk could not be detected.
         """
         configuration = node.configuration
         knows_cluster = node.identity.cluster or configuration.cluster
@@ -53,7 +53,7 @@ class Bootstrapper:
         return Bootstrapper(node, now)
 
     def tick(self, now: int) -> None:
-        """Ask the members that have not answered, or that refuse; stop waiting for those that stay silent."""
+        """Probe the members that have not answered or have refused; give up on silent members at the deadline."""
         if self.deadline is None or now < self.deadline:
             return
         config = self._node.config
@@ -74,7 +74,7 @@ class Bootstrapper:
             node.outbox.send(member, request)
 
     def answered(self, message: "PreVoteReply") -> None:
-        """Record that a member does not refuse: it knows of no cluster, or of one that this node belongs to."""
+        """Record that a peer has no objection: it knows of no cluster, or this node belongs to its cluster."""
         if message.campaign != self._number:
             return
         if message.sender in self._pending:
@@ -89,7 +89,7 @@ class Bootstrapper:
     def refused(self, message: "Message", now: int) -> None:
         """Record that a member belongs to a cluster that does not know this incarnation.
 
-        That counts even if the member knows of no commit: this node's lost disk may have been the only one that did.
+        The refusal counts even if the peer knows of no commit: the only record of one may have been on the lost disk.
         """
         if message.sender not in self._refusing:
             self._refusing.append(message.sender)

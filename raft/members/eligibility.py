@@ -2,9 +2,9 @@
 
 - With leases, every voter that hears from its leader promises to elect nobody for a while, and does not campaign itself
   in that time (contract L2).
-- A node with a stalled disk must not lead (D4), nor one whose state machine is still being restored.
+- A node must not lead while its disk is stalled (D4) or its state machine is being restored.
 - A node without a cluster may have lost its disk, and the cluster's data with it (M12).
-- Only a full voter may lead, and a member is an id together with its storage (M6).
+- Only a full voter may lead, and a member is identified by its id plus its storage (M6).
 """
 
 from .. import const
@@ -16,19 +16,19 @@ if TYPE_CHECKING:
     from ..node import Node
 
 _MAY_HAVE_LOST: str = const("the own disk may have been lost")
-_SLOWEST_DISK = const(5)  # election timeouts; slower writes are capped at this
+_SLOWEST_DISK = const(5)  # cap on the measured write latency, in election timeouts
 
 
 class Eligibility:
-    """The eligibility of one node.
+    """Decides whether one node may campaign and vote.
 
     Args:
-        now: milliseconds, when the node started.
+        now: the node's start time, in milliseconds.
         has_past: whether an earlier run may have made a lease promise. Promises are not stored, so after a restart the
             node grants nothing until any earlier promise has expired (contract E10).
 
     Attributes:
-        promised_until_ms: until when this node elects nobody and does not campaign, except in a leadership transfer.
+        promised_until_ms: until this time the node neither votes nor campaigns, except in a leadership transfer.
         bootstrapper: the bootstrap procedure while the node knows of no cluster (contract M12), else None.
     """
 
@@ -45,7 +45,6 @@ class Eligibility:
             self.bootstrapper = None
 
     def tick(self, now: int) -> None:
-        """Advance time."""
         if self.bootstrapper is not None:
             self.bootstrapper.tick(now)
 
@@ -56,14 +55,14 @@ class Eligibility:
 
     @property
     def may_have_lost_disk(self) -> bool:
-        """Whether this node may have been a member before, with another disk; then it must elect nobody (M12)."""
+        """Whether this node may be a former member that lost its disk; if so, it must not vote (M12)."""
         return self.bootstrapper is not None and not self.bootstrapper.is_free
 
     def abstains(self, request: "PreVoteRequest | VoteRequest") -> bool:
-        """Whether this node's disk may be new, and a vote could elect a candidate that cannot detect it (M12).
+        """Whether to abstain because this node's disk may be new and the candidate cannot detect that (M12).
 
-        A candidate that names no cluster may count any disk. A node that waits to be added never votes for such a
-        candidate.
+        A candidate without a cluster id counts votes from any incarnation, so a node that is waiting to join never
+        votes for it.
         """
         node = self._node
         is_joining = bool(node.identity.incarnation) and not node.configuration.members
@@ -94,27 +93,27 @@ class Eligibility:
     def may_campaign(self) -> bool:
         """Whether this id and incarnation are a full voter in a configuration that may still be in force.
 
-        A member whose removal is in its log, but not committed, may be the only one with a complete log: it still
-        campaigns, without counting its own vote (thesis section 4.2.2). A restart forgets the commit index, so that
-        may be any configuration since the snapshot.
+        A member whose removal is in its log but not yet committed may be the only one with a complete log, so it still
+        campaigns, without counting its own vote (thesis section 4.2.2). The commit index is lost on restart, so any
+        configuration since the snapshot may then still be in force.
         """
         node = self._node
         identity = node.identity
         newest = node.configuration
         if identity.is_witness or identity.removal.is_known:
-            return False  # a witness's log has no commands, whatever an earlier member of this id was
+            return False  # a witness's log has no commands, even if its id once belonged to a full voter
         if newest.may_lead(node.id):
             return newest.has(node.id, identity.incarnation)
         for configuration in reversed(node.log.configurations.since(node.log.commit_index)):
             if node.id in configuration.members:
                 if configuration.incarnations.get(node.id, 0) != identity.incarnation:
-                    break  # the id has since been bound to another disk, so this one's removal is committed
+                    break  # the id was rebound to another disk, so this node's removal is committed
                 if configuration.may_lead(node.id):
                     return True
         return False
 
     def why_ignored(self, request: "VoteRequest", now: int) -> "str | None":
-        """Return why to ignore a vote request of a higher term, without even adopting the term, or None."""
+        """Return the reason to ignore a higher-term vote request without adopting its term, or None."""
         node = self._node
         if self.abstains(request):
             return _MAY_HAVE_LOST
@@ -128,15 +127,15 @@ class Eligibility:
         return "promised to elect nobody" if now < self.promised_until_ms else None
 
     def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":
-        """Return why this node may not vote now, however complete the candidate's log is, or None."""
+        """Return the reason why this node may not vote now, regardless of the candidate's log, or None."""
         if self.abstains(request):
             return _MAY_HAVE_LOST
         return "promised to elect nobody" if now < self.promised_until_ms and not request.transfer else None
 
     def disk_is_stalled(self, now: int) -> bool:
-        """Whether a write takes longer than an election timeout, and than twice the recent maximum.
+        """Whether a pending write has exceeded both the election timeout and twice the recent maximum latency.
 
-        Where every disk is slow, a fixed limit would depose one leader after another.
+        If every disk is slow, a fixed limit would depose one leader after another.
         """
         writes = self._node.log.writes
         if writes.waiting_since_ms is None:
@@ -145,7 +144,7 @@ class Eligibility:
         return now - writes.waiting_since_ms > grace_ms
 
     def must_wait_until(self, now: int) -> "int | None":
-        """Return until when the node must not campaign, or None if it may campaign now."""
+        """Return the time before which the node must not campaign, or None if it may campaign now."""
         node = self._node
         if now < self.promised_until_ms or now < self._rival_until_ms:
             return self.slot_after(now)
@@ -159,9 +158,10 @@ class Eligibility:
     def slot_after(self, earliest_ms: int) -> int:
         """Return when to campaign after a wait that ends at the same instant on several members (contract E13).
 
-        One broadcast starts everyone's promise, or everyone's wait for a rival. To avoid a split vote at its end, the
-        members campaign a heartbeat interval apart, by priority and then by id. The first leaves half an interval for
-        the others' waits to end, which latency and clock drift may delay.
+        A single broadcast starts every member's lease promise, or its wait for a rival candidate, so they all expire
+        together. To avoid a split vote, members campaign one heartbeat interval apart, ordered by priority and then by
+        id. The first member waits an extra half interval, because latency and clock drift may delay expiry on the
+        others.
         """
         node = self._node
         configuration = node.configuration
@@ -176,8 +176,8 @@ class Eligibility:
     def draw_timeout(self) -> int:
         """Draw a random election timeout from [E, 2E), so that members rarely time out together (paper section 5.2).
 
-        A node of lower priority waits up to E longer, in proportion to the voters of higher priority (contract E12). A
-        node with a full disk waits another E: it leads only if nobody else can (D2).
+        A lower-priority node waits up to E longer, in proportion to the number of higher-priority voters (contract
+        E12). A node with a full disk waits another E, so that it leads only if no other node can (D2).
         """
         node = self._node
         configuration = node.configuration

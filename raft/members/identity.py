@@ -1,15 +1,15 @@
-"""Incarnations and cluster ids: an id may return with another disk behind it, and a cluster with other members.
+"""Incarnations and cluster ids, which detect an id reused with a new disk, and members of another cluster.
 
-Each storage draws a random *incarnation* when it is created, and a member is the pair of an id and an incarnation. A
+Each storage draws a random *incarnation* when it is created, and a member is identified by its id and incarnation. A
 node that returns under its old id with an empty disk has forgotten its votes and its entries, so it is a different
-member (contract M6). A cluster draws its id when its first leader binds the members, and a new one when it is recovered
-after losing its quorum; from then on members of the old cluster are refused (M9).
+member (contract M6). A cluster gets a random id when its first leader binds the members to their incarnations, and a
+new id when it is recovered from quorum loss; from then on members of the old cluster are refused (M9).
 
 One rule decides which messages a node handles (`Identity.knows`, and docs/adr/0060 for why it is safe):
 
-- A *response* counts towards a quorum, so its sender must be a member by the newest configuration in the log.
-- A *request* is handled whoever in the cluster sends it: the receiver's log may lack the entry that added the sender
-  (thesis section 4.1). The request is judged by its term and its log.
+- A *response* counts towards a quorum, so its sender must be in the log's newest configuration.
+- A *request* is accepted from any node of the cluster, because the receiver's log may lack the entry that added the
+  sender (thesis section 4.1). The request is judged by its term and log position.
 """
 
 from .. import errors
@@ -24,17 +24,17 @@ if TYPE_CHECKING:
 
 
 class Identity:
-    """The identity of one node, and its check on the identity of others.
+    """Holds one node's identity, and verifies the identity of message senders.
 
     Args:
-        incarnation: that of its storage, 0 for none.
+        incarnation: the storage's incarnation, 0 for none.
         is_witness: whether its storage was created for a witness; None if unknown.
         cluster: the cluster id in its storage, 0 for none.
 
     Attributes:
-        unbound: the incarnation that was last heard under each id that is not bound yet; a leader binds them.
-        cluster: the cluster id once it is committed, 0 before: an uncommitted one may be truncated, and two leaders may
-            have drawn different ones. It is stored, because a restarted node does not know what was committed, and it
+        unbound: the last incarnation seen for each id that is not bound yet; a leader binds these ids.
+        cluster: the cluster id once it is committed, 0 before: an uncommitted id may be truncated, and two leaders may
+            have drawn different ids. It is persisted, because a restarted node does not know what was committed, and it
             never changes while the node runs.
         removal: whether this node was removed from that cluster (M13).
     """
@@ -53,15 +53,15 @@ class Identity:
     def check_kind(self) -> None:
         """Stop the node if a witness has the storage of a full member, or the other way round (M8).
 
-        A witness's storage has no payloads: as a full member it would lead with empty commands. A configuration in the
-        log may also be about an earlier incarnation of this id, which had different storage.
+        A witness's storage has no payloads, so as a full member it would replicate empty commands. Configurations that
+        refer to an earlier incarnation of this id, which had different storage, are not checked.
 
         Raises:
             WrongKind: the node must be stopped.
         """
         node = self._node
         bound = node.configuration.incarnations.get(node.id, 0)
-        is_first = not node.log.configurations.newest_index  # binds nobody, and was given to this node itself
+        is_first = not node.log.configurations.newest_index  # the initial configuration: local, with no bindings
         if bound != self.incarnation and not is_first:
             return
         is_witness = node.id in node.configuration.witnesses
@@ -69,16 +69,16 @@ class Identity:
             raise errors.WrongKind(node.id, is_witness)
 
     def follow_commit(self) -> None:
-        """Adopt the cluster id once the configuration with it is committed."""
+        """Adopt the cluster id once the configuration that contains it is committed."""
         log = self._node.log
         if not self.cluster and log.commit_index > self._known_index:
             self._known_index = log.commit_index
             self.cluster = log.configurations.at(log.commit_index).cluster
 
     def take_over(self, configurations: "list[Configuration]", leader_cluster: int) -> None:
-        """Adopt the leader's cluster id if the leader's log names another cluster.
+        """Adopt the leader's cluster id if the leader's log contains a different one.
 
-        A recovered cluster continues the log of the old cluster, whose id must not be taken for this node's (M9).
+        A recovered cluster continues the old cluster's log, and this node must not adopt the old id from it (M9).
         """
         if not self.cluster and leader_cluster:
             for configuration in configurations:
@@ -87,14 +87,14 @@ class Identity:
 
     @property
     def has_unstaged(self) -> bool:
-        """Whether the cluster id is known, but no write carries it yet.
+        """Whether the cluster id is known but not yet included in a write.
 
-        It does not wait for the next entry: others may ask this member whether a cluster exists (M12).
+        The id is written without waiting for the next entry, because peers may ask whether a cluster exists (M12).
         """
         return self._stored != self.cluster
 
     def stage(self) -> int:
-        """Return the cluster id for a write to carry, 0 if it is stored already."""
+        """Return the cluster id to include in the next write, or 0 if it is already stored."""
         if self._stored == self.cluster:
             return 0
         self._stored = self.cluster
@@ -106,14 +106,15 @@ class Identity:
             message.cluster = self.cluster
 
     def knows(self, message: "Message") -> bool:
-        """Whether to handle a message; if not, count it, and notify a sender that will never be accepted."""
+        """Whether to handle a message. If not, count the drop, and notify a sender that will never be accepted."""
         node = self._node
         configuration = node.configuration
         sender = message.sender
         is_listed = sender in configuration.members
         is_member = configuration.has(sender, message.incarnation)
         bound = configuration.incarnations.get(sender, 0)
-        # An empty disk names no cluster. A member that is unknown here joined later, and names the same as this node.
+        # A sender with an empty disk has no cluster id. A member that joined later may be unknown here, but has this
+        # node's cluster id.
         is_ours = message.cluster == (self.cluster or configuration.cluster)
         if is_listed and not bound and message.incarnation and (is_ours or not message.cluster):
             self.unbound[sender] = message.incarnation
@@ -134,7 +135,7 @@ class Identity:
         return False
 
     def bind(self, configuration: "Configuration") -> "Configuration | None":
-        """Return the configuration with a cluster id and all ids heard from bound; None if that binds nobody."""
+        """Return the configuration with a cluster id and the newly seen ids bound; None if there are none."""
         heard, self.unbound = self.unbound, {}
         bound = dict(configuration.incarnations)
         for member in sorted(heard):

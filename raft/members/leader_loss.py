@@ -1,7 +1,7 @@
 """Fast failover: a follower does not wait a full election timeout once its leader's process has exited (contract E13).
 
-When a process exits, its host refuses connections, which the transport sees long before any timeout. That is a hint,
-not proof. So heartbeats that still arrive override it, the pre-vote still runs, and lease promises are kept.
+When a process exits, its host refuses connections, which the transport sees long before any timeout. That is only a
+hint, so any further heartbeat overrides it, the pre-vote still runs, and lease promises are honoured.
 
 Boards omit this module: UDP has no connections to refuse.
 """
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class MemberDown:
-    """From the transport: the process of a member seems to have exited."""
+    """From the transport: a member's process appears to have exited."""
 
     __slots__ = ("member",)
 
@@ -23,10 +23,10 @@ class MemberDown:
 
 
 class FastFailover:
-    """Shortens the wait for the next leader, at one node.
+    """Shortens a follower's election timeout when its leader's process exits.
 
     Attributes:
-        handlers: the actor's messages that this object handles, by class.
+        handlers: maps each mailbox message class that this object handles to its handler.
     """
 
     def __init__(self, node: "Node") -> None:

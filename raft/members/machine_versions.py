@@ -1,7 +1,8 @@
 """How a leader finds out which version of the state machine all members support (contract M15).
 
-The leader polls the members, but only while a later version could come into force. It then proposes the command that
-does so. A response is valid for one poll only: the member may run another release a moment later.
+The leader polls the members, but only while a version upgrade is possible, and then proposes the command that activates
+the new version. A response is valid for one poll only, because the member may be running another release a moment
+later.
 """
 
 from .. import errors
@@ -13,11 +14,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ..node import Node
 
-MACHINE_LEVEL = 4  # the feature level from which the log names the version of the state machine
+MACHINE_LEVEL = 4  # the first feature level at which the log records the state machine's version
 
 MAX_VERSION = (1 << 32) - 1
 MAX_NAME_LENGTH = 255
-MAX_PAUSE = 8  # election timeouts between two polls, at most
+MAX_PAUSE = 8  # maximum time between polls, in election timeouts
 
 
 class MachineNote(Message):
@@ -25,7 +26,7 @@ class MachineNote(Message):
 
     Attributes:
         name: the machine's name as UTF-8, empty if it has none.
-        oldest, newest: the versions.
+        oldest, newest: the range of supported versions.
         asks: whether the receiver should respond.
     """
 
@@ -49,10 +50,10 @@ class MachineNote(Message):
 
 
 class MachineVersions:
-    """Raises the version of the state machine while the node leads, and answers while it follows.
+    """Upgrades the state machine's version as leader, and responds to version polls as follower.
 
     Args:
-        version: that of its state machine (see `ports.StateMachine`).
+        version: the state machine's `version` attribute (see `ports.StateMachine`).
     """
 
     def __init__(self, node: "Node", version) -> None:
@@ -61,17 +62,17 @@ class MachineVersions:
         self._version = version
         self._name: bytes = version.name.encode()
         self._notes: "dict[str, MachineNote]" = {}  # responses to the last poll
-        self._term = 0  # the term in which this node asked
-        self._ask_ms = 0  # when to ask next
+        self._term = 0  # the term in which this node last polled
+        self._ask_ms = 0  # when to poll next
         self._pause_ms = 0
-        self._bootstrap_term = 0  # the term in which this node last checked whether it starts a new cluster
+        self._bootstrap_term = 0  # the term in which `_bootstraps` was last computed
         self._bootstraps = False
-        self._compacted = 0  # the log has no entry before this one that an earlier version applied
+        self._compacted = 0  # index of the last version upgrade that the log was compacted to
 
     def _leave_old_versions(self) -> None:
-        """Keep no entry from before the last raise: take a snapshot, then remove them (see ADR 0051).
+        """Take a snapshot, then compact away all entries from before the last version upgrade (see ADR 0051).
 
-        A later release need not support the versions that were in force before.
+        Later releases then need not support the earlier versions.
         """
         snapshots = self._node.snapshots
         raised_index = self._version.raised_index
@@ -81,7 +82,7 @@ class MachineVersions:
             self._compacted = raised_index
 
     def deadline(self, now: int) -> "int | None":
-        """Return when to ask the members; None if there is nothing to find out, or this node does not lead."""
+        """Return when to poll the members; None if no upgrade is possible or this node is not the leader."""
         version = self._version
         if self._compacted != version.raised_index:
             self._leave_old_versions()
@@ -94,7 +95,7 @@ class MachineVersions:
         if node.features.level < MACHINE_LEVEL:
             return now if self._is_bootstrapping() else None
         if node.log.applied_index < leader.first_index or node.snapshots.restoring is not None:
-            return None  # the log may say more
+            return None  # unapplied entries may change the version
         if self._term != node.term:
             self._term = node.term
             self._ask_ms = now
@@ -103,7 +104,7 @@ class MachineVersions:
         return self._ask_ms
 
     def settle(self, now: int) -> None:
-        """Ask the members, if it is time to."""
+        """Poll the members if a poll is due."""
         deadline = self.deadline(now)
         if deadline is None or deadline > now:
             return
@@ -112,7 +113,7 @@ class MachineVersions:
             self._bootstraps = False
             self._propose(self._version.newest, now)
             return
-        self._decide(now)  # without those that have not answered
+        self._decide(now)  # using the responses received so far
         self._notes = {}
         self._pause_ms = min(2 * self._pause_ms, MAX_PAUSE * node.config.election_timeout_ms)
         self._ask_ms = now + self._pause_ms
@@ -121,7 +122,7 @@ class MachineVersions:
                 node.outbox.send_in_term(member, self._note(True))
 
     def _is_bootstrapping(self) -> bool:
-        """Whether this leader begins a new cluster: its log has no command yet. The version must precede the first."""
+        """Whether this is a new cluster with no commands yet; the version must be logged before the first one."""
         node, version = self._node, self._version
         if self._bootstrap_term != node.term:
             self._bootstrap_term = node.term
@@ -155,12 +156,12 @@ class MachineVersions:
         ]
 
     def _decide(self, now: int) -> None:
-        """Propose the highest version that all members support, if it is not in force.
+        """Propose the highest version that all members support, unless it is already active.
 
-        The first time, a majority decides which machine the cluster replicates. Members with another one stop then.
+        Initially, a majority decides which state machine the cluster runs. Members that run a different one then stop.
 
         Raises:
-            MachineDiffers: this member is the one with another machine.
+            MachineDiffers: this member runs a different state machine from the majority.
         """
         version, others = self._version, self._others()
         notes = [self._notes[member] for member in others if member in self._notes]
@@ -171,7 +172,7 @@ class MachineVersions:
                 return
         elif len(alike) < len(others):
             return
-        highest = version.in_force  # a silent member may support no later one
+        highest = version.in_force  # an unresponsive member may not support a later version
         if len(notes) == len(others):
             highest = max([highest, min([version.newest] + [note.newest for note in alike])])
         if version.is_agreed and highest <= version.in_force:

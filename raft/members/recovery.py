@@ -1,12 +1,12 @@
-"""Disaster recovery, after a majority of the voters is lost for good (contract M9).
+"""Disaster recovery after the permanent loss of a majority of voters (contract M9).
 
-Raft cannot continue then, and must not: entries that the lost members had acknowledged may be nowhere else. An operator
-who accepts that loss makes one survivor the only member of a *new* cluster. Everything in its log counts as committed;
-what it did not have is lost. The new cluster has a new id, so members of the old one that reappear are refused. They
-can join only with an empty disk.
+Raft cannot continue then, and must not: entries that the lost members acknowledged may exist nowhere else. An operator
+who accepts that loss makes one survivor the only member of a *new* cluster. Everything in the survivor's log counts as
+committed, and all other entries are lost. The new cluster has a new id, so old members that reappear are refused, and
+can rejoin only with an empty disk.
 
-If no survivor is good enough, a new cluster can begin with a backup in the same way, with a new cluster id and new
-incarnations of all members.
+If there is no suitable survivor, a new cluster can be started from a backup in the same way, with a new cluster id and
+new incarnations for all members.
 """
 
 from ..entries import CONFIGURATION, Entry
@@ -18,9 +18,9 @@ from ..ready import Restored, Write
 from ..snapshot import Snapshot
 
 SKIPPED = 100_000_000
-"""How many indexes and terms a restored cluster skips, to leave room for what the lost one did after the backup.
+"""How many indexes and terms a restored cluster skips, to stay ahead of those used after the backup was taken.
 
-Unlike the numbers of the state machine they do not follow the wall clock, because boards need them below 2**30.
+Unlike the state machine's counters, these are not derived from the wall clock, because boards need them below 2**30.
 """
 
 
@@ -29,20 +29,20 @@ def found_new_cluster_and_lose_what_others_held(
 ) -> Write:
     """Return the write that makes a survivor the only member of a new cluster.
 
-    The survivor must be down. Its storage carries out the write, which adds a configuration entry of a new term to the
-    log, as a record of the recovery. When the node starts again it elects itself, and others can be added.
+    The survivor must be stopped. Applying the write to its storage appends a configuration entry in a new term, which
+    records the recovery. On restart the node elects itself, and other members can then be added.
 
     Args:
-        survivor: id of the member; ideally the one with the longest log of the highest term.
+        survivor: the member's id; ideally the member with the most up-to-date log.
         configuration: as for `Node`.
         restored: the contents of its storage.
         cluster: the id of the new cluster, 1 to 2**64 - 1, drawn at random.
         supported_level: the highest feature level that the survivor supports.
 
     Raises:
-        InvalidConfig: the survivor is not a full member, or the cluster id is out of bounds or the old one.
-        InvalidRestore: the contents of storage contradict each other.
-        ProgramTooOld: the storage is of a feature level that the survivor does not support.
+        InvalidConfig: the survivor is not a full member, or the cluster id is out of bounds or equals the old id.
+        InvalidRestore: the stored state is inconsistent.
+        ProgramTooOld: the survivor does not support the stored feature level.
     """
     log = Log.restored(restored, configuration)
     old = log.configurations.newest
@@ -69,12 +69,12 @@ def found_new_cluster_with_a_backup(
     supported_level: int = FEATURE_LEVEL,
     skipped: int = SKIPPED,
 ) -> Snapshot:
-    """Return the snapshot with which every member of a new cluster begins; its content is that of the backup.
+    """Return the initial snapshot for all members of a new cluster that is restored from a backup.
 
     The new cluster has the backup's feature level, because older releases may not understand the content.
 
     Args:
-        backup: the description of the backup.
+        backup: the backup's snapshot metadata.
         incarnations: a dict from the id of each member to its storage's incarnation; all members are voters.
         addresses: as for `Configuration`.
         cluster: the id of the new cluster, 1 to 2**64 - 1, drawn at random.
@@ -82,8 +82,8 @@ def found_new_cluster_with_a_backup(
         skipped: how many indexes and terms to skip.
 
     Raises:
-        InvalidConfig: there are no members, or the cluster id is out of bounds or the old one.
-        ProgramTooOld: the backup is of a feature level that the new members do not support.
+        InvalidConfig: there are no members, or the cluster id is out of bounds or equals the old id.
+        ProgramTooOld: the new members do not support the backup's feature level.
     """
     old = backup.configuration
     _check_cluster(cluster, old)

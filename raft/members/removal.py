@@ -1,16 +1,17 @@
 """How a removed member learns of its removal (contract M13).
 
-A leader sends nothing to non-members, so a member that was down or partitioned when it was removed never receives the
-entry that removed it. It would campaign forever, and wake a quiescent cluster each time. So any member answers it with
-`NotMember`: "as of this committed entry you are not a member".
+A leader sends nothing to non-members, so a member that was down or partitioned during its removal never receives the
+entry that removed it. It would campaign forever, waking a quiescent cluster each time. Any member therefore responds to
+it with `NotMember`: "as of this committed entry you are not a member".
 
-The removed member believes that only if the entry is of its own cluster and not older than the newest configuration in
-its log. Entries are compared by term and index, like logs (paper section 5.4.1): an entry committed in a later term
-either follows the older configuration, or has replaced it for good. So a late answer does not silence a member that was
-added again. Nothing is stored: after a restart the node asks again. It keeps listening, because it may be added again.
+The removed member accepts this only if the entry belongs to its own cluster and is not older than the newest
+configuration in its log. Entries are compared by term and index, like logs (paper section 5.4.1): an entry committed in
+a later term either follows the older configuration, or has permanently replaced it. A late response therefore cannot
+silence a member that was re-added. Nothing is persisted: after a restart the node asks again. It keeps listening, in
+case it is re-added.
 
-Voters ask by campaigning. Learners and witnesses never campaign, so after a long time without a leader they ask with a
-`PreVoteRequest` for a past term, which nobody grants.
+Voters find out when they campaign. Learners and witnesses never campaign, so after a long time without a leader they
+send a `PreVoteRequest` for a past term, which nobody grants.
 """
 
 from .. import const
@@ -24,28 +25,29 @@ if TYPE_CHECKING:
 NOT_MEMBER_LEVEL = 2
 """The feature level from which members understand `NotMember`."""
 
-GRACE_TIMEOUTS = 5  # election timeouts without a leader after which a non-voter asks
+GRACE_TIMEOUTS = 5  # election timeouts without a leader before a non-voter asks whether it was removed
 _MAX_ASKING_TIMEOUTS = const(100)  # upper bound of the back-off between requests
 _PAST_TERM = const(1)
 
 
 class Removal:
-    """Notifies removed members of their removal, and learns of this node's own.
+    """Notifies removed members, and tracks whether this node has been removed.
 
     Attributes:
-        was_notified: whether another member ever answered that this node is not a member.
+        was_notified: whether this node has ever accepted a `NotMember` response.
     """
 
     def __init__(self, node: "Node") -> None:
         self._node = node
         self.was_notified = False
-        self._told = (0, 0)  # term and index of the newest entry named in such an answer
+        self._told = (0, 0)  # (term, index) of the newest entry cited in a `NotMember`
 
     def answer(self, message: "Message") -> bool:
         """Answer a request with `NotMember` if the sender is certainly not a member; return whether it was answered.
 
         Args:
-            message: from an id that the newest configuration lacks, or has bound to another incarnation.
+            message: a message whose sender is missing from the newest configuration, or is bound to another
+                incarnation.
         """
         node = self._node
         cluster = node.identity.cluster
@@ -71,7 +73,7 @@ class Removal:
         return True
 
     def grace_ms(self, leader: "str | None") -> "int | None":
-        """Return how long to wait for a leader before asking; None if there is nobody to ask, or no need.
+        """Return how long to wait for a leader before checking for removal; None if no check is needed or possible.
 
         Args:
             leader: the leader that the node follows, if any.
@@ -81,7 +83,7 @@ class Removal:
         return GRACE_TIMEOUTS * self._node.config.election_timeout_ms
 
     def ask(self, alone_ms: int) -> int:
-        """Ask all other members, and return how long to wait before asking again.
+        """Ask all other members whether this node was removed; return the delay before asking again.
 
         Args:
             alone_ms: the time without a leader.
@@ -111,16 +113,16 @@ class Removal:
 
     @property
     def is_known(self) -> bool:
-        """Whether the node was removed, as far as it knows, and its log has no newer configuration."""
+        """Whether the node has been notified of its removal, and its log has no newer configuration."""
         return self.was_notified and self._told >= self._newest_configuration()
 
     @property
     def is_removed(self) -> bool:
-        """Whether it also has no leader: one that contacts it is about to send the entry that added it again."""
+        """Whether the node is removed and has no leader. Contact from a leader means that it is being re-added."""
         return self.is_known and self._node.role.leader is None
 
     def _newest_configuration(self) -> "tuple[int, int]":
-        """Return term and index of the entry from which the configuration in force is known."""
+        """Return the term and index of the newest configuration entry, or of the log's base if that is later."""
         log = self._node.log
         index = max(log.configurations.newest_index, log.base_index)
         return log.term_at(index) or 0, index

@@ -1,12 +1,12 @@
 """How members compare their states periodically (contract M16).
 
-A nondeterministic state machine or a memory fault makes replicas diverge silently. So the leader periodically has all
-of them compute a digest of their state as of the same entry. They report it to the leader. If some differ from the
-majority's, the leader appends the majority's digest to the log, and the members that differ stop.
+A nondeterministic state machine or a memory fault makes replicas diverge silently. The leader therefore periodically
+has every replica compute a digest of its state at the same log index and report it. If any digest differs from the
+majority's, the leader appends the majority digest to the log, and the diverged members stop.
 
-From `PROMPT_LEVEL` on they also compare on a timer while there are writes, and soon after anything that is likely to
-expose a difference: a start, a restore, a failed command. The last also calls for a snapshot, because the next start
-may replay that command with fixed code.
+From feature level `PROMPT_LEVEL` on, members also compare on a timer while there are writes, and soon after any event
+that is likely to expose divergence: a start, a restore or a failed command. A failed command also triggers a snapshot,
+because the next start might replay that command with fixed code.
 """
 
 from ..errors import ProposalRefused
@@ -19,16 +19,16 @@ if TYPE_CHECKING:
     from ..node import Node
 
 PROMPT_LEVEL = 5
-REQUEST = 0  # instead of a digest: the sender asks for a comparison
-PROMPT_PER_PERIOD = 12  # how many comparisons, and how many snapshots, may be asked for in one period of the timer
-LONG_SNAPSHOT_FACTOR = 60  # how many times rarer such snapshots are if they stall the node
+REQUEST = 0  # sent in place of a digest to request a comparison
+PROMPT_PER_PERIOD = 12  # rate limit per timer period, for requested comparisons and for snapshots
+LONG_SNAPSHOT_FACTOR = 60  # requested snapshots are this many times rarer if they stall the node
 
 
 class DigestReport(Message):
     """Reports the digest of the sender's state to the leader.
 
     Attributes:
-        index: the entry as of which it was computed.
+        index: the log index at which the digest was computed.
         digest: 64 bits, or `REQUEST`.
     """
 
@@ -48,26 +48,26 @@ class DigestReport(Message):
 
 
 class StateComparison:
-    """Computes this member's digest, and compares those of all while it leads.
+    """Computes this member's state digest and, on the leader, compares the digests of all members.
 
     Args:
-        state: the digest of its state machine (see `ports.StateMachine`).
+        state: the state machine's `state` attribute (see `ports.StateMachine`).
     """
 
     def __init__(self, node: "Node", state) -> None:
         node.extensions[DigestReport] = self
         self._node = node
         self._state = state
-        self._asked_index = 0  # the last entry when this leader last proposed a comparison or its outcome
+        self._asked_index = 0  # last log index when this leader last proposed a comparison or an outcome
         self._reports: "dict[str, int]" = {}
-        self._reported_index = 0  # the entry that the reports are about
+        self._reported_index = 0  # the log index that `_reports` refers to
         self._outcome: "bytes | None" = None  # a command that the log could not accept yet
         self._retry_ms = 0
         self._decided_index = 0  # the last comparison whose outcome this leader has proposed
         self._is_requested = False  # whether a follower waits for a comparison
         self._written_ms: "int | None" = None  # when this leader first saw a write since the last comparison
-        self._prompt_ms = 0  # no comparison is requested before this time
-        self._snapshot_ms = 0  # the same for snapshots
+        self._prompt_ms = 0  # earliest time for the next requested comparison
+        self._snapshot_ms = 0  # earliest time for the next requested snapshot
         self._failures = 0
         state.is_outdated = self._is_outdated
         if node.log.last_index:
@@ -88,10 +88,10 @@ class StateComparison:
         return due_ms
 
     def settle(self, now: int) -> None:
-        """Read another piece of the state, or ask for a snapshot or a comparison.
+        """Hash the next piece of the state, or request a snapshot or a comparison.
 
         Raises:
-            StateDiffers: this member's state is not that of a majority.
+            StateDiffers: this member's state differs from the majority's.
         """
         deadline = self.deadline(now)
         if deadline is None or deadline > now:
@@ -148,7 +148,7 @@ class StateComparison:
         return due_ms if is_ready and state.is_cheap() else None
 
     def _is_outdated(self, index: int, stamp_ms: int) -> bool:
-        """Whether the log is a whole period ahead. A start would otherwise repeat every comparison in its log."""
+        """Whether to skip a comparison that is over one period old, so that a restart does not repeat each one."""
         log = self._node.log
         is_old: bool = 0 < self._state.every_ms < log.last_stamp_ms - stamp_ms
         return is_old and log.configurations.at(index).feature_level >= PROMPT_LEVEL
@@ -161,7 +161,7 @@ class StateComparison:
             node.outbox.send_in_term(node.role.leader, DigestReport(node.id, node.term, index, digest))
 
     def on_digest_report(self, report: DigestReport, now: int) -> None:
-        """Record the digest of another member, or its request."""
+        """Record another member's digest or comparison request."""
         if self._node.leading is None:
             return
         if report.digest == REQUEST:
@@ -170,7 +170,7 @@ class StateComparison:
             self._take(report.sender, report.index, report.digest, now)
 
     def _take(self, member: str, index: int, digest: int, now: int) -> None:
-        """Compare the digests of one entry as they come in."""
+        """Record a member's digest, and compare it with the others for the same index."""
         if index > self._reported_index:
             self._reported_index = index
             self._reports = {}
@@ -188,7 +188,7 @@ class StateComparison:
         if has_majority:
             differing = [one for one in reported if state.differs(self._reports[one], usual)]
             unresolved = [one for one in state.diverged if one not in reported]
-        else:  # it is unknown which is right, so nobody is cleared
+        else:  # without a majority the correct digest is unknown, so no member is cleared
             differing = [one for one in reported if any(state.differs(self._reports[one], each) for each in told)]
             unresolved = state.diverged
         state.diverged = tuple([one for one in full if one in differing or one in unresolved])
@@ -197,7 +197,7 @@ class StateComparison:
             self._decide(state.outcome(index, usual), now)
 
     def _decide(self, outcome: bytes, now: int) -> None:
-        """Propose the majority's digest; retry while the log refuses it and this node leads."""
+        """Propose the majority digest; if it is refused, retry for as long as this node is the leader."""
         node = self._node
         self._outcome = None
         if node.leading is not None and not self._propose(outcome, now):

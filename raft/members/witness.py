@@ -1,15 +1,16 @@
 """Which entries a leader sends to its witnesses, and when (contract M8).
 
-A witness votes by the log that it holds. If it is ahead of the full voters, it can keep them from being elected when
-the leader fails. So in *normal* mode a witness receives only what the full voters have committed by themselves, and any
-one of two full voters and a witness may be lost for good. If a full voter that is needed for that stores nothing, the
-leader changes to *degraded* mode: the witness receives everything that some full voter has on disk, the leader
-included, and is needed to commit.
+A witness votes based on its own log. If that is ahead of the full voters' logs, it can block their election when the
+leader fails. In *normal* mode a witness therefore receives only entries that the full voters have committed on their
+own, so a cluster of two full voters and a witness survives the permanent loss of any one member. If a full voter needed
+for that quorum stops storing entries, the leader switches to *degraded* mode: the witness receives every entry that any
+full voter (including the leader) has on disk, and is needed to commit.
 
-Safety never depends on the mode: like any voter, a witness is counted for what it holds.
+Safety never depends on the mode: like any voter, a witness counts only for the entries that it holds.
 
-A message names only the id of its receiver, and that id may have a disk of the other kind by the time it arrives. A
-full member that stored entries without their commands would diverge. So data meant for a witness carries a marker.
+Messages are addressed by id only, and by the time one arrives, a witness's id may belong to a full member, or vice
+versa. A full member that stored entries without their commands would diverge, so data meant for a witness carries a
+marker.
 """
 
 from .. import const
@@ -23,10 +24,10 @@ if TYPE_CHECKING:
     from ..snapshot import Snapshot
 
 
-_STUCK_TIMEOUTS = const(3)  # election timeouts after which a full voter that is reachable, but stores nothing, is stuck
+_STUCK_TIMEOUTS = const(3)  # election timeouts before a reachable full voter that stores nothing counts as stuck
 
 # The markers are well-formed content, so that witnesses of earlier releases simply store them.
-_COMMAND_MARK = const(b"w")  # as the payload of a no-op, which otherwise has none
+_COMMAND_MARK = const(b"w")  # sent as the payload of a no-op, which is otherwise empty
 _SNAPSHOT_MARK = const(b"quorate witness")
 _SNAPSHOT_MARK_FINGERPRINT = const(0xF34AD705C)
 
@@ -42,12 +43,12 @@ def marked_entries(entries: "tuple[Entry, ...]") -> "tuple[Entry, ...]":
 
 
 def marked_chunk(leader: str, term: int, snapshot: "Snapshot") -> SnapshotChunk:
-    """Return a snapshot as a leader sends it to a witness: its position and configuration, and a marker as content."""
+    """Return the witness form of a snapshot: its metadata, with a marker as the content."""
     return SnapshotChunk(leader, term, snapshot, _SNAPSHOT_MARK_FINGERPRINT, 0, _SNAPSHOT_MARK, True)
 
 
 def entries_to_store(entries: "tuple[Entry, ...]", is_witness: "bool | None") -> "tuple[Entry, ...] | None":
-    """Return received entries as a storage of this kind keeps them; None if they are not for it."""
+    """Convert received entries to their stored form; None if a full member received entries meant for a witness."""
     is_marked = NOOP in [entry.kind for entry in entries if entry.data]
     if not (is_marked or is_witness):
         return entries
@@ -55,7 +56,7 @@ def entries_to_store(entries: "tuple[Entry, ...]", is_witness: "bool | None") ->
 
 
 def chunk_to_store(chunk: SnapshotChunk, is_witness: "bool | None") -> "SnapshotChunk | None":
-    """Return a received chunk as a storage of this kind keeps it; None if it is not for it."""
+    """Convert a received chunk to its stored form; None if it was meant for the other kind of member."""
     if chunk.fingerprint != _SNAPSHOT_MARK_FINGERPRINT or chunk.data != _SNAPSHOT_MARK:
         return None if is_witness and chunk.fingerprint else chunk
     return None if is_witness is False else SnapshotChunk(chunk.sender, chunk.term, chunk.snapshot, 0, 0, b"", True)
@@ -72,7 +73,7 @@ class WitnessMachine:
         return ()
 
     def restore(self, chunks) -> None:
-        """Restore nothing."""
+        """Do nothing: a witness has no state to restore."""
 
 
 class WitnessMode:
@@ -86,7 +87,7 @@ class WitnessMode:
         self._leader = leader
         self._sends_all = False
         self._sent_index = 0  # the last entry sent to any witness
-        self._close_index = 0  # an earlier commit index: full voters that hold it are close behind
+        self._close_index = 0  # commit index at the last heartbeat; full voters that have it count as caught up
         self.degraded = False
 
     def update(self, now: int) -> None:
@@ -121,7 +122,7 @@ class WitnessMode:
         self._sent_index = max(self._sent_index, last_index)
 
     def _full_voters_suffice(self, now: int) -> bool:
-        """Whether in each voter set the full voters that store entries form a majority without witnesses."""
+        """Whether the healthy full voters form a majority of each voter set without the witnesses."""
         leader = self._leader
         configuration = leader.node.configuration
         for half in configuration.voter_sets:
@@ -131,9 +132,9 @@ class WitnessMode:
         return True
 
     def _works(self, voter: str, now: int) -> bool:
-        """Whether a full voter is reachable and stores entries: its disk may be full, or hang.
+        """Whether a full voter is reachable and storing entries, that is, its disk is neither full nor hung.
 
-        One that has not responded since the election counts as unreachable, because it may never respond.
+        A voter that has not responded since the election counts as unreachable, because it may never respond.
         """
         leader = self._leader
         if voter == leader.node.id:

@@ -128,8 +128,8 @@ SNAPSHOTS = [
     in_core(
         "appends are accepted while a snapshot is installed",
         "follower",
-        "        if node.snapshots.installing is not None:\n            return  # the log is about",
-        "        if False:\n            return  # the log is about",
+        "        if node.snapshots.installing is not None:\n            return  # a snapshot is about",
+        "        if False:\n            return  # a snapshot is about",
     ),
     # The follower commits a deposed leader's entries up to the snapshot's index.
     in_core(

@@ -33,10 +33,10 @@ STANDING = (
         "a founder votes before it has asked",
         "members/eligibility",
         '    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":\n'
-        '        """Return why this node may not vote now, however complete the candidate\'s log is, or None."""\n'
+        '        """Return the reason why this node may not vote now, regardless of the candidate\'s log, or None."""\n'
         "        if self.abstains(request):\n",
         '    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":\n'
-        '        """Return why this node may not vote now, however complete the candidate\'s log is, or None."""\n'
+        '        """Return the reason why this node may not vote now, regardless of the candidate\'s log, or None."""\n'
         "        if False:\n",
         _FOUNDER,
     ),

@@ -6,7 +6,7 @@ from tests.mutations.mutation import Mutation, in_core
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import ROOT, apply, hunt
 
-PLACE = "        if node.snapshots.installing is not None:\n            return  # the log is about to be"
+PLACE = "        if node.snapshots.installing is not None:\n            return  # a snapshot is about to"
 
 
 @pytest.mark.system
