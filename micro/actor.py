@@ -48,7 +48,7 @@ class Future:
     def __await__(self):
         return self._get().__await__()
 
-    def __iter__(self):  # MicroPython awaits what this returns
+    def __iter__(self):  # MicroPython's `await` calls this instead of `__await__`
         return self._get()
 
 
@@ -73,7 +73,7 @@ class ActorRef:
         self._actor.report(message)
 
     def ask(self, message: object, block: bool = False) -> Future:
-        """Send a message; return a future for what `on_receive` returns or raises."""
+        """Send a message; return a future for the result or exception of `on_receive`."""
         assert not block, "an event loop must not block: ask with block=False, and await the future"
         self.tell(envelope := _Envelope(message))
         return envelope.reply
@@ -84,7 +84,7 @@ class ActorRef:
 
 
 class Actor:
-    """The base of all actors. The arguments of `start` go to the constructor, which must call this one."""
+    """The actor base class. `start` passes its arguments to the subclass constructor, which must call this one."""
 
     def __init__(self) -> None:
         self.actor_ref = ActorRef(self)
@@ -100,7 +100,7 @@ class Actor:
         return actor.actor_ref
 
     def report(self, message: object) -> None:
-        """Queue a message from one of the actor's own components; these must not be lost, so they get extra slots."""
+        """Queue a message from one of the actor's own components. Such messages use reserved slots and are not lost."""
         self.actor_inbox.append(message)
         self._wake.set()
 

@@ -1,7 +1,7 @@
 """One member on a board: the node's actor and its user API.
 
 Every board accepts commands; followers forward them to the leader. Lost requests are retried, and the leader
-deduplicates them by number. If the leader changes before it responds, the command raises `OutcomeUnknown`.
+deduplicates them by request number. If the leader changes before it responds, the command raises `OutcomeUnknown`.
 """
 
 import asyncio
@@ -19,11 +19,11 @@ from .requests import Request, Response
 
 _REPEAT_MS = const(300)  # retry interval for unanswered requests
 _GRACE_TIMEOUTS = const(8)  # election timeouts until a command fails for lack of a leader
-NUMBERS = 1 << 32  # request numbers per start; each start draws a new range
+NUMBERS = 1 << 32  # size of the request number range, which is drawn again on each start
 
 _UNKNOWN = const(1)  # `Response.result` on error: the command may have taken effect
-_REFUSED = const(2)  # it had no effect
-_ELSEWHERE = const(3)  # it had no effect, because another member is the leader
+_REFUSED = const(2)  # the command had no effect
+_ELSEWHERE = const(3)  # the command had no effect, because another member is the leader
 
 
 class Refused(Exception):
@@ -45,7 +45,7 @@ class Board(Actor):
         failure: the exception that stopped this member, or None.
     """
 
-    level = None  # no events are observed
+    level = None  # disables event reporting
 
     def __init__(self, id, configuration, config, make_storage, transport, machine, now_ms, random) -> None:
         super().__init__()
@@ -63,10 +63,10 @@ class Board(Actor):
         self._alarm: "asyncio.Task[None] | None" = None  # sleeps until `_rings_ms`
         self._number = int.from_bytes(drawn[4:], "big") * NUMBERS
         self._turn_to_ask = asyncio.Lock()
-        self._answer = Future()  # for the latest command
-        self._sent = 0  # how often that command was sent
+        self._answer = Future()  # future for the latest command
+        self._sent = 0  # how many times that command has been sent
         self._served: "dict[str, int]" = {}  # by member: the number of its last command
-        self._answers: "dict[str, Response]" = {}  # by member: the response to it, once known
+        self._answers: "dict[str, Response]" = {}  # by member: the response to that command, once known
 
     # User API
 
@@ -74,8 +74,8 @@ class Board(Actor):
         """Store a value under a key.
 
         Raises:
-            Refused: it was not stored.
-            OutcomeUnknown: it may have been stored, or may still be.
+            Refused: the value was not stored.
+            OutcomeUnknown: the value may have been stored, or may be stored later.
         """
         refusal = await self.propose(put(key, value))
         if refusal:
@@ -94,14 +94,14 @@ class Board(Actor):
         return await self.request(Read, key, LINEARIZABLE)
 
     async def add(self, member: str, incarnation: str) -> None:
-        """Add a board that was started with `"join": true`. Call this on the leader, which must have it as a peer.
+        """Add a board that was started with `"join": true`. Call this on the leader, whose peers must include it.
 
         Args:
             incarnation: from the new board's `status()`.
 
         Raises:
-            ProposalRefused: it was not added, for example because this is not the leader.
-            OutcomeUnknown: it may have been added, or may still be.
+            ProposalRefused: the board was not added, for example because this is not the leader.
+            OutcomeUnknown: the board may have been added, or may be added later.
         """
         from raft.changes import VOTER, Change
 
@@ -133,7 +133,7 @@ class Board(Actor):
             raise errors.InvalidCommand(command)
         limit_bytes = self.node.config.max_entry_bytes
         if len(command) > limit_bytes:
-            raise Refused(str(EntryTooLarge(len(command), limit_bytes)))  # it might not even reach the leader
+            raise Refused(str(EntryTooLarge(len(command), limit_bytes)))  # may be too large to forward
         async with self._turn_to_ask:
             deadline_ms = self.now_ms() + _GRACE_TIMEOUTS * self.node.config.election_timeout_ms
             while self.now_ms() < deadline_ms and not self.is_stopped:
@@ -194,7 +194,7 @@ class Board(Actor):
             "commit_index": log.appliable_index,
             "applied_index": log.readable_index,
             "full": node.disk_space.is_full,
-            "flash_writes_a_day": self._storage.files.syncs * 24 // hours,  # of one block each, at this rate
+            "flash_writes_a_day": self._storage.files.syncs * 24 // hours,  # extrapolated; one block each
             "refused": self._transport.refused(),
             "failure": None if self.failure is None else repr(self.failure),
         }
@@ -279,4 +279,4 @@ class Board(Actor):
         self.report(Tick())
 
     def observe(self, event) -> None:
-        """Receive no events."""
+        """Ignore all events."""

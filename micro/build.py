@@ -1,10 +1,11 @@
-"""Builds what boards run: `python -m micro.build FOLDER`, which `make boards` calls. Runs on CPython.
+"""Builds the modules for boards: `python -m micro.build FOLDER`, called by `make boards`. Runs on CPython.
 
 Every class and every name in a module costs heap on a board, even if the code never runs. So before it compiles the
-files that `package.json` lists, the build strips what only CPython, type checkers and the simulator use, and moves
+files that `package.json` lists, the build strips code that only CPython, type checkers and the simulator use, and moves
 rarely raised errors to a module that is loaded on first use.
 
-It edits lines instead of calling `ast.unparse`, which in newer Pythons quotes f-strings in a way MicroPython rejects.
+The build edits lines instead of calling `ast.unparse`, which in newer Pythons quotes f-strings in a way MicroPython
+rejects.
 """
 
 import ast
@@ -19,7 +20,7 @@ CHECKOUT = Path(__file__).resolve().parents[1]
 UNUSED = {
     "TYPE_CHECKING",
     "__slots__",  # MicroPython ignores them
-    "__init_subclass__",  # and this
+    "__init_subclass__",  # MicroPython ignores this too
     "__module__",
     "__reduce__",  # boards have no pickle
     # These assert invariants for the simulator.
@@ -68,7 +69,7 @@ def strip(source: str) -> str:
 
 
 def split_errors(source: str, imported: set[str]) -> tuple[str, str]:
-    """Split a module of errors in two: the `imported` ones with their bases, and the rest, to be loaded on demand."""
+    """Split an error module in two: the `imported` errors with their bases, and the rest, which load on demand."""
     lines = source.split("\n")
     eager = set(imported)
     lazy: list[str] = []
@@ -104,7 +105,7 @@ def build(folder: Path) -> None:
 
     urls = []
     for file in write_sources(folder):
-        # Tracebacks show the module's name instead of the file's, because MicroPython stores that anyway.
+        # Tracebacks show the module's name instead of the file's, because MicroPython stores the module name anyway.
         module = file.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
         compiled = file.removesuffix(".py") + ".mpy"
         subprocess.run([mpy_cross, "-O3", "-s", module, "-o", folder / compiled, folder / file], check=True)

@@ -18,11 +18,11 @@ from .requests import Request, Response
 END = b"\xc0"  # nil
 MAX_ROWS = 64  # per body, so that a small body cannot exhaust a board's memory with objects
 
-# The core's kinds have the same numbers as in the daemons' frames, where more may be added.
+# The core's messages use the same kind numbers as in the daemons' frames. Leave a gap for future kinds.
 _REQUEST = const(126)
 _RESPONSE = const(127)
 
-_APPEND_BYTES = const(39)  # the longest first row of an append
+_APPEND_BYTES = const(39)  # maximum size of an append's first row
 
 _NONE = const(0xC0)
 _FALSE = const(0xC2)
@@ -34,11 +34,11 @@ _ROW = const(0x90)  # up to 15 fields
 
 
 class Malformed(Exception):
-    """The bytes are not a valid encoding. There is no message, because strings cost memory on boards."""
+    """The bytes are not a valid encoding. The exception has no message, because strings cost memory on boards."""
 
 
 def _add_number(row: bytearray, code: int, value: int) -> None:
-    """Write a number in as few bytes as possible; `code` stands for one byte, the next for two, and so on."""
+    """Append a number in as few bytes as possible. Type `code` marks a 1-byte number, `code + 1` 2 bytes, and so on."""
     if not 0 <= value < 1 << 64:
         raise Malformed  # a number has more than 64 bits
     width = 1
@@ -73,13 +73,13 @@ def _row(*values) -> bytes:
 def pack(message, size: int, limit_bytes: int) -> "list[tuple[bytes, int]]":
     """Encode a message as a list of (bytes, number of rows); the parts may be concatenated into one body.
 
-    An `Append` is split into several with consecutive entries. A `SnapshotChunk` is truncated: the leader resumes from
-    what has arrived.
+    An `Append` is split into several appends with consecutive entries. A `SnapshotChunk` is truncated, and the leader
+    resumes after the last byte received.
 
     Args:
         message: a core message, a `Request` or a `Response`.
         size: the maximum size of a part, where the protocol allows it.
-        limit_bytes: the same for a chunk whose other fields take up most of `size`.
+        limit_bytes: the maximum size used instead for a chunk whose metadata takes up most of `size`.
 
     Raises:
         Malformed: a number is out of range.
@@ -123,7 +123,7 @@ def _chunk(message: SnapshotChunk, size: int, limit_bytes: int) -> bytes:
     described = (snapshot.index, snapshot.term, snapshot.stamp_ms, snapshot.configuration.encode())
     before = (1 + MESSAGES.index(SnapshotChunk), message.term) + described + (message.fingerprint, message.offset)
     data = message.data
-    others = len(_row(*before)) + 6  # the length of the data, and whether it is the last
+    others = len(_row(*before)) + 6  # 6 bytes for the data length and the last-chunk flag
     room = size - others
     if room < size // 2:
         room = limit_bytes - others
@@ -135,8 +135,8 @@ def _chunk(message: SnapshotChunk, size: int, limit_bytes: int) -> bytes:
 def unpack(body: bytes, at: int, sender: str, signature: "tuple[int, int]") -> "list[object]":
     """Decode the messages in an untrusted body, starting at offset `at`.
 
-    Each is stamped with `sender` and its `signature`: the incarnation and the cluster id, 0 for none. Invalid input
-    raises only `Malformed`, unless memory runs out.
+    Each message is stamped with `sender` and its `signature`: the incarnation and the cluster id, 0 for none. Invalid
+    input raises only `Malformed`, unless memory runs out.
     """
     incarnation, cluster = signature
     messages = []
@@ -157,7 +157,7 @@ def unpack(body: bytes, at: int, sender: str, signature: "tuple[int, int]") -> "
                     raise Malformed  # a configuration must be bytes
                 fields[1:5] = [Snapshot(fields[1], fields[2], fields[3], Configuration.decode(fields[4]))]
             elif kind is Request and [type(field) for field in fields] != [int, bytes, int]:
-                raise Malformed  # no `problem` checks this kind
+                raise Malformed  # `Message.problem` does not validate this kind
             if left < 0:
                 raise Malformed  # too many messages
             message = kind(sender, *fields)
@@ -167,11 +167,11 @@ def unpack(body: bytes, at: int, sender: str, signature: "tuple[int, int]") -> "
                 message.cluster = cluster
             messages.append(message)
     except IndexError:
-        raise Malformed  # the end is missing
+        raise Malformed  # the terminator is missing
     except (FatalError, ValueError):
         raise Malformed  # a configuration or a string could not be decoded
     if at + 1 != len(body):
-        raise Malformed  # data after the end
+        raise Malformed  # data after the terminator
     return messages
 
 

@@ -70,7 +70,7 @@ class Radio:
         self._now = now_ms
         self._peers: "list[bytes]" = []
         self._reported = 0  # datagrams that the radio has reported on
-        self._since_ms = 0  # when that number last changed
+        self._since_ms = 0  # when `_reported` last changed
         self._forgotten = 0  # datagrams whose report timed out
 
     def send(self, address: bytes, datagram: bytes) -> bool:

@@ -17,7 +17,7 @@ def errors():
 
 
 class Files:
-    """The files in one directory, which is created if necessary.
+    """The files in one directory; the directory is created if necessary.
 
     `written_bytes` and `syncs` count from startup. Each sync writes at least one flash block.
     """

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 _SAVED = const("saved.part")
 _RECEIVED = const("received.part")
 _LEAST_BYTES = const(4096)
-MAX_ENTRY_BYTES = 3840  # of a command; more would exceed the largest body of a `link.Link`
+MAX_ENTRY_BYTES = 3840  # maximum command size; more would exceed the largest body of a `link.Link`
 _MEMBER_BYTES = const(40)  # per member in a configuration, excluding the id
 _MARGIN_BYTES = const(1 << 14)  # a few blocks for the file system itself
 
@@ -39,7 +39,7 @@ class Flash:
 
     Args:
         files: the path of a directory for this member alone; created if necessary.
-        capacity_bytes: the limit on the log's total `Entry.size_bytes`. `fitting` returns settings for it.
+        capacity_bytes: the limit on the log's total `Entry.size_bytes`. `fitting` returns matching settings.
         tell: posts to the node's mailbox.
         node: the member's id. Storage created for another member is rejected.
         is_witness: fixed when the storage is created.
@@ -57,18 +57,18 @@ class Flash:
         else:
             self._ring = Ring(capacity_bytes)
         self._wal = Wal(self.files, self._ring, node, is_witness)
-        self._snapshots: "list[SnapshotFile]" = []  # the last two
+        self._snapshots: "list[SnapshotFile]" = []  # the two newest snapshots
         self._saving: "Iterator[None] | None" = None  # a save in progress, paused while there is no space
         self._received: "SnapshotFile | None" = None
         self._free_bytes = 0  # space known to be free for more snapshot data
-        self._taken_bytes = 0  # total size of the entries written since the start
+        self._taken_bytes = 0  # total size of the entries written since startup
         self._told = (-1, False)  # the last `SpaceLeft` reported
 
     def load(self) -> Restored:
-        """Return everything durable; create the storage if the folder has none.
+        """Return the durable state; create the storage if the directory has none.
 
         Raises:
-            StorageError: it is damaged, or belongs to another member.
+            StorageError: the storage is damaged, or belongs to another member.
             RingIsFull: the stored log is larger than `capacity_bytes`.
             OSError: the file system fails, or has no space for a copy of the log.
         """
@@ -129,7 +129,7 @@ class Flash:
         return True
 
     def go_on(self) -> None:
-        """Resume a snapshot that is waiting for space. Call this periodically: a full member gets no writes."""
+        """Resume a snapshot that is waiting for space. Call this periodically, since a full log gets no writes."""
         if self._saving is not None:
             for _ in self._saving:
                 break
@@ -138,12 +138,12 @@ class Flash:
         self._report_space(self._ring.used_bytes)
 
     def close(self) -> None:
-        """Close the files; nothing else may be called after that."""
+        """Close the files. No other method may be called afterwards."""
         self._drop_received()
         self._wal.close()
 
     def _report_space(self, used_bytes: int) -> None:
-        """Report the log's free space for commands if it has grown, or if the log has become or ceased to be full.
+        """Report the log's free space for commands if that space has grown, or if the log's full state has changed.
 
         The log is full when half of the reserve is used, or when it cannot be compacted because no snapshot fits.
         """
@@ -185,7 +185,7 @@ class Flash:
             self._free_bytes = 0
         received = self._received
         if received is None:
-            return  # there was no space; the node is about to learn that
+            return  # the download was dropped for lack of space; the node is about to be notified
         assert received.size_bytes == chunk.offset, "a chunk is out of order"
         fits = self._has_space(len(chunk.data))
         if fits:
@@ -217,11 +217,11 @@ class Flash:
         return None
 
     def _install(self, snapshot: "Snapshot") -> None:
-        """Make the received snapshot the stored one, and empty the log."""
+        """Install the received snapshot, and empty the log."""
         received, self._received = self._received, None
         assert received is not None and received.snapshot == snapshot, "only a received snapshot can be installed"
         stored = self._wal
-        stored.append(0, ())  # the term must not be older than the snapshot
+        stored.append(0, ())  # persist the term first: it must not be older than the snapshot's
         received.finish()
         self._keep(received)
         stored.base = (snapshot.index, snapshot.term)
@@ -241,7 +241,7 @@ class Flash:
             self.files.remove(_RECEIVED)
 
     def _has_space(self, size: int) -> bool:
-        """Whether `size` more bytes of a snapshot fit, besides what the log may need."""
+        """Whether `size` more snapshot bytes fit without using space that the log may need."""
         if size > self._free_bytes:
             self._free_bytes = self.files.free_bytes - 3 * self._capacity_bytes - _MARGIN_BYTES
         self._free_bytes -= size
@@ -256,9 +256,9 @@ def _reserve_bytes(capacity_bytes: int) -> int:
 def fitting(capacity_bytes: int, is_witness: bool = False, members=()) -> "dict[str, int]":
     """Return `raft.config.Config` settings under which a log of this capacity never stays full.
 
-    Uncommitted entries, entries awaiting the next snapshot, and the tail kept after it get a third each. A follower
-    thus always has space for the next command, even if it must first overwrite an earlier leader's entries. This holds
-    only if all members use the settings for the smallest capacity among them.
+    The capacity is split into thirds: uncommitted entries, entries awaiting the next snapshot, and the tail kept after
+    a snapshot. A follower thus always has space for the next command, even if it must first overwrite an earlier
+    leader's entries. This holds only if all members use the settings for the smallest capacity among them.
 
     Args:
         capacity_bytes: at least 4096.

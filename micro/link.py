@@ -20,9 +20,9 @@ and only once. So duplicates and replays have no effect, even after either membe
     DATA     to b1, number a1    →          only a could answer b1, and only just now: b starts it too
     DATA     to a1, number b1    ←          a is connected, and stops sending HELLO
 
-Each nonce serves one session: the next is drawn when a session starts, so the third step cannot be replayed. A member
-that starts a session on WELCOME repeats HELLO until its peer uses the session, so the handshake survives any loss, and
-simultaneous starts. No response to a HELLO is longer than the HELLO.
+Each nonce is used for one session only: a new nonce is drawn when a session starts, so the third step cannot be
+replayed. A member that starts a session on WELCOME repeats HELLO until its peer uses the session, so the handshake
+survives any loss, and simultaneous starts. No response to a HELLO is longer than the HELLO.
 
 A body has the sender's incarnation and cluster id, 8 bytes each, followed by rows (see `codec.py`). A body that does
 not fit in a datagram is fragmented (see `parts.py`).
@@ -50,7 +50,7 @@ _HEAD_BYTES = const(23)
 _MAC_BYTES = const(16)
 _SIGNATURE_BYTES = const(16)
 _SMALLEST_BODY = const(64)
-_UNIT = const(64)  # of `room`
+_UNIT = const(64)  # unit of the `room` field, in bytes
 _WINDOW = const(30)  # replay window, in datagrams; its bitmap is a small integer on every board
 _MAX_FRAMES = const((1 << 30) - 1)  # per session
 
@@ -78,7 +78,7 @@ class Link:
 
     Attributes:
         connected: whether the peer has used the current session.
-        received: the number of accepted datagrams. The source of the last one is the peer's address.
+        received: the number of accepted datagrams. The peer's address is the source of the latest accepted datagram.
         refused: the number of rejected datagrams and unsendable bodies, by reason.
         max_bytes_of_peer: the limit that the peer has advertised.
     """
@@ -105,7 +105,7 @@ class Link:
         self.refused: "dict[str, int]" = {}
         self._hello_at = 0
         self._number = b""  # the nonce that the peer must use in this session
-        self._number_of_peer = b""  # the one that we must use; both are empty before the first session
+        self._number_of_peer = b""  # the nonce that we must use; both are empty before the first session
         self._next_number: bytes = random(8)  # for the next session
         self._begin(b"", 0)
 
@@ -118,7 +118,7 @@ class Link:
         return self._hello_at if repeat_at is None else min(self._hello_at, repeat_at)
 
     def send(self, messages, signature: "tuple[int, int]", now: int) -> "list[bytes]":
-        """Return the datagrams for these messages; none before the first session, or if memory runs out.
+        """Return the datagrams for these messages; the list is empty before the first session, or if memory runs out.
 
         `signature` is this member's incarnation and cluster id. `now` is in milliseconds.
         """
@@ -190,7 +190,7 @@ class Link:
         self._number_of_peer = number
         self.max_bytes_of_peer = room * _UNIT
         self.connected = False
-        self.incarnation = 0  # of the peer, once it has sent a message in this session
+        self.incarnation = 0  # the peer's incarnation, once it has sent a message in this session
         self._sent = 0
         self._newest = 0  # the highest counter received
         self._seen = 0  # bit n: whether counter `_newest - n` was received

@@ -36,7 +36,7 @@ class Clock:
     """Milliseconds since startup. Unlike the board's tick counter, this does not wrap around."""
 
     def __init__(self) -> None:
-        self._last: int = time.ticks_ms()  # type: ignore[attr-defined]  # of MicroPython
+        self._last: int = time.ticks_ms()  # type: ignore[attr-defined]  # MicroPython only
         self._now = 0
 
     def now_ms(self) -> int:
@@ -92,7 +92,7 @@ async def console(names: "dict[str, object]") -> None:
     else:
         await aiorepl.task(names)
         return
-    reader = asyncio.StreamReader(sys.stdin)  # type: ignore[arg-type]  # of MicroPython
+    reader = asyncio.StreamReader(sys.stdin)  # type: ignore[arg-type]  # MicroPython only
     line = ""
     while True:
         # Reading a whole line would block the event loop until Enter is pressed.
@@ -142,7 +142,7 @@ async def serve(settings) -> None:
 
 
 def run(file: str = "board.json") -> None:
-    """Run the member that a file describes. Errors in the settings or the flash are printed as one line."""
+    """Run the member that a settings file describes. Errors in the settings or the flash are printed as one line."""
     try:
         with open(file) as opened:
             settings = json.load(opened)

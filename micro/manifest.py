@@ -1,6 +1,7 @@
 """Freezes the modules into a firmware: add `include("…/micro/manifest.py")` to your board's manifest.
 
-Frozen modules run from flash, leaving most of the heap free. Only MicroPython's build runs this file, from here.
+Frozen modules run from flash, leaving most of the heap free. Only MicroPython's build runs this file, in this
+directory.
 """
 
 import runpy

@@ -1,7 +1,7 @@
 """Fragments and reassembles bodies that do not fit in a datagram, one body at a time.
 
-Each part begins with the body's number, the part's number and the part count. The receiver acknowledges each with a
-bitmap of the parts that it has, and the sender retransmits only the missing ones.
+Each part begins with the body's number, the part's number and the part count. The receiver acknowledges each part with
+a bitmap of the parts received so far, and the sender retransmits only the missing ones.
 """
 
 import struct
@@ -28,7 +28,7 @@ class Arrival:
         self._capacity_bytes = max_bytes
         self._number = 0
         self._count = 0
-        self._got = 0  # bit n: whether part n is there
+        self._got = 0  # bit n: whether part n has arrived
         self._parts: "dict[int, bytes]" = {}
         self._size_bytes = 0
 
@@ -69,7 +69,7 @@ class Arrival:
 class Departure:
     """Sends bodies in parts of at most `part_bytes`, including the header.
 
-    `repeat_at` is when `repeat` is due; None if nothing is in flight.
+    `repeat_at` is the retransmission time; None if nothing is in flight.
     """
 
     def __init__(self, part_bytes: int) -> None:
@@ -90,7 +90,7 @@ class Departure:
         return True
 
     def begin(self, now: int) -> "list[bytes]":
-        """Return the first parts of the next body, unless one is in flight."""
+        """Return the first parts of the next body, unless a body is already in flight."""
         if self.repeat_at is not None or not self._waiting:
             return []
         self._number += 1
@@ -117,7 +117,7 @@ class Departure:
         return [self._part(self._sent - 1)]
 
     def repeat(self, now: int) -> "list[bytes]":
-        """Return the missing parts, if they are due."""
+        """Return the missing parts, if their retransmission is due."""
         if self.repeat_at is None or now < self.repeat_at:
             return []
         self._tries += 1

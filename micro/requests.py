@@ -1,4 +1,4 @@
-"""The messages that a link carries besides the core's: a command forwarded to the leader, and the response."""
+"""Link messages that are not part of the core: a command forwarded to the leader, and its response."""
 
 
 class Request:
@@ -6,8 +6,8 @@ class Request:
 
     Attributes:
         number: chosen by the sender, and echoed in the response.
-        term: the term in which the sender believes that the receiver leads. A leader that has restarted, and so
-            forgotten which requests it has seen, has a different term.
+        term: the receiver's term as leader, as known to the sender. A restarted leader has lost its deduplication
+            state, but also has a different term.
     """
 
     FIELDS = ("sender", "number", "command", "term")

@@ -40,7 +40,7 @@ class Ring:
         self.used_bytes = 0
         # A header may begin in the ring's last byte. Only data wraps around; headers never do.
         self._bytes = memoryview(bytearray(capacity_bytes + _HEADER_BYTES))
-        self._offsets = [0] * (capacity_bytes // OVERHEAD_BYTES)  # each entry's offset in `_bytes`; also circular
+        self._offsets = [0] * (capacity_bytes // OVERHEAD_BYTES)  # each entry's offset in `_bytes`; circular too
         self._first = 0  # position of the first entry in `_offsets`
         self._count = 0
         self._end = 0  # where the next entry begins

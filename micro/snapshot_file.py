@@ -1,4 +1,4 @@
-"""A snapshot in a file of its own: written in pieces under a temporary name, and renamed once it is complete.
+"""A snapshot file: written in pieces under a temporary name, and renamed once it is complete.
 
 head      magic, version, size and checksum of the rest: index, term, log time, configuration
 content   the bytes of the state machine

@@ -1,7 +1,7 @@
 """A witness's log: the term of each entry, run-length encoded, and the configurations.
 
-A witness never leads and stores no commands, so thousands of entries take no more memory than one. The entries that
-busy servers have in flight would not fit in an ordinary `Ring`. The reconstructed entries suffice for voting and for
+A witness never leads and stores no commands, so thousands of entries take no more memory than one. An ordinary `Ring`
+could not hold all the entries that busy servers have in flight. The reconstructed entries suffice for voting and for
 quorums: each is a command unless it is a configuration, and has the log time of the newest entry.
 """
 
@@ -23,7 +23,7 @@ class Terms(Ring):
     def __init__(self) -> None:
         Ring.__init__(self, 0)
         self._begins: "list[int]" = []  # the first index of each term
-        self._terms: "list[int]" = []  # those terms
+        self._terms: "list[int]" = []  # the term of each run in `_begins`
         self._configurations: "list[Entry]" = []
         self._stamp_ms = 0
 

@@ -15,14 +15,14 @@ _QUEUE = getattr(asyncio, "core", None)  # None on CPython
 WAITING = 16  # send queue length; on overflow, the oldest datagram is dropped
 AT_ONCE = 8  # datagrams received in a row before yielding to other tasks
 LOOK_MS = 10  # polling interval while the carrier is busy, or if it cannot be waited on
-REST_MS = 100  # polling interval of the links while nothing arrives
+REST_MS = 100  # polling interval for the links while no datagrams arrive
 
 
 class DatagramTransport:
     """The transport over any carrier.
 
     Args:
-        peers: by member, an entry as in `board.json`: its `address` and the shared `key`.
+        peers: each peer's entry from `board.json`, by member id: its `address` and the shared `key`.
         address_of: converts an entry's address to the carrier's format.
         datagram_bytes: the carrier's maximum datagram size.
     """
@@ -62,11 +62,11 @@ class DatagramTransport:
             await wait()
 
     def _arrival(self):
-        """Wait until something arrives, as MicroPython's own library does."""
+        """Wait for a datagram, using the same mechanism as MicroPython's own asyncio streams."""
         yield _QUEUE._io_queue.queue_read(self._carrier.source)  # type: ignore[union-attr]
 
     async def _rest(self) -> None:
-        """Wait until a link has something to do."""
+        """Wait until a link's timer is due."""
         wait_ms = REST_MS
         if self._waiting or _QUEUE is None:
             wait_ms = LOOK_MS
@@ -79,7 +79,7 @@ class DatagramTransport:
         await asyncio.sleep(wait_ms / 1000)
 
     def refused(self) -> "dict[str, object]":
-        """Count rejected datagrams by peer and reason; `strangers` came from unknown peers."""
+        """Count rejected datagrams by peer and reason; `strangers` counts those from unknown peers."""
         refused: "dict[str, object]" = {peer: self.links[peer].refused for peer in self._names}
         refused["strangers"] = self._strangers
         return refused
@@ -98,7 +98,7 @@ class DatagramTransport:
         self._send()
 
     def look(self, tell) -> bool:
-        """Deliver what has arrived and send what is due; return whether more may have arrived."""
+        """Deliver received datagrams and send those that are due; return whether more may be waiting."""
         now = self._now()
         left = AT_ONCE
         while left:
@@ -115,7 +115,7 @@ class DatagramTransport:
                 counted = link.received
                 messages, answers = link.receive(datagram, now)
                 if link.received > counted:
-                    self._addresses[peer] = address  # it may have moved
+                    self._addresses[peer] = address  # the peer's address may have changed
                 self._add(address, answers)
                 for message in messages:
                     tell(message)

@@ -17,7 +17,7 @@ class UdpTransport(DatagramTransport):
         peers: see `DatagramTransport`; addresses look like `udp://192.168.1.12:7400`. Names are resolved once.
 
     Raises:
-        ValueError: an address is malformed, or a name is unknown.
+        ValueError: an address is malformed, or a host name does not resolve.
         OSError: the port is in use.
     """
 
@@ -51,7 +51,7 @@ class Socket:
         try:
             self.source.sendto(datagram, address)
         except OSError as error:
-            return error.errno != errno.EAGAIN  # other errors are not transient: drop it
+            return error.errno != errno.EAGAIN  # other errors are not transient: drop the datagram
         return True
 
     def receive(self):

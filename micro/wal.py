@@ -3,8 +3,9 @@
     head     magic, version, checksum, then the owner: incarnation, witness flag, id
     frames   checksum, size, then term, vote, cluster id, base, and the entries of one write
 
-Each frame is synced before the next is written, and the first before the file is renamed into place. So a power loss
-can tear only the last frame, which is discarded. Any other damage is corruption, and the member refuses to start.
+Each frame is synced before the next is written, and the first frame is synced before the file is renamed into place. So
+a power loss can tear only the last frame, which is discarded. Any other damage is corruption, and the member refuses to
+start.
 """
 
 import struct
@@ -29,9 +30,9 @@ _MAGIC = const(b"QUORATEB")
 _VERSION = const(1)
 _FRAME = const("<II")  # checksum, size of the rest
 _FRAME_BYTES = const(8)
-_STATE = const("<QQQQQ")  # term, cluster id, index and term of the base, first index that entries replace, or 0
+_STATE = const("<QQQQQ")  # term, cluster id, base index, base term, first replaced index (0 for none)
 _STATE_BYTES = const(40)
-_ENTRY = const("<BQQII")  # kind, term, log time, size of the data, number of such entries
+_ENTRY = const("<BQQII")  # kind, term, log time, size of the data, run length
 _ENTRY_BYTES = const(25)
 _PIECE_BYTES = const(256)
 
@@ -44,7 +45,7 @@ class Wal:
     Attributes:
         incarnation: drawn at random when the storage is created.
         term, vote, cluster, base: as in `raft.ready.Write`.
-        size: of the file, in bytes.
+        size: the file size, in bytes.
     """
 
     def __init__(self, files: "Files", ring: "Ring", node: str, is_witness: bool) -> None:
@@ -91,7 +92,7 @@ class Wal:
         state = struct.pack(_STATE, self.term, self.cluster, self.base[0], self.base[1], first) + pack_text(self.vote)
         size = len(state)
         checksum = crc32(state, self.size)
-        for entry, count in runs():  # iterate twice, to avoid copying them all
+        for entry, count in runs():  # iterate twice, to avoid copying all the entries
             checksum = crc32(entry.data, crc32(_header(entry, count), checksum))
             size += _ENTRY_BYTES + len(entry.data)
         write = self._files.write
@@ -107,8 +108,8 @@ class Wal:
         """Read the file.
 
         Raises:
-            DamagedStorage, NewerFormat: it is not readable.
-            WrongOwner: it belongs to another member.
+            DamagedStorage, NewerFormat: the file is not readable.
+            WrongOwner: the file belongs to another member.
         """
         with self._files.open(FILE) as file:
             end = file.seek(0, 2)

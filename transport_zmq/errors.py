@@ -13,7 +13,7 @@ from typing import Any
 from actors.errors import NodeStopped
 from raft.errors import NoEffect, OutcomeUnknown, Overloaded, ProposalRefused, UsageError
 
-# A secret key passed as a path. Path normalization may have removed doubled or trailing characters.
+# Matches a secret key passed as a path. Path normalization may have removed doubled or trailing characters.
 _KEY = re.compile(r"[0-9A-Za-z.:+=^!/*?&<>()\[\]{}@%$#-]{30,40}")
 _PLAIN_PATH = re.compile(r"[0-9A-Za-z./-]+")  # only one key in 46,000 matches this
 
@@ -183,7 +183,7 @@ class NotAdmitted(Unauthorized):
 
     @classmethod
     def server_key(cls, node: str) -> NotAdmitted:
-        """The node hung up: its key is not the expected one, or it has none and closed before reporting that."""
+        """The node hung up: it has an unexpected key, or it has no key and closed the connection without saying so."""
         why = (
             "it aborted the handshake, so it probably has no keys, or not the key that this client expects; compare "
             "--server-key with the output of quorate keys show for the node's key file"

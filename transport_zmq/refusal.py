@@ -26,14 +26,14 @@ TOO_MANY_CLIENTS = "too many clients"
 DEAF = "questions whose answers are not read"
 NOT_ADMIN = "key has not the role admin"
 
-# For connections, before a frame arrives.
+# Reasons for refusing a connection, before any frame arrives.
 UNKNOWN_KEY = "unknown key"
 ROLE = "key has not the role"
 MECHANISM = "another mechanism"
 HANDSHAKE = "handshake failed"
 TOO_MANY_CONNECTIONS = "too many connections"
 
-# For HTTP.
+# Reasons for refusing an HTTP request.
 HOST = "HTTP under a name that is not known"
 UNREAD = "HTTP that is not read"
 PAGE = "an HTTP stream for a page from elsewhere"

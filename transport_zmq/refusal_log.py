@@ -19,10 +19,10 @@ MAX_SENDERS = 1000
 
 @dataclass
 class _Told:
-    last_s: float  # of the last refusal
+    last_s: float  # time of the last refusal
     lines: int = 0
     due_s: float = 0.0
-    count: int = 0  # since the last line
+    count: int = 0  # refusals since the last log line
 
 
 class RefusalLog:

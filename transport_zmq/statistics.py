@@ -10,14 +10,14 @@ LOG_EVERY_S = 10.0  # unused here (see `refusal_log`); kept for code that import
 MAX_ERRORS = 50  # error classes that are counted separately
 OTHER = "other"
 
-# Reasons not to send a frame.
+# Reasons for dropping a frame.
 UNCONNECTED = "not connected"
 QUEUE_FULL = "queue full"
 NO_PEER = "no such peer"
 TOO_LARGE_TO_SEND = "too large to send"
 NODE_DOWN = "node down"  # for frames that arrive while the node is down
 
-# Reasons not to send an answer.
+# Reasons for dropping an answer.
 CLIENT_GONE = "client gone"
 SLOW_CLIENT = "client does not read"
 TOO_LATE = "too late"  # the client has stopped waiting
@@ -27,12 +27,12 @@ class Statistics:
     """Counters since the transport was created.
 
     Attributes:
-        frames_sent, bytes_sent: passed to ZeroMQ.
-        frames_received, bytes_received: accepted.
+        frames_sent, bytes_sent: frames passed to ZeroMQ, and their size.
+        frames_received, bytes_received: frames accepted, and their size.
         messages_sent, messages_received: the messages in these frames.
         connections, handshakes: accepted connections, and those of them that have completed the handshake. The others
             were refused, or never sent anything; ZeroMQ does not report the reason for each.
-        dropped: frames dropped, by reason. The core resends what matters.
+        dropped: frames dropped, by reason. The core retransmits where necessary.
         refused: frames and connections that were refused, by reason (contract C4).
         client_requests: requests received from clients.
         client_errors: errors returned to clients, by class.
@@ -60,7 +60,7 @@ class Statistics:
         self.messages_received += messages
 
     def count_error(self, error: Exception) -> None:
-        """Count an error returned to a client. Classes are capped, since a state machine may raise any number."""
+        """Count an error returned to a client. The number of classes is capped: state machines define their own."""
         name = type(error).__name__
         if name not in self.client_errors and len(self.client_errors) >= MAX_ERRORS:
             name = OTHER

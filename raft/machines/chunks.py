@@ -8,9 +8,10 @@ KINDS = (bytes, bytearray, memoryview)
 
 
 def chunks_of(content: "bytes | Iterable[bytes]") -> "Iterator[bytes]":
-    """Return the chunks; bytes are one chunk.
+    """Return the content as chunks; a bytes object is a single chunk.
 
-    The first one is read at once: a generator only starts running then, and the state may have changed later.
+    The first chunk is read immediately. A generator runs only when it is first read, and must start before the state
+    changes.
 
     Raises:
         TypeError: the content is not an iterable of bytes; also raised while the chunks are read.

@@ -1,4 +1,4 @@
-"""Encoding errors that reach users. MicroPython allows one exception base, so there they are just ValueErrors."""
+"""Encoding errors raised to users. MicroPython allows only one exception base, so there they are plain ValueErrors."""
 
 from raft.errors import ProposalRefused, UsageError
 
@@ -19,7 +19,7 @@ class OutOfBounds(_Refused):
 
     Attributes:
         field: "key", "value" or "expected".
-        bound: what is allowed, in words.
+        bound: a description of the allowed values.
     """
 
     def __init__(self, field: str, got: str, bound: str) -> None:

@@ -4,8 +4,8 @@ A get can be sent as a query, which needs no log entry, or applied as a command 
 range of keys, or wait for changes.
 
 The store starts counting revisions at the first command that needs them: a transaction or a lease command. Before that
-its state and its snapshots are the same as in the earliest releases. So members that restored a snapshot from such a
-release agree with members that have applied every command themselves.
+its state and its snapshots are the same as in the earliest releases. A member that restores a snapshot from such a
+release therefore has the same state as one that applied every command.
 """
 
 from . import kv_history, kv_leases, kv_ranges, kv_snapshot, kv_transactions, result_codec
@@ -57,9 +57,9 @@ class Result:
             a command, and changed nothing; `NO_LEASE`: the lease does not exist, or has expired or been revoked;
             `CROWDED`: there are too many leases, and nothing was changed; `COMPACTED`: the requested changes are no
             longer kept.
-        value: for a get or a delete the value found, for a failed cas the current value; None if the key is absent. For
-            other commands and queries see `KeyValue.apply` and `read`; always something that `result_codec` can encode.
-        problem: what was wrong with an invalid command, else None.
+        value: the value found by a get or a delete, or the current value after a failed cas; None if the key is absent.
+            For other commands and queries, see `KeyValue.apply` and `read`. `result_codec` can always encode it.
+        problem: why the command was invalid, else None.
     """
 
     __slots__ = ("outcome", "problem", "value")
@@ -89,7 +89,7 @@ _ENCODED_DONE = _CODES[DONE]
 
 
 class KeyValue:
-    """A store of values by key, both bytes. `kv_commands` and the modules beside it encode its commands.
+    """A map from bytes to bytes. Its commands are encoded by `kv_commands` and the other `kv_*` modules.
 
     Attributes:
         revision: `FIRST_REVISION` plus the number of changes since the store started counting revisions; 0 until then.
@@ -100,12 +100,12 @@ class KeyValue:
     comparable = True
 
     def use_version(self, version: int) -> None:
-        """There is only one version."""
+        """Do nothing: the store has only one version."""
 
     def __init__(self) -> None:
         self.revision = 0
-        # Each value is suffixed with the revision of its last change, see `kv_view`: a second table would take more
-        # memory.
+        # Each value is suffixed with the revision of its last change (see `kv_view`), because a second table would take
+        # more memory.
         self._values: dict[bytes, bytes] = {}
         self._order = Order(self._values)
         self._leases = Leases()
@@ -118,16 +118,15 @@ class KeyValue:
     def apply(self, command: bytes) -> Result:
         """Apply a command and return its result. Never raises, whatever the bytes are.
 
-        The value of the result is, for a transaction: whether its conditions held, the revision of the store, and a
-        list with the result of each operation. That is the revision for a put, the item as in `read` or None for a get,
-        and whether the key existed for a delete. For a grant or keep-alive it is the id and the time to live of the
-        lease; for a revoke, whether the lease existed.
+        For a transaction, the result's value holds whether the conditions held, the store's revision, and a list of
+        operation results. A put returns the revision, a get returns the item (as in `read`) or None, and a delete
+        returns whether the key existed. For a grant or keep-alive, the value is the lease's id and TTL. For a revoke,
+        it is whether the lease existed.
         """
         put = put_in(command)
         if put is not None:
             key, value = put
-            # Until the store counts revisions there is neither history nor lease, so an existing key needs nothing
-            # else.
+            # Until the store counts revisions it has no history or leases, so overwriting a key needs no bookkeeping.
             if self.revision or self._views or key not in self._values:
                 self._put(key, value)
             else:
@@ -162,7 +161,7 @@ class KeyValue:
         return self._leases.due_ms
 
     def _apply_counted(self, command: bytes) -> Result:
-        """Apply a command that needs revisions; the first one starts the counting."""
+        """Apply a command that needs revisions; the first such command starts revision counting."""
         operation = command[0]
         if operation == TRANSACTION:
             parts = kv_transactions.decode(command)
@@ -280,9 +279,9 @@ class KeyValue:
     def read(self, query: bytes) -> Result:
         """Answer a query encoded by `kv_commands.get` or `kv_ranges.between`. Never raises, whatever the bytes are.
 
-        The value of the result is, for a range: the revision of the store; a list with the key, the value, the revision
-        of the last change and the lease (0 for none) of each item; and the first key left out, or None if there is
-        none.
+        For a range query, the result's value holds the store's revision, a list of items, and the first key that was
+        left out (None if there is none). Each item is a key, its value, the revision of its last change, and its lease
+        (0 for none).
         """
         try:
             if query and query[0] == RANGE:
@@ -308,12 +307,13 @@ class KeyValue:
         return self.revision, items, None
 
     def watcher(self, query: bytes) -> "Callable[[], Result | None]":
-        """Return a function that answers a query encoded by `kv_history.changes`, each time it is called.
+        """Return a function that evaluates a query encoded by `kv_history.changes` each time it is called.
 
-        It returns None while there is nothing to report. The value of its result is the revision from which to ask
-        next, and a list with the revision, the key and the value of each change, None for a deletion. The list is empty
-        if so many other changes have happened that the client should advance its revision before that is compacted. If
-        the requested changes are no longer kept, the result is `COMPACTED` with the first revision that is.
+        The function returns None while there is nothing to report. Otherwise the result's value holds the revision to
+        resume from and a list of changes, each with its revision, key and value (None for a deletion). An empty list
+        means that so many other keys have changed that the client should advance its revision before it is compacted.
+        If the requested changes are already compacted, the result is `COMPACTED` with the oldest revision still
+        available.
         """
         try:
             if not query or query[0] != CHANGES:
@@ -337,15 +337,15 @@ class KeyValue:
         return len(self._values)
 
     def __getstate__(self) -> "dict[str, Any]":
-        return dict(self.__dict__, _views=[])  # nobody reads the snapshots of a copy
+        return dict(self.__dict__, _views=[])  # a copy has no open snapshots
 
     # Encoding
 
     def encode_result(self, result: Result) -> bytes:
         """Return a result as bytes, so that it can be kept for a client that retries.
 
-        One byte for the outcome; then nothing, or 0 and the value, or 1 and the problem, or 2 and a value that is not
-        bytes, encoded by `result_codec`.
+        The first byte is the outcome. It is followed by nothing, by 0 and the value, by 1 and the problem, or by 2 and
+        a non-bytes value encoded by `result_codec`.
         """
         if result is _DONE:
             return _ENCODED_DONE
@@ -369,7 +369,7 @@ class KeyValue:
         return Result(outcome, data[2:]) if data[1] == 0 else Result(outcome, None, data[2:].decode())
 
     def snapshot(self) -> "Iterable[bytes]":
-        """Return the current contents as an iterable of bytes, which later commands do not change.
+        """Return the current contents as an iterable of bytes. Later commands do not affect it.
 
         Until the store counts revisions, the format is that of the earliest releases.
         """
@@ -381,7 +381,7 @@ class KeyValue:
         return kv_snapshot.encode(leases.last, leases.items(), history.first, history.items(), count, items)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
-        """Replace the contents with those of a snapshot, for any chunk boundaries.
+        """Replace the contents with a snapshot, which may be split into chunks anywhere.
 
         Raises:
             MalformedCommand: the bytes are not a snapshot; the contents are unchanged.
@@ -390,7 +390,8 @@ class KeyValue:
         leases, history = Leases(), History(FIRST_REVISION + 1)
         values: dict[bytes, bytes] = {}
         order = Order(values)
-        # The work is done while chunks are taken, with little at the end: the caller may do other work between chunks.
+        # Work as the chunks are consumed and leave little for the end, so that the caller can do other work between
+        # chunks.
         if begin == kv_snapshot.MARK[:2]:
             leases, history, runs = kv_snapshot.decode_runs(chunks)
             for keys, held in runs:
@@ -413,7 +414,7 @@ class KeyValue:
         """Skip revisions and lease ids, see `protocols.NumberingMachine`; all changes so far count as compacted.
 
         Raises:
-            OutOfBounds: too few numbers are left.
+            OutOfBounds: too few revisions or lease ids are left.
         """
         newest = max(self.revision, self._leases.last)
         if newest > kv_transactions.MAX_NUMBER - count:
@@ -430,14 +431,14 @@ class Watcher:
 
     Args:
         key: the key, or the prefix of keys, to watch.
-        is_prefix: whether it is a prefix.
+        is_prefix: whether `key` is a prefix.
         revision: the first revision of interest.
     """
 
     def __init__(self, store: KeyValue, key: bytes, is_prefix: bool, revision: int) -> None:
         self._store = store
         self._asked = revision
-        self._at = max(revision, FIRST_REVISION + 1)  # everything before was reported, or is of no interest
+        self._at = max(revision, FIRST_REVISION + 1)  # earlier changes were reported, or not requested
         self._is_meant: Callable[[bytes], bool] = lambda found: found == key
         if is_prefix:
             self._is_meant = lambda found: found.startswith(key)
@@ -456,7 +457,7 @@ class Watcher:
 
 
 def _begin_of(chunks: "Iterable[bytes]") -> "tuple[bytes, Iterator[bytes]]":
-    """Return the first two bytes of the chunks, or as many as there are, and all chunks."""
+    """Return the first two bytes (fewer if the data is shorter), and all the chunks, including those bytes."""
     rest = iter(chunks)
     begin = b""
     for chunk in rest:

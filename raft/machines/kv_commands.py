@@ -1,9 +1,9 @@
 """The encoding of the key-value store's commands and contents.
 
-A command is one byte for the operation, followed by its fields. A key is its length in 2 bytes and its bytes. A value
-is its length in 4 bytes and its bytes. An expected value is one byte, 0 for "absent", or 1 followed by the value.
-Numbers are big-endian. Each command has exactly one encoding, and nothing may follow it. Contents are all keys, each
-followed by its value.
+A command is a 1-byte operation followed by its fields. Keys have a 2-byte length prefix, and values a 4-byte length
+prefix. An expected value is the byte 0 for "absent", or the byte 1 followed by the value. Numbers are big-endian. Each
+command has exactly one encoding, and trailing bytes are invalid. The store's contents are encoded as a sequence of
+keys, each followed by its value.
 """
 
 from .errors import OutOfBounds as OutOfBounds
@@ -16,7 +16,7 @@ PUT = 1
 GET = 2
 DELETE = 3
 CAS = 4
-# Operations of other modules; they are listed here because no number is ever reused.
+# Operations that other modules encode. They are listed here so that no number is ever reused.
 TRANSACTION = 5  # see `kv_transactions`
 GRANT = 6  # see `kv_leases`, like the next two
 KEEP_ALIVE = 7
@@ -27,12 +27,12 @@ CHANGES = 10  # see `kv_history`
 MAX_KEY_BYTES = 1024  # keys stay in memory and appear in every listing; longer data belongs in values
 MAX_VALUE_BYTES = 1024 * 1024  # so that one command never delays replication for long
 
-_SHORTEST_PUT = 8  # bytes: with a key of one byte and an empty value
+_SHORTEST_PUT = 8  # in bytes: a put with a 1-byte key and an empty value
 PIECE_BYTES = 16 * 1024  # short values are combined into pieces of this size
 
 
 class MalformedCommand(ValueError):
-    """The bytes are not a command, or not contents; the message gives the cause."""
+    """The bytes are not a valid command or valid store contents; the message gives the cause."""
 
 
 class Command:
@@ -64,11 +64,11 @@ def put(key: bytes, value: bytes) -> bytes:
         value: 0 to `MAX_VALUE_BYTES` bytes.
 
     Raises:
-        OutOfBounds: an argument has the wrong type or size; the same for all encoders here.
+        OutOfBounds: an argument has the wrong type or size; all encoders in this module raise it.
     """
     if type(key) is bytes and type(value) is bytes and 1 <= len(key) <= MAX_KEY_BYTES and len(value) <= MAX_VALUE_BYTES:
         return b"".join((b"\x01", len(key).to_bytes(2, "big"), key, len(value).to_bytes(4, "big"), value))
-    return bytes([PUT]) + key_field(key) + value_field("value", value)  # raises the right error
+    return bytes([PUT]) + key_field(key) + value_field("value", value)  # raises the specific error
 
 
 def get(key: bytes) -> bytes:
@@ -82,7 +82,7 @@ def delete(key: bytes) -> bytes:
 
 
 def cas(key: bytes, expected: "bytes | None", value: bytes) -> bytes:
-    """Encode a compare-and-set: a command that stores a value if the key has the expected one.
+    """Encode a compare-and-set: a command that stores a value if the key currently has the expected value.
 
     Args:
         key: 1 to `MAX_KEY_BYTES` bytes.
@@ -95,7 +95,7 @@ def cas(key: bytes, expected: "bytes | None", value: bytes) -> bytes:
 
 
 def put_in(data: bytes) -> "tuple[bytes, bytes] | None":
-    """Return key and value of a valid put, the most frequent command; None for anything else (see `decode`)."""
+    """Fast path for puts, the most frequent command: return key and value, or None for anything else (see `decode`)."""
     size = len(data)
     if size < _SHORTEST_PUT or data[0] != PUT:
         return None
@@ -114,7 +114,7 @@ def decode(data: bytes) -> Command:
     """Return the command that the bytes encode.
 
     Raises:
-        MalformedCommand: they are not a command.
+        MalformedCommand: the bytes are not a command.
     """
     if not data:
         raise MalformedCommand("it is empty")
@@ -124,7 +124,7 @@ def decode(data: bytes) -> Command:
     if operation in (GET, DELETE):
         key = data[3:]
         if 1 <= len(key) <= MAX_KEY_BYTES and len(key) == (data[1] << 8) + data[2]:
-            return Command(operation, key)  # most commands that come here
+            return Command(operation, key)  # fast path for the most common commands here
     key, at = take_key(data, 1)
     value = None
     expected = None
@@ -157,10 +157,10 @@ def encode_pairs(pairs: "Iterable[tuple[bytes, bytes]]") -> "Iterator[bytes]":
 
 
 def decode_pairs(chunks: "Iterable[bytes]") -> "Iterator[tuple[bytes, bytes]]":
-    """Yield the keys and values in encoded contents, for any chunk boundaries.
+    """Yield the keys and values in encoded contents, which may be split into chunks anywhere.
 
     Raises:
-        MalformedCommand: they end within a pair, or a length is out of bounds.
+        MalformedCommand: the data ends within a pair, or a length is out of bounds.
     """
     for keys, values, _ in decode_runs(chunks, 0, 0):
         yield from zip(keys, values)
@@ -173,16 +173,16 @@ def decode_runs(
 
     Args:
         chunks: the encoded contents.
-        own_bytes: how many bytes after each value are returned with it.
-        more_bytes: how many follow them.
+        own_bytes: the number of bytes after each value that are returned as part of the value.
+        more_bytes: the number of suffix bytes after those.
 
     Raises:
         MalformedCommand: as for `decode_pairs`.
     """
     number = int.from_bytes
-    pieces: list[bytes] = []  # the beginning of a pair
+    pieces: list[bytes] = []  # an incomplete pair from earlier chunks
     size = 0
-    needed = 0  # the minimum size of a whole pair, as far as is known
+    needed = 0  # a lower bound on that pair's size
     for chunk in chunks:
         pieces.append(chunk)
         size += len(chunk)
@@ -233,7 +233,7 @@ def key_field(key: bytes, shortest: int = 1) -> bytes:
 
     Args:
         key: `shortest` to `MAX_KEY_BYTES` bytes.
-        shortest: 0 for a prefix, or for the start of a range.
+        shortest: the minimum length; 0 for a prefix or the start of a range.
     """
     return _prefixed("key", key, 2, shortest, MAX_KEY_BYTES)
 
@@ -242,7 +242,7 @@ def value_field(field: str, value: bytes) -> bytes:
     """Encode a value.
 
     Args:
-        field: its name in errors.
+        field: the field's name, for error messages.
         value: 0 to `MAX_VALUE_BYTES` bytes.
     """
     return _prefixed(field, value, 4, 0, MAX_VALUE_BYTES)
@@ -263,7 +263,7 @@ def _take(
     Args:
         at: the position of the length.
         width: the size of the length, in bytes.
-        field: its name in errors.
+        field: the field's name, for error messages.
         shortest: the smallest length allowed.
         longest: the largest length allowed.
 
@@ -304,6 +304,6 @@ def take_number(data: "bytes | bytearray", at: int, width: int, field: str) -> "
 
 
 def check_end(data: "bytes | bytearray", at: int) -> None:
-    """Raise `MalformedCommand` unless this position is the end."""
+    """Raise `MalformedCommand` if any data follows this position."""
     if at != len(data):
         raise MalformedCommand(f"{len(data) - at} bytes follow its end")

@@ -1,7 +1,7 @@
-"""The latest changes of the store, so that a watch can resume where it left off, on any member.
+"""The store's recent changes, kept so that a watch can resume where it left off, on any member.
 
-The history is part of the snapshots, and has the same bounds on every member. A query for changes is the byte
-`CHANGES`, a key, a byte that is 1 if the key is a prefix and else 0, and the first revision of interest, in 8 bytes.
+The history is part of every snapshot, and has the same limits on every member. A query for changes consists of the byte
+`CHANGES`, a key, a 1-byte prefix flag (0 or 1), and the 8-byte start revision.
 """
 
 from .kv_commands import CHANGES, MalformedCommand, check_end, key_field, take_key, take_number
@@ -16,14 +16,14 @@ if TYPE_CHECKING:
 
 MAX_CHANGES = 8192
 MAX_BYTES = 4 * 1024 * 1024
-# The size that the history is trimmed to when it exceeds its bounds, so that trimming is rare.
+# The size that the history is trimmed to when it exceeds its limits, so that trimming is rare.
 _LEFT_CHANGES = MAX_CHANGES * 15 // 16
 _LEFT_BYTES = MAX_BYTES * 15 // 16
-OVERHEAD_BYTES = 64  # counted for each change on top of its key and value, so that empty ones are bounded too
+OVERHEAD_BYTES = 64  # added to each change's size, so that empty changes count towards the limit too
 MAX_REPORTED = 1024  # changes per response
-MAX_REPORTED_BYTES = 1024 * 1024  # a response ends with the change that brings it to this size
+MAX_REPORTED_BYTES = 1024 * 1024  # a response ends with the change that reaches this size
 
-FIRST_REVISION = 1  # of a store that starts counting revisions, and of all its existing keys
+FIRST_REVISION = 1  # the revision of the store and of its existing keys when counting starts
 
 
 def changes(key: bytes, is_prefix: bool, revision: int) -> bytes:
@@ -31,7 +31,7 @@ def changes(key: bytes, is_prefix: bool, revision: int) -> bytes:
 
     Args:
         key: a key of 1 to 1024 bytes, or a prefix, which may be empty.
-        is_prefix: whether it is a prefix.
+        is_prefix: whether `key` is a prefix.
         revision: the first revision of interest, 1 or more.
 
     Raises:
@@ -42,7 +42,7 @@ def changes(key: bytes, is_prefix: bool, revision: int) -> bytes:
 
 
 def decode(data: bytes) -> "tuple[bytes, bool, int]":
-    """Return the key, whether it is a prefix, and the revision of a query for changes.
+    """Decode a query for changes into its key, prefix flag and start revision.
 
     Raises:
         MalformedCommand: the bytes are not such a query.
@@ -63,7 +63,7 @@ class History:
         first: the revision of the next change.
 
     Attributes:
-        first: the revision of the earliest change that is kept, or of the next one if none is.
+        first: the revision of the oldest retained change, or of the next change if the history is empty.
     """
 
     def __init__(self, first: int) -> None:
@@ -76,7 +76,7 @@ class History:
         return self.first + len(self._kept)
 
     def add(self, key: bytes, value: "bytes | None") -> None:
-        """Add a change; beyond the bounds the earliest changes are removed, many at once."""
+        """Add a change. If that exceeds the limits, trim a batch of the oldest changes."""
         self._kept.append((key, value))
         self._bytes += OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
         if self._bytes > MAX_BYTES or len(self._kept) > MAX_CHANGES:
@@ -93,17 +93,17 @@ class History:
         self.first += count
 
     def items(self) -> "list[Change]":
-        """Return all changes that are kept, earliest first."""
+        """Return all retained changes, oldest first."""
         return list(self._kept)
 
     def told(
         self, revision: int, is_meant: "Callable[[bytes], bool]"
     ) -> "tuple[int, list[tuple[int, bytes, bytes | None]]]":
-        """Return the changes from a revision on that fit into one response, and the revision from which to continue.
+        """Return as many changes from `revision` on as fit into one response, and the revision to resume from.
 
         Args:
             revision: `first` or later.
-            is_meant: returns whether the changes of a key are of interest.
+            is_meant: returns whether a key is being watched.
         """
         found: list[tuple[int, bytes, bytes | None]] = []
         size_bytes = 0

@@ -1,10 +1,10 @@
 """Leases: a lease expires after its TTL unless it is kept alive, and its keys are then deleted.
 
-Time is log time (see `raft.entries.Entry`), so a lease expires at the same entry on every member. Log time runs no
-faster than the clocks that made it: a lease lasts at least its time to live, counted from the request.
+Time is log time (see `raft.entries.Entry`), so a lease expires at the same entry on every member. Log time never runs
+faster than the leaders' clocks, so a lease lasts at least its TTL, counted from the request.
 
-A command is one byte and a number of 8 bytes: the time to live in milliseconds for `GRANT`, the lease for `KEEP_ALIVE`
-and `REVOKE`.
+A command is a 1-byte operation and an 8-byte number: the TTL in milliseconds for `GRANT`, or the lease id for
+`KEEP_ALIVE` and `REVOKE`.
 """
 
 import heapq
@@ -33,7 +33,7 @@ def grant(ttl_ms: int) -> bytes:
 
 
 def keep_alive(lease: int) -> bytes:
-    """Encode a command that restarts the time to live of a lease."""
+    """Encode a command that renews a lease for its full TTL."""
     return bytes([KEEP_ALIVE]) + number_field("lease", lease)
 
 
@@ -43,7 +43,7 @@ def revoke(lease: int) -> bytes:
 
 
 def decode(data: bytes) -> int:
-    """Return the time to live, or the lease, in a command about leases.
+    """Return the TTL or the lease id in a lease command.
 
     Raises:
         MalformedCommand: the bytes are not such a command.
@@ -80,7 +80,7 @@ class Leases:
 
     Attributes:
         by_id: every current lease by its id.
-        of: the lease of each key that has one.
+        of: the lease id of each key that is attached to a lease.
         last: the id of the newest lease, 0 if there was none.
     """
 
@@ -88,7 +88,7 @@ class Leases:
         self.of: dict[bytes, int] = {}
         self.last = 0
         self.by_id: dict[int, Lease] = {}
-        # A heap of (expiry, lease id). The expiry may be outdated, and the lease gone.
+        # A heap of (expiry, lease id). An item may be stale: the lease may have been renewed or removed.
         self._by_end: list[tuple[int, int]] = []
 
     def __len__(self) -> int:
@@ -112,7 +112,7 @@ class Leases:
             heapq.heapify(self._by_end)
 
     def keep_alive(self, id: int, now_ms: int) -> "int | None":
-        """Restart the time to live of a lease and return it, or None if the lease does not exist."""
+        """Renew a lease for its full TTL and return the TTL, or None if the lease does not exist."""
         lease = self.by_id.get(id)
         if lease is None:
             return None
@@ -120,7 +120,7 @@ class Leases:
         return lease.ttl_ms
 
     def attach(self, key: bytes, id: int) -> None:
-        """Attach a key to an existing lease, and detach it from any other."""
+        """Attach a key to an existing lease, and detach it from any other lease."""
         self.detach(key)
         self.of[key] = id
         self.by_id[id].keys.add(key)
@@ -149,14 +149,14 @@ class Leases:
             until_ms, id = by_end[0]
             lease = self.by_id.get(id)
             if lease is not None and lease.until_ms == until_ms:
-                return until_ms + 1  # timestamps are whole milliseconds, so the last one may not be over
+                return until_ms + 1  # timestamps are whole milliseconds, so wait until the last millisecond is over
             heapq.heappop(by_end)
             if lease is not None:
                 heapq.heappush(by_end, (lease.until_ms, id))
         return None
 
     def expire(self, now_ms: int) -> "list[bytes]":
-        """Remove all leases that have expired at this log time; return their keys, those of the earliest first."""
+        """Remove all leases that have expired at this log time; return their keys, in order of lease expiry."""
         gone: list[bytes] = []
         while True:
             due_ms = self.due_ms

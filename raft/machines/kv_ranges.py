@@ -1,7 +1,7 @@
 """The sorted keys of the store, for range queries.
 
-A range query is the byte `RANGE`; the first key, which may be empty; a byte that is 0 for no end, or 1 followed by the
-first key after the range, which may be empty too; and the limit, in 2 bytes.
+A range query consists of the byte `RANGE`, the start key, the end, and a 2-byte limit. The end is the byte 0 for an
+unbounded range, or the byte 1 followed by the first key after the range. Both keys may be empty.
 """
 
 from .kv_commands import RANGE, MalformedCommand, OutOfBounds, check_end, key_field, take_key, take_number
@@ -12,13 +12,13 @@ if TYPE_CHECKING:
     from typing import Any
 
 MAX_LIMIT = 1000
-MAX_ANSWER_BYTES = 1024 * 1024  # a response ends with the item that brings it to this size
-_BLOCK = 512  # keys; an insertion moves at most about this many
-_RUN = 4096  # keys; sorting this many takes a millisecond or two
+MAX_ANSWER_BYTES = 1024 * 1024  # a response ends with the item that reaches this size
+_BLOCK = 512  # keys per block; an insertion moves at most about this many
+_RUN = 4096  # keys per run; sorting this many takes a millisecond or two
 _STRIDE = 197  # coprime to the size of a block
 _STEPS = 16  # merge steps per range query while many changes are pending
 _DEAD = 32  # one extra merge step per this many keys removed, or skipped by a query
-_SHARE = 32  # if more than one key in 32 has changed, all are sorted again, which is quick for a mostly sorted list
+_SHARE = 32  # re-sort all keys if more than 1 in 32 has changed; that is fast for a mostly sorted list
 
 
 def between(start: bytes, end: "bytes | None", limit: int) -> bytes:
@@ -39,7 +39,7 @@ def between(start: bytes, end: "bytes | None", limit: int) -> bytes:
 
 
 def after_prefix(prefix: bytes) -> "bytes | None":
-    """Return the first key after all those with a prefix, or None if there can be none."""
+    """Return the first key after all keys with this prefix, or None if no such key is possible."""
     for at in range(len(prefix) - 1, -1, -1):
         if prefix[at] < 255:
             return prefix[:at] + bytes([prefix[at] + 1])
@@ -69,9 +69,10 @@ def decode(data: bytes) -> "tuple[bytes, bytes | None, int]":
 class Order:
     """The sorted keys of a store.
 
-    Sorted lazily: a range query first applies what was added and removed since the last one. The keys are in blocks, so
-    that the cost of this does not depend on their number. If there are many changes, each query applies some of them,
-    and looks the rest up in the pending runs. Removals apply some, too, so that removed keys never pile up.
+    Keys are sorted lazily: a range query first merges the additions and removals since the previous query. The keys are
+    stored in blocks, so the cost of a merge does not depend on the number of keys. If many changes are pending, each
+    query merges some of them and looks up the rest in the pending runs. Removals also merge some changes, so that
+    removed keys never pile up.
 
     Args:
         values: the values of the store by key.
@@ -79,19 +80,19 @@ class Order:
 
     def __init__(self, values: "dict[bytes, bytes]") -> None:
         self._values = values
-        self._blocks: list[list[bytes]] = []  # none of them empty
+        self._blocks: list[list[bytes]] = []  # no block is empty
         self._runs: list[list[bytes]] = []  # each a sorted list of keys that were added or removed
         self._changed: dict[bytes, None] = dict.fromkeys(values)  # the most recent changes
         self._settled = 0  # counts how often the blocks have changed
-        self._settling: Iterator[list[bytes]] | None = None  # applies many changes, step by step
+        self._settling: Iterator[list[bytes]] | None = None  # merges a large backlog of changes incrementally
         self._readers = 0  # active readers; while there are any, blocks are copied on write
-        self._dead = 0  # keys removed, or skipped by queries, not yet paid for by a merge step
+        self._dead = 0  # keys removed or skipped since the last extra merge step, see `_DEAD`
 
     def __getstate__(self) -> "dict[str, Any]":
         return dict(self.__dict__, _settling=None, _readers=0)  # generators cannot be copied
 
     def close(self) -> None:
-        """Stop applying changes, so that the keys are freed as soon as nobody reads them."""
+        """Stop merging changes, so that the keys are freed as soon as the last reader is done."""
         self._settling = None
 
     def add(self, key: bytes) -> None:
@@ -113,7 +114,7 @@ class Order:
             blocks.append(keys[at : at + _BLOCK])
 
     def remove(self, key: bytes) -> None:
-        """Remove a key, which the store no longer has."""
+        """Remove a key that was deleted from the store."""
         self.add(key)
         if self._runs:
             self._dead += 1
@@ -144,12 +145,12 @@ class Order:
                 yield block[at]
 
     def read(self, existing: "Callable[[list[bytes]], list[bytes]]") -> "Iterator[list[bytes]]":
-        """Yield all keys as of now, sorted, in lists that never change, while the store changes.
+        """Yield a sorted snapshot of the current keys, in lists that later changes to the store do not affect.
 
-        Each step is short; a step over removed keys yields nothing. The sorting that it does is kept for later queries.
+        Each step is short; a step over removed keys yields no keys. Later queries reuse the sorted result.
 
         Args:
-            existing: returns those of some sorted keys that the store had at the beginning.
+            existing: filters a sorted list of keys to those that the store had when the read began.
         """
         self._end_run()
         settled, blocks, runs = self._settled, list(self._blocks), list(self._runs)
@@ -170,7 +171,7 @@ class Order:
             self._settled += 1
             self._blocks = read
             del self._runs[: len(runs)]
-            if sum([len(run) for run in self._runs]) < _RUN:  # few: the next query applies them all
+            if sum([len(run) for run in self._runs]) < _RUN:  # few enough for the next query to merge
                 for run in self._runs:
                     self._changed.update(dict.fromkeys(run))
                 self._runs = []
@@ -192,7 +193,7 @@ class Order:
                 return
 
     def _settle(self) -> None:
-        """Apply the last changes at once."""
+        """Merge the most recent changes immediately."""
         changed, values = self._changed, self._values
         if not changed:
             return
@@ -259,12 +260,12 @@ def _merged(
 ) -> "Iterator[tuple[list[bytes], bool]]":
     """Yield the keys of all these sorted lists from `start` on, in short sorted lists.
 
-    Also yield whether a list is one of the blocks, or a part of one: then all its keys are in the store.
+    Each list comes with a flag for whether it is a block or part of one, in which case all its keys are in the store.
     """
     ends = [block[0] for block in blocks[1:]]
     for each in range(len(runs)):
-        ends += runs[each][each * _STRIDE % _BLOCK :: _BLOCK]  # spread out, as runs are often distributed alike
-    number = at = 0  # the next key of the blocks
+        ends += runs[each][each * _STRIDE % _BLOCK :: _BLOCK]  # stagger, as runs often have similar keys
+    number = at = 0  # position of the next key in the blocks
     if start:
         ends = [end for end in ends if end > start]
         while number + 1 < len(blocks) and blocks[number + 1][0] <= start:

@@ -1,12 +1,12 @@
 """The snapshot format of a store that counts revisions.
 
-It begins with two zero bytes, which contents without revisions never do (see `kv_commands.encode_pairs`), and the
-format version, 1. Then follow:
+A snapshot begins with two zero bytes and the format version, 1. The format without revisions never begins with two zero
+bytes (see `kv_commands.encode_pairs`). The rest consists of:
 
-- the id of the newest lease, the number of leases, and for each its id, its time to live and its expiry;
-- the revision of the first change in the history, the number of changes, and for each its key and a byte, 0 for a
-  deletion or 1 followed by the value;
-- the number of keys, and for each the key, the value, the revision of its last change and its lease.
+- the id of the newest lease, the number of leases, and each lease's id, TTL and expiry;
+- the revision of the first change in the history, the number of changes, and each change's key, followed by the byte 0
+  for a deletion or the byte 1 and the value;
+- the number of keys, and each key with its value, the revision of its last change and its lease.
 
 Numbers have 8 bytes and are big-endian. The revision of the store is that of the last change in the history.
 """
@@ -63,17 +63,17 @@ def encode(
 
 
 def decode(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Item]]":
-    """Decode contents, for any chunk boundaries; leases are complete only after the last item.
+    """Decode contents that may be split into chunks anywhere. The leases are complete only after the last item is read.
 
     Raises:
-        MalformedCommand: the bytes are not such contents; may also be raised while the items are read.
+        MalformedCommand: the bytes are not a valid snapshot; may also be raised while the items are read.
     """
     leases, history, runs = decode_runs(chunks)
     return leases, history, _items(leases, runs)
 
 
 def decode_runs(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Run]]":
-    """Like `decode`, with the items in runs: their keys, and their values suffixed with their revisions."""
+    """Like `decode`, but return the items in runs: a list of keys, and a list of values with revision suffixes."""
     reader = Reader(chunks)
     try:
         leases, history = _decode_head(reader)

@@ -1,10 +1,10 @@
-"""The encoding of transactions: conditions on several keys, and the operations to apply if all hold, or if not.
+"""The encoding of transactions: conditions on several keys, and the operations to apply on success or failure.
 
-A transaction is the byte `TRANSACTION`, then three lists: the conditions, the operations if all of them hold, and the
-operations if not. A list is its length in one byte, then its items. A condition is its kind in one byte, a key, and for
-`VALUE` the value, for `REVISION` the number in 8 bytes. An operation is `PUT`, `GET` or `DELETE` in one byte and a key;
-a put is followed by the value and the lease in 8 bytes, 0 for none. Fields are encoded as in `kv_commands`. Each
-transaction has exactly one encoding, and nothing may follow it.
+A transaction is the byte `TRANSACTION` followed by three lists: the conditions, the operations to apply if all of them
+hold, and the operations to apply otherwise. Each list has a 1-byte length prefix. A condition is a 1-byte kind and a
+key, followed by a value for `VALUE` or an 8-byte revision for `REVISION`. An operation is the byte `PUT`, `GET` or
+`DELETE` and a key; a put also has a value and an 8-byte lease id, 0 for none. Fields are encoded as in `kv_commands`.
+Each transaction has exactly one encoding, and trailing bytes are invalid.
 """
 
 from .kv_commands import (
@@ -26,18 +26,18 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     # Kind, key and operand: a value, a revision, or None.
     Condition = tuple[int, bytes, bytes | int | None]
-    # PUT, GET or DELETE; the key; for a put the value and the lease, else None and 0.
+    # Operation (PUT, GET or DELETE), key, value and lease. The last two are None and 0 except in a put.
     Operation = tuple[int, bytes, bytes | None, int]
 
 # The kinds of conditions.
 VALUE = 1  # the key has this value
 ABSENT = 2
 PRESENT = 3
-REVISION = 4  # the last change of the key has this revision; 0 for an absent key
+REVISION = 4  # the key was last changed at this revision; 0 for an absent key
 
-MAX_PARTS = 128  # conditions, and operations in each list: one entry must not delay the members for long
-MAX_TRANSACTION_BYTES = 2 * 1024 * 1024  # one value of the largest size and much more, well below the limit of an entry
-MAX_ANSWER_BYTES = 2 * 1024 * 1024  # limit on what its gets return, because the reply is kept for retries
+MAX_PARTS = 128  # maximum length of each of the three lists, so that one entry cannot stall the members
+MAX_TRANSACTION_BYTES = 2 * 1024 * 1024  # fits a maximum-size value, and is well below the entry size limit
+MAX_ANSWER_BYTES = 2 * 1024 * 1024  # limit on the data that gets return, because the reply is kept for retries
 MAX_NUMBER = (1 << 63) - 1  # the largest revision and lease
 
 
@@ -45,9 +45,9 @@ def encode(conditions: "list[Condition]", then: "list[Operation]", otherwise: "l
     """Encode a transaction.
 
     Args:
-        conditions: 0 to `MAX_PARTS`; without any, the first list of operations always applies.
+        conditions: 0 to `MAX_PARTS`; if there are none, `then` always applies.
         then: the operations if all conditions hold, 0 to `MAX_PARTS`.
-        otherwise: the operations if one does not.
+        otherwise: the operations if any condition fails.
 
     Raises:
         OutOfBounds: a list is too long, a field is out of bounds, or the transaction has more than
@@ -104,7 +104,7 @@ def number_field(field: str, number: object) -> bytes:
     """Encode a revision or a lease.
 
     Raises:
-        OutOfBounds: it is not an integer from 0 to `MAX_NUMBER`.
+        OutOfBounds: the number is not an integer from 0 to `MAX_NUMBER`.
     """
     if type(number) is not int or not 0 <= number <= MAX_NUMBER:
         raise OutOfBounds(field, repr(number), "an integer from 0 to 2**63 - 1")

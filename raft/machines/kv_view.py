@@ -1,7 +1,7 @@
 """A point-in-time view of a store, read incrementally while the store changes.
 
-The view is copy-on-write: the store saves here what it is about to change, unless that was already read. So a snapshot
-of a million keys delays no command, and needs little memory.
+The view is copy-on-write: before the store changes a key that the view has not read yet, it saves the old state here.
+So a snapshot of a million keys delays no command, and needs little memory.
 """
 
 from .kv_history import FIRST_REVISION
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     # A key, its value, the revision of its last change, and its lease or 0.
     Item = tuple[bytes, bytes, int, int]
-    # Some keys, each with what the table has for it.
+    # A block of keys, each with its value and revision suffix.
     Block = Iterable[tuple[bytes, bytes]]
 
 
@@ -29,12 +29,12 @@ def revision_in(held: bytes) -> int:
 
 
 class View:
-    """The contents of one store as of now.
+    """The contents of a store at the time the view was created.
 
     Args:
         order: the sorted keys of the store.
-        values: its table; each value is suffixed with the revision of its last change, in 8 bytes.
-        views: the store's list of open views, which holds this one until it is fully read or dropped.
+        values: the store's table; each value is suffixed with the revision of its last change, in 8 bytes.
+        views: the store's list of open views, which holds this view until it is fully read or dropped.
     """
 
     def __init__(self, order: "Order", values: "dict[bytes, bytes]", views: "list[View]") -> None:
@@ -50,8 +50,8 @@ class View:
             self._kept[key] = self._values.get(key)
 
     def pairs(self) -> "Iterator[tuple[bytes, bytes]]":
-        """Return all keys and values, sorted by key. Call this, or `items`, once, before the store changes."""
-        # One by one, since the values of a block may be large.
+        """Return all keys and values, sorted by key. Call either this or `items` once, before the store changes."""
+        # Lazily, since a block's values may be large.
         return ((key, held[:-8]) for block in self._begin() for key, held in block)
 
     def items(self, leases: "dict[bytes, int]") -> "Iterator[Item]":

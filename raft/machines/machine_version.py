@@ -1,13 +1,14 @@
-"""Which version of the state machine is in force: the same on every member, at every entry (contract M15).
+"""Tracks the active state machine version, which is the same on every member at every entry (contract M15).
 
-A user's machine changes over time, and its members are upgraded one by one. Replicas that apply the same command
-differently would diverge silently. So a machine with a method `use_version` has versions: `version` is the newest that
-it supports, `oldest` the oldest. The log says which one is in force (`session_commands.MACHINE`); the leader raises it
-once all members support it (see `raft.members.machine_versions`). A member that does not support it stops with an
-error.
+A user's machine changes over time, and members are upgraded one by one. Replicas that apply the same command
+differently would diverge silently. So a machine with a `use_version` method is versioned: it supports the versions from
+`oldest` to `version`. The log selects the active version (`session_commands.MACHINE`), and the leader raises it once
+all members support a newer one (see `raft.members.machine_versions`). A member that does not support the active version
+stops with an error.
 
-The first command of a new cluster puts its first leader's newest version in force, whatever the feature level: releases
-that predate versioning ignore it, and have no machine that could change. Data that names no version is version 1.
+The first command of a new cluster activates the newest version that the first leader supports, at any feature level.
+That is safe because releases that predate versioning ignore the command and have no versioned machines. Data without a
+version counts as version 1.
 """
 
 from raft import errors
@@ -22,20 +23,20 @@ if TYPE_CHECKING:
     from .snapshot_reader import Reader
 
 _BEGIN = b"\xff\xff\xff\xff\xff\xff\xff\x04"
-"""The beginning of a snapshot that names the machine's version; see also `session_table`."""
+"""The prefix of a snapshot that records the machine's version; see also `session_table`."""
 
 
 class MachineVersion:
-    """The name and versions of one member's state machine, and the version in force.
+    """The name and supported versions of one member's state machine, and the active version.
 
     Attributes:
-        name: the name of the machine, empty if it has none. Members with different names do not belong together.
-        oldest, newest: the versions that it supports.
+        name: the name of the machine, empty if it has none. All members of a cluster must use the same name.
+        oldest, newest: the range of supported versions.
         in_force: the active version.
-        is_agreed: whether the log has named one since all members support that.
-        is_bootstrapped: whether the first command of the cluster has named one.
-        raised_index: the entry that brought the version in force, or a later one that was skipped; 0 for none. Members
-            take a snapshot there and remove the entries before it.
+        is_agreed: whether the log has set a version since all members began to support versioning.
+        is_bootstrapped: whether the first command of the cluster has set a version.
+        raised_index: the index of the entry that activated the version, or of a later entry that was skipped; 0 for
+            none. Members take a snapshot at this index and compact the log up to it.
     """
 
     def __init__(self, machine: "StateMachine") -> None:
@@ -53,18 +54,18 @@ class MachineVersion:
         self.tell()
 
     def command(self, version: int) -> bytes:
-        """Return the command that puts a version of this machine in force."""
+        """Return the command that activates a version of this machine."""
         return set_machine(_encode(version, self.in_force, self.name))
 
     def begin(self, data: bytes) -> bool:
-        """Adopt the version that the first command of a new cluster names; later ones like it change nothing.
+        """Adopt the version in a new cluster's first command. Later commands of this kind are ignored.
 
         Returns:
-            Whether it took effect.
+            Whether the version was adopted.
 
         Raises:
-            ValueError: the payload is malformed; the same on every member.
-            MachineDiffers: this member has the same machine, but not this version; it must stop.
+            ValueError: the payload is malformed; every member raises this.
+            MachineDiffers: this member has the same machine, but does not support this version; it must stop.
         """
         version, _, name = _decode(data)
         if self.is_agreed or self.is_bootstrapped or not name or name != self.name:
@@ -76,14 +77,14 @@ class MachineVersion:
         return True
 
     def agree(self, index: int, data: bytes) -> bool:
-        """Adopt the version in an entry of the log. One that would go back, or to another machine, changes nothing.
+        """Adopt the version in a log entry. A downgrade, or a switch to another machine, is ignored.
 
         Returns:
-            Whether it took effect.
+            Whether the version was adopted.
 
         Raises:
-            ValueError: the payload is malformed; the same on every member.
-            MachineDiffers: this member does not support it, or has used another version; it must stop.
+            ValueError: the payload is malformed; every member raises this.
+            MachineDiffers: this member does not support the version, or has been running a different one; it must stop.
         """
         version, before, name = _decode(data)
         if self.is_agreed and (version <= self.in_force or name != self._agreed_name != ""):
@@ -101,8 +102,8 @@ class MachineVersion:
     def _check(self, name: str, version: int) -> None:
         """Stop the member if its machine does not support this name and version.
 
-        An unnamed machine matches any other of version 1, as it did before names existed. A named machine may succeed
-        an unnamed one as a later version.
+        An unnamed machine matches any machine at version 1, for compatibility with releases that predate names. A named
+        machine may replace an unnamed one as a later version.
         """
         if not self.name:
             fits = version == 1
@@ -114,18 +115,18 @@ class MachineVersion:
             raise errors.MachineDiffers(name, version, self.name, self.oldest, self.newest)
 
     def snapshot(self) -> "list[bytes]":
-        """Return what precedes the rest of a snapshot: nothing before the log has named a version."""
+        """Return the snapshot's version header, which is empty until the log has set a version."""
         if not (self.is_agreed or self.is_bootstrapped):
             return []
         data = self.raised_index.to_bytes(8, "big") + _encode(self.in_force, int(self.is_agreed), self._agreed_name)
         return [_BEGIN + len(data).to_bytes(8, "big") + data]
 
     def restore(self, reader: "Reader") -> None:
-        """Adopt the version of a snapshot. `tell` must follow when the machine has restored the rest.
+        """Adopt a snapshot's version. Call `tell` once the machine has restored the rest of the snapshot.
 
         Raises:
-            MalformedSnapshot: it is truncated.
-            ValueError: it is malformed.
+            MalformedSnapshot: the header is truncated.
+            ValueError: the header is malformed.
             MachineDiffers: this member does not support the version.
         """
         if reader.starts_with(_BEGIN):
@@ -146,7 +147,7 @@ class MachineVersion:
             self.in_force = 1
 
     def tell(self) -> None:
-        """Pass the version in force to the machine; must follow `begin`, `agree` and the machine's `restore`."""
+        """Pass the active version to the machine. Call this after `begin`, `agree` and the machine's `restore`."""
         if self._use is not None:
             self._use(self.in_force)
 

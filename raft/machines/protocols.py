@@ -15,7 +15,7 @@ class StateMachine(Protocol):
     Optional methods:
 
     - `snapshot()` and `restore(chunks)`, both or neither, see `SnapshotMachine`. Without them the log is never
-      compacted, and each start applies all of it.
+      compacted, and each start replays the whole log.
     - `encode_result(result)` and `decode_result(data)`, both or neither, see `EncodingMachine`. Without them the
       results of commands in a session must be of types that `result_codec.py` can encode: None, bool, int, float, str,
       bytes, and tuples, lists and dicts of these.
@@ -32,32 +32,32 @@ class StateMachine(Protocol):
     def apply(self, command: bytes) -> Any:
         """Apply one committed command and return the result for the proposer.
 
-        Must be deterministic: no clock, no randomness, nothing from outside, or the members will diverge. Must not call
-        the cluster that it is part of: the call would wait for this very node.
+        Must be deterministic, or replicas diverge: use no clock, randomness or external state. Must not call its own
+        cluster, because the call would deadlock waiting for this node.
 
-        The result of a command outside of a session is passed to the proposer as it is. Return no mutable object that
-        the machine keeps, because the receiver could change the state of one member; return a copy.
+        The result of a command outside a session is passed to the proposer without copying. Do not return a mutable
+        object that the machine keeps, because the caller could then change one member's state; return a copy.
 
         An exception stops the node, and restarting does not help: the command is in the log, so every start applies it
-        again. Answer bad commands with a result that says so.
+        again. Return an error result for an invalid command instead of raising.
         """
 
 
 class SnapshotMachine(StateMachine, Protocol):
-    """A state machine whose state can be saved, so that the log before it can be removed."""
+    """A state machine whose state can be saved in a snapshot, so that the log can be compacted."""
 
     def snapshot(self) -> bytes | Iterable[bytes]:
         """Return what `restore` needs to reproduce the current state, as bytes or an iterable of bytes.
 
-        It may be read incrementally while more commands are applied, which must not change it: copy first what a
-        generator will yield. If this raises, or reading it, the node logs why and tries again later; until that
-        succeeds its log grows.
+        The result may be read incrementally while later commands are applied, and they must not affect it: a generator
+        must copy its data before the first yield. If this method or the iteration raises, the node logs the error and
+        retries later. The log grows until a snapshot succeeds.
         """
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Replace the state with the output of `snapshot`, which may come from another member.
 
-        The chunks may be divided differently. An exception stops the node.
+        The chunk boundaries may differ from those that `snapshot` produced. An exception stops the node.
         """
 
 
@@ -65,15 +65,15 @@ class ReadableMachine(StateMachine, Protocol):
     """A state machine that answers queries, so that reads need no log entries."""
 
     def read(self, query: Any) -> Any:
-        """Return the answer to a query, and change nothing.
+        """Return the answer to a query, without changing the state.
 
-        Any member may be asked, and answers from its own state. The answer is passed on as it is: return no mutable
-        object that the machine keeps, but a copy. An exception is passed to the client too, and the node continues.
+        Any member may receive the query, and answers from its own state. The answer is not copied, so return a copy of
+        any mutable object that the machine keeps. An exception is passed to the client, and the node continues.
         """
 
 
 class EncodingMachine(StateMachine, Protocol):
-    """A state machine with results of its own types, which it encodes itself, so that they can be kept for retries."""
+    """A state machine that encodes its own result types, so that results can be kept for retries."""
 
     def encode_result(self, result: Any) -> bytes:
         """Return a result of `apply` as bytes; called on every member, right after `apply`.
@@ -85,7 +85,7 @@ class EncodingMachine(StateMachine, Protocol):
     def decode_result(self, data: bytes) -> Any:
         """Decode the output of `encode_result`, which may come from another member.
 
-        Called for the proposer, never by the node.
+        Called only on the proposer's side, never by the node.
         """
 
 
@@ -95,15 +95,15 @@ class WatchableMachine(StateMachine, Protocol):
     def watcher(self, query: Any) -> Callable[[], Any]:
         """Return a function that returns the answer to a query, or None while there is none yet.
 
-        It is called once at first, and again whenever commands were applied or a snapshot was restored, until it has
-        returned an answer; then the client must ask again. So it must be fast, and the query should name the point from
-        which changes are wanted: then none is lost or reported twice, whichever member is asked. It must change
-        nothing. An exception is passed to the client. Answers are encoded like those of `read`.
+        The function is called immediately, and again after commands are applied or a snapshot is restored, until it
+        returns an answer; the client must then send a new query. It must therefore be fast, and must not change the
+        state. The query should say where to resume, so that no change is lost or reported twice, whichever member
+        receives it. An exception is passed to the client. Answers are encoded like those of `read`.
         """
 
 
 class TimedMachine(StateMachine, Protocol):
-    """A state machine in which something expires, by log time.
+    """A state machine with timeouts, which are measured in log time.
 
     Log time is the time that the leaders' clocks have counted since the cluster began. It is the same on every member,
     because it is in the log. It runs no faster than those clocks, and pauses while there is no leader.
@@ -113,22 +113,22 @@ class TimedMachine(StateMachine, Protocol):
         """Advance time before the next command. Must be deterministic, like `apply`; time never decreases."""
 
     def due_ms(self) -> int | None:
-        """Return the log time at which `pass_time` would change something, or None if none is known.
+        """Return the log time at which `pass_time` would next change the state, or None if no such time is known.
 
-        The leader then advances log time even without commands. The call of `pass_time` at that time must have an
-        effect, so that this method returns a different time afterwards.
+        At that time the leader advances log time even if there are no commands. The resulting `pass_time` call must
+        have an effect, so that this method returns a different time afterwards.
         """
 
 
 class VersionedMachine(StateMachine, Protocol):
-    """A state machine that can change while the cluster runs.
+    """A state machine that can be upgraded while the cluster runs.
 
     Attributes:
         name: the same for all versions; members with another name do not belong to the cluster.
-        version: the newest version that this class supports, starting at 1. Raise it with each change of what a
-            command, or the passage of time, does to the state or the result.
+        version: the newest version that this class supports, starting at 1. Increment it whenever you change how a
+            command, or the passage of time, affects the state or the result.
         oldest: the oldest version that it supports, usually 1. `docs/upgrade-machine.md` says when to raise it.
-        comparable: whether equal states have equal snapshots, byte for byte; then members compare their states
+        comparable: whether equal states have equal snapshots, byte for byte. If so, members compare their states
             periodically. Optional.
     """
 
@@ -139,8 +139,8 @@ class VersionedMachine(StateMachine, Protocol):
     def use_version(self, version: int) -> None:
         """Behave like this version from now on.
 
-        Called before the first command, before and after `restore`, and when another version comes into force. All
-        members apply a command under the same version. It must not depend on the time of the call.
+        Called before the first command, before and after `restore`, and when another version becomes active. All
+        members apply a given command under the same version. The effect must not depend on when this method is called.
         """
 
 
@@ -150,23 +150,23 @@ class NumberingMachine(SnapshotMachine, Protocol):
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Continue after `max(last + count, floor)`, where `last` is the last number that was issued.
 
-        The lost cluster may have issued `count` numbers after the backup. `floor` is the wall clock in microseconds,
-        below 2**52, and keeps this cluster ahead of those that were restored earlier. A method without a parameter
-        named `floor` gets the greater of the two as `count`.
+        The lost cluster may have issued up to `count` numbers after the backup was taken. `floor` is the wall-clock
+        time in microseconds, below 2**52; it keeps this cluster's numbers above those of clusters restored earlier. If
+        the method has no `floor` parameter, `count` is the greater of the two values.
 
-        `quorate restore` and `quorate recover` call it once, between `restore` and `snapshot`. Members never do.
+        `quorate restore` and `quorate recover` call this once, between `restore` and `snapshot`. Members never call it.
         """
 
 
 class Hooks(Protocol):
-    """What a member needs from a typed machine beyond the interface above; its attribute `__quorate__`. Internal."""
+    """Internal hooks that a typed machine provides in its `__quorate__` attribute, beyond the interface above."""
 
     @property
     def failures(self) -> int:
-        """The number of commands and alarms that raised an exception which the machine caught."""
+        """The number of exceptions from commands and alarms that the machine has caught."""
 
     def use_level(self, level: int) -> bool:
-        """Adopt the feature level of the next entry; return whether an existing state has changed its encoding."""
+        """Adopt the next entry's feature level; return whether that changed the encoding of existing state."""
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return a checksum of the names of the fields, and the state in a form that is equal on equal replicas."""
+        """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""

@@ -1,13 +1,13 @@
-"""The encoding of a state machine's results, so that the reply to a command can be kept, saved and repeated.
+"""The encoding of state machine results, so that a command's reply can be cached, snapshotted and resent.
 
-Supported are None, bool, int, float, str, bytes, and tuples, lists and dicts of these, nested at most `MAX_DEPTH` deep.
-The decoded value equals the original and has the same types; subclasses are refused. The items of a dict are sorted by
-their encoded keys, so that equal results have equal bytes on every member.
+The supported types are None, bool, int, float, str, bytes, and tuples, lists and dicts of these, nested at most
+`MAX_DEPTH` deep. The decoded value equals the original and has the same types; subclasses are refused. The items of a
+dict are sorted by their encoded keys, so that equal results have equal bytes on every member.
 
-A value is one byte for its type, followed by its contents. Lengths and counts have 4 bytes, big-endian; an int is its
-hexadecimal digits, a float its 8 bytes of IEEE 754.
+A value is a 1-byte type tag followed by its contents. Lengths and counts are 4 bytes, big-endian. An int is encoded as
+hexadecimal digits, and a float as 8 bytes of IEEE 754.
 
-The messages of `UnsupportedResult` are replicated, as replies, and must never change.
+`UnsupportedResult` messages are replicated as part of replies, so their text must never change.
 """
 
 import struct
@@ -18,10 +18,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-MAX_DEPTH = 16  # so that a result that contains itself raises an error here, not in the interpreter
+MAX_DEPTH = 16  # so that a self-referential result raises an error here instead of overflowing the stack
 TEXT_BYTES = 256  # see `Budget`
 DIGITS = 32
-MAX_ALIKE = 16  # keys of a dict with colliding hashes: each is compared with all others of the same hash
+MAX_ALIKE = 16  # limit on a dict's keys with the same hash, since comparing them takes quadratic time
 
 _CONSTANTS = {b"n": None, b"t": True, b"f": False}
 _CONTAINERS = frozenset((b"u", b"l", b"m"))
@@ -37,7 +37,7 @@ def encode(result: "Any") -> bytes:
     """Return a result as bytes.
 
     Raises:
-        UnsupportedResult: it cannot be encoded.
+        UnsupportedResult: the result cannot be encoded.
     """
     return _encode(result, 0)
 
@@ -50,11 +50,11 @@ class Budget:
     """Limits how much may be decoded, for one result or for several together.
 
     Args:
-        values: the number of values, including nested ones. Values that take longer to decode count as several: an item
-            of a dict as three, a str as one more for every `TEXT_BYTES`, an int for every `DIGITS`.
+        values: the number of values, including nested ones. Values that are slow to decode count extra: a dict item
+            counts as three, a str adds one for every `TEXT_BYTES`, and an int adds one for every `DIGITS`.
 
     Attributes:
-        left: how many of them are left.
+        left: the remaining budget.
     """
 
     def __init__(self, values: int) -> None:
@@ -63,14 +63,14 @@ class Budget:
 
     @property
     def is_whole(self) -> bool:
-        """Whether nothing was decoded yet."""
+        """Whether none of the budget has been spent."""
         return self.left == self._values
 
     def spend(self, values: int) -> None:
         """Count values that are about to be decoded.
 
         Raises:
-            TooManyValues: more than the number left; then none are left.
+            TooManyValues: the count exceeds the remaining budget, which then drops to zero.
         """
         if values > self.left:
             self.left = 0
@@ -88,7 +88,7 @@ def decode(data: bytes, budget: "Budget | None" = None) -> "Any":
 
     Raises:
         MalformedResult: the bytes are not an encoded result.
-        TooManyValues: they exceed the budget, or the keys of a dict have too many colliding hashes.
+        TooManyValues: the values exceed the budget, or the keys of a dict have too many colliding hashes.
     """
     if budget is not None:
         budget.spend(1)
@@ -174,7 +174,7 @@ def _decode_text(contents: bytes, tag: bytes, budget: "Budget | None") -> "str |
         if tag == b"s":
             return text
         number = int(text, 16)
-    except ValueError:  # UnicodeError is one
+    except ValueError:  # includes UnicodeError
         raise MalformedResult("a str or an int is malformed") from None
     if f"{number:x}" != text:
         raise MalformedResult("an int has another encoding than its own")

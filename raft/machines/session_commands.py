@@ -1,23 +1,23 @@
 """The log entries of a cluster with client sessions: the first byte of every command is its kind.
 
-- `PLAIN`: the rest is a command for the state machine, applied as often as it is in the log.
-- `REGISTER`: nothing follows. Opens a session; its id is the index of this entry.
-- `STAMP`: nothing follows, and nothing is done; the leader proposes it to advance log time.
+- `PLAIN`: the rest is a command for the state machine, applied without deduplication.
+- `REGISTER`: no payload. Opens a session; its id is the index of this entry.
+- `STAMP`: no payload and no effect; the leader proposes it to advance log time.
 - `LIMITS`: the session limits from here on, as encoded by `SessionLimits.encode`; proposed by the leader.
-- `CLOSE`: the session id, 8 bytes, big-endian. Closes the session at once; does nothing if it is unknown.
-- `OPEN`: an id, 8 bytes, big-endian. Opens a session under it. The proposer must choose an unguessable number of at
+- `CLOSE`: the session id, 8 bytes, big-endian. Closes the session at once; does nothing if the id is unknown.
+- `OPEN`: an id, 8 bytes, big-endian. Opens a session with that id. The proposer must choose an unguessable number of at
   least `FIRST_CHOSEN`, because anybody who knows the id of a session can consume its sequence numbers.
 - `MACHINE`: the version of the state machine from here on, see `machine_version.py`; proposed by the leader.
-- `COMPARE`: nothing follows. Each member computes a digest of its state, see `state_digest.py`; changes nothing.
-- `EXPECT`: the index of a `COMPARE`, and the digest that a majority has there, 8 bytes each; changes nothing.
-- `SESSION`: the session, the sequence number of the command in it, and the lowest sequence number whose reply the
-  client still waits for, 8 bytes each, big-endian; the rest is a command for the state machine, applied once.
+- `COMPARE`: no payload. Each member computes a digest of its state (see `state_digest.py`); the state is unchanged.
+- `EXPECT`: the index of a `COMPARE`, and the majority's digest at that index, 8 bytes each; the state is unchanged.
+- `SESSION`: the session id, the command's sequence number, and the lowest sequence number whose reply the client still
+  awaits, 8 bytes each, big-endian. The rest is a command for the state machine, applied only once.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
 The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`.
 
-Sessions and sequences are numbers from 1 to `MAX_NUMBER`, and the lowest sequence must not exceed the command's own.
-Each command has exactly one encoding.
+Session ids and sequence numbers range from 1 to `MAX_NUMBER`, and the lowest sequence number must not exceed the
+command's own. Each command has exactly one encoding.
 """
 
 import struct
@@ -35,12 +35,12 @@ MACHINE = 7
 COMPARE = 8
 EXPECT = 9
 
-CLOSING_LEVEL = 2  # the feature level (see `raft.features`) from which `LIMITS`, `CLOSE` and `OPEN` exist
+CLOSING_LEVEL = 2  # the feature level (see `raft.features`) that introduces `LIMITS`, `CLOSE` and `OPEN`
 
 MAX_NUMBER = (1 << 63) - 1
-FIRST_CHOSEN = 1 << 62  # session ids from here on were chosen by the proposer; lower ones are indexes of entries
+FIRST_CHOSEN = 1 << 62  # session ids from this value up are chosen by the proposer; lower ids are entry indexes
 _HEADER = ">BQQQ"
-HEADER_BYTES = 25  # what a session adds to the length of the state machine's command
+HEADER_BYTES = 25  # per-command overhead of a session
 
 
 class MalformedCommand(ValueError):
@@ -51,12 +51,12 @@ class Command:
     """A decoded command.
 
     Attributes:
-        kind: one of the above.
+        kind: one of the kinds in the module docstring.
         payload: the command for the state machine, the limits, the machine's version, or an index and a digest; else
             empty.
-        session: the id of the session; 0 without one, like the next two.
-        sequence: the number of the command in the session.
-        lowest: the lowest sequence in the session whose reply the client has not received.
+        session: the session id. This and the next two fields are 0 outside a session.
+        sequence: the command's sequence number in the session.
+        lowest: the lowest sequence number in the session whose reply the client has not received.
     """
 
     __slots__ = ("kind", "lowest", "payload", "sequence", "session")
@@ -95,17 +95,17 @@ def stamp() -> bytes:
 
 
 def set_limits(encoded: bytes) -> bytes:
-    """Encode a command that puts session limits in force, given what `SessionLimits.encode` returns."""
+    """Encode a command that sets the session limits, given the output of `SessionLimits.encode`."""
     return b"\x04" + encoded
 
 
 def set_machine(encoded: bytes) -> bytes:
-    """Encode a command that puts a version of the machine in force, given its encoded name and versions."""
+    """Encode a command that activates a machine version, given the encoded name and versions."""
     return b"\x07" + encoded
 
 
 def compare() -> bytes:
-    """Encode a command that has all members compare their states."""
+    """Encode a command that makes all members compare their states."""
     return b"\x08"
 
 
@@ -129,8 +129,8 @@ def in_session(session: int, sequence: int, lowest: int, payload: bytes) -> byte
 
     Args:
         session: the id of the session.
-        sequence: the number of the command in the session, different for each command and the same for each retry.
-        lowest: the lowest sequence whose reply the client still waits for, at most `sequence`.
+        sequence: the command's sequence number; unique within the session, and reused on each retry.
+        lowest: the lowest sequence number whose reply the client still waits for, at most `sequence`.
         payload: the command for the state machine.
 
     Raises:
@@ -142,7 +142,7 @@ def in_session(session: int, sequence: int, lowest: int, payload: bytes) -> byte
 
 
 def numbers_in(data: bytes) -> "tuple[int, int, int] | None":
-    """Return session, sequence and lowest of a command in a session, the usual kind; None for others (see `decode`)."""
+    """Fast path: return a session command's session, sequence and lowest; None for other kinds (see `decode`)."""
     if len(data) >= HEADER_BYTES and data[0] == SESSION:
         _, session, sequence, lowest = struct.unpack_from(_HEADER, data)
         if 1 <= session <= MAX_NUMBER and 1 <= lowest <= sequence <= MAX_NUMBER:
@@ -154,7 +154,7 @@ def decode(data: bytes) -> Command:
     """Return the command that the bytes encode.
 
     Raises:
-        MalformedCommand: they are not a command.
+        MalformedCommand: the bytes are not a command.
     """
     kind = data[:1]
     if kind == b"\x02":

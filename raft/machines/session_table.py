@@ -3,13 +3,13 @@
 The table is part of the replicated state: only log entries change it, in the same way on every member. Time is log time
 (see `raft.entries.Entry`), so a session expires at the same entry on every member (thesis section 6.3).
 
-The clients that use the most space lose it first. If the table is full, a new one replaces the one that was idle
-longest. If the kept replies take too much space, those of sessions with more than their share are dropped, idle longest
-first. The table still remembers that those commands were applied, so they are not applied again.
+Eviction targets the clients that use the most space. If the table is full, a new session replaces the least recently
+used one. If the cached replies take too much space, they are dropped from sessions that exceed their share, least
+recently used first. The table still records that those commands were applied, so they are not applied again.
 
-These rules hold from the entry that brings the limits (`session_commands.LIMITS`). Before it, the limits are those that
-every member was started with, and everything beyond them is refused: releases at feature level 1 know no other rule,
-and apply the same entries.
+These rules apply from the first `session_commands.LIMITS` entry on. Before that entry, the limits are those that every
+member was started with, and anything that exceeds them is rejected. Releases at feature level 1 apply the same entries
+and implement only that older rule.
 
 The messages in replies, such as `NOT_KEPT`, are replicated and must never change.
 """
@@ -37,7 +37,7 @@ FULL = "full"
 CROWDED = "crowded"
 INVALID = "invalid"
 
-REPLY_OVERHEAD_BYTES = 64  # counted for each kept reply on top of its contents, so that empty ones are bounded too
+REPLY_OVERHEAD_BYTES = 64  # added to each cached reply's size, so that empty replies count towards the limit too
 NOT_KEPT = "the replies kept for clients took too much room, and this session had more than its share"
 
 NARROWED = "an earlier command of the session has no answer yet, and its window is full"
@@ -45,7 +45,7 @@ NARROWED = "an earlier command of the session has no answer yet, and its window 
 _MAX_WINDOW = 1 << 16
 _MAX_SESSION_BYTES = 1 << 32
 _WITH_LIMITS = b"\xff\xff\xff\xff\xff\xff\xff\x02"
-"""The beginning of a snapshot with limits; others begin with the number of sessions, which is never so high."""
+"""The prefix of a snapshot with limits. Other snapshots begin with the session count, which is never this high."""
 
 # name, default, minimum, maximum
 _FIELDS = (
@@ -60,26 +60,26 @@ LIMITS_BYTES = 8 * len(_FIELDS)
 
 
 class SessionLimits:
-    """How much a cluster remembers of its clients. All arguments are keywords and integers.
+    """Limits on the session state that a cluster keeps. All arguments are keyword-only integers.
 
-    The limits decide what is applied. From feature level 2 on they are in the log: each new leader puts its own in
-    force for all members. Before that, the limits of a member's first start count. They must be the same on every
-    member, and its data directory remembers them (see `actors/storage/first_limits.py`).
+    The limits affect which commands are applied. From feature level 2 on they are stored in the log: each new leader
+    sets its own limits for all members. Below that level, a member uses the limits from its first start. These must be
+    the same on every member, and are stored in the data directory (see `actors/storage/first_limits.py`).
 
     Args:
         timeout_ms: how long after its last command a session expires, in log time. Default one hour.
         sessions: the maximum number of sessions. Default 10,000.
-        window: how far a sequence may be above the lowest unanswered one, and so the maximum number of replies kept for
-            a session. Default 1024.
-        session_reply_bytes: once the kept replies of a session take this much, only the command that its client has
-            waited for longest is applied. Default 4 MiB.
-        reply_bytes: how much the kept replies of all sessions may take; beyond that, replies are dropped from sessions
-            that use more than half of an equal share. Default 64 MiB.
-        idle_ms: how long a session must have been idle, in log time, before a new one may replace it when the table is
-            full; if none has been, no new session is opened. Default one minute.
+        window: how far a sequence number may be ahead of the lowest unanswered one. This also limits the replies cached
+            per session. Default 1024.
+        session_reply_bytes: once a session's cached replies reach this size, only the client's oldest unanswered
+            command is applied. Default 4 MiB.
+        reply_bytes: the limit on the total size of all cached replies. Above it, replies are dropped from sessions that
+            use more than half of an equal share. Default 64 MiB.
+        idle_ms: how long a session must be idle, in log time, before a new session may evict it from a full table. If
+            no session has been idle that long, the new one is rejected. Default one minute.
 
     Raises:
-        InvalidConfig: names the field, the value and the bound.
+        InvalidConfig: a limit is invalid; the message names the field, the value and the bound.
     """
 
     def __init__(self, **limits: int) -> None:
@@ -98,7 +98,7 @@ class SessionLimits:
             raise InvalidConfig(name, limits[name], "one of: " + ", ".join([field[0] for field in _FIELDS]))
 
     def encode(self) -> bytes:
-        """Return the limits as bytes: 8 for each, big-endian, in the order above."""
+        """Encode the limits as 8-byte big-endian numbers, in the order above."""
         return b"".join([getattr(self, field[0]).to_bytes(8, "big") for field in _FIELDS])
 
     @staticmethod
@@ -106,7 +106,7 @@ class SessionLimits:
         """Return the limits that the bytes encode.
 
         Raises:
-            ValueError: they are not encoded limits.
+            ValueError: the bytes are not valid limits.
         """
         if len(data) != LIMITS_BYTES:
             raise ValueError(f"limits have {LIMITS_BYTES} bytes, not {len(data)}")
@@ -118,16 +118,16 @@ class SessionLimits:
 
 
 class Reply:
-    """The result of an entry of the log.
+    """The result of applying a log entry.
 
     Attributes:
         outcome: `APPLIED`; `UNSUPPORTED`: applied, but the result cannot be kept; `REGISTERED`; or the reason why it
             was not applied: `EXPIRED`: the session does not exist, or has ended; `ANSWERED`: the client has confirmed
-            the reply; `AHEAD`: the sequence is beyond the window; `FULL`: the kept replies take too much space;
+            the reply; `AHEAD`: the sequence is beyond the window; `FULL`: the cached replies take too much space;
             `CROWDED`: there are too many sessions; `INVALID`: the bytes are not a command.
-        value: for a command in a session the encoded result, for another the result itself; the id of a new session;
-            what was wrong with an unsupported result or an invalid command; the limit that was reached, or `NARROWED`;
-            else None.
+        value: depends on the outcome. For an applied command, the result, encoded if the command is in a session.
+            Otherwise a new session's id, the reason why a result is unsupported or a command is invalid, the limit that
+            was reached, `NARROWED`, or None.
     """
 
     __slots__ = ("outcome", "value")
@@ -151,10 +151,10 @@ class Session:
 
     Attributes:
         used_ms: log time of its last command.
-        lowest: the lowest sequence that it waits for, as last reported.
-        replies: the replies from there on, by sequence.
-        reply_bytes: what they count against the limits.
-        dropped: one bit for each command from there on that was applied without its reply being kept.
+        lowest: the lowest sequence number whose reply the client awaits, as last reported.
+        replies: the cached replies from `lowest` on, by sequence number.
+        reply_bytes: the size of those replies, as counted against the limits.
+        dropped: a bitmap of the commands from `lowest` on that were applied but whose replies were dropped.
     """
 
     __slots__ = ("dropped", "lowest", "replies", "reply_bytes", "used_ms")
@@ -177,7 +177,7 @@ class Session:
         self.reply_bytes = 0
 
     def has_dropped(self, sequence: int) -> bool:
-        """Whether a command was applied without its reply being kept."""
+        """Whether a command was applied but its reply was dropped."""
         place = sequence - self.lowest
         return 0 <= place < _MAX_WINDOW and bool((self.dropped >> place) & 1)
 
@@ -186,11 +186,11 @@ class SessionTable:
     """All sessions.
 
     Args:
-        limits: the limits in force until the log brings others.
+        limits: the limits to use until the log sets others.
 
     Attributes:
-        due_ms: no session expires before log time exceeds this; None if there is none.
-        is_agreed: whether the limits in force came from the log.
+        due_ms: no session expires before log time exceeds this; None if there are no sessions.
+        is_agreed: whether the active limits came from the log.
     """
 
     def __init__(self, limits: SessionLimits) -> None:
@@ -200,8 +200,8 @@ class SessionTable:
         self._first_limits = limits
         self._sessions: dict[int, Session] = {}
         self._reply_bytes = 0
-        # A heap of (time of use, session id), one for each. The time may be outdated; then the session is put back when
-        # it reaches the top. Closed sessions stay until then, or until there are many.
+        # A heap of (last use, session id), with one item per session. An item with a stale time is pushed again when it
+        # reaches the top. Items of closed sessions stay until they reach the top, or until many have accumulated.
         self._by_use: list[tuple[int, int]] = []
 
     def __len__(self) -> int:
@@ -209,16 +209,16 @@ class SessionTable:
 
     @property
     def reply_bytes(self) -> int:
-        """What the kept replies of all sessions count against the limit."""
+        """The total size of all cached replies, as counted against the limit."""
         return self._reply_bytes
 
     @property
     def limits(self) -> SessionLimits:
-        """The limits in force."""
+        """The active limits."""
         return self._limits
 
     def agree(self, limits: SessionLimits) -> None:
-        """Put limits from the log in force."""
+        """Activate limits from the log."""
         self._limits = limits
         self.is_agreed = True
         self._free_space()
@@ -233,7 +233,7 @@ class SessionTable:
         """Open a session under an unused id, if there is capacity or an idle session can be evicted."""
         limits = self._limits
         if id in self._sessions:
-            return Reply(CROWDED, limits.sessions)  # a retry gets another id
+            return Reply(CROWDED, limits.sessions)  # the client retries with another id
         if len(self._sessions) >= limits.sessions:
             if self.is_agreed:
                 self._forget_idle(now_ms - limits.idle_ms + 1, limits.sessions - 1)
@@ -252,7 +252,7 @@ class SessionTable:
         """Return a session and record its use, or return None if it is unknown.
 
         Args:
-            lowest: the lowest sequence that its client waits for; earlier replies are dropped.
+            lowest: the lowest sequence number whose reply the client awaits; earlier replies are dropped.
             now_ms: log time.
         """
         session = self._sessions.get(id)
@@ -264,7 +264,7 @@ class SessionTable:
         return session
 
     def answer(self, session: Session, sequence: int) -> "Reply | None":
-        """Return the reply to a command that must not be applied, or None if it must, because it is new."""
+        """Return the reply to a duplicate or rejected command, or None if the command is new and must be applied."""
         kept = session.replies.get(sequence)
         if kept is not None:
             return kept
@@ -273,17 +273,17 @@ class SessionTable:
         if session.dropped and session.has_dropped(sequence):
             return Reply(UNSUPPORTED, NOT_KEPT)
         if sequence >= session.lowest + self._limits.window:
-            # Released clients assume at least the initial window, and wait on a reply that it is full.
+            # Released clients assume at least the initial window, so reply `FULL`, which makes them wait.
             return Reply(FULL, NARROWED) if self.is_agreed else Reply(AHEAD)
         if self._reply_bytes >= self._limits.reply_bytes and not self.is_agreed:
             return Reply(FULL, self._limits.reply_bytes)
-        # The lowest sequence is always admitted: no other reply can be dropped before the client has received this one.
+        # Always admit the lowest sequence number: no reply can be dropped until the client has received this one.
         if session.reply_bytes >= self._limits.session_reply_bytes and sequence > session.lowest:
             return Reply(FULL, self._limits.session_reply_bytes)
         return None
 
     def keep(self, session: Session, sequence: int, reply: Reply) -> None:
-        """Keep the reply to a command that was applied."""
+        """Cache the reply to an applied command."""
         session.replies[sequence] = reply
         size_bytes = REPLY_OVERHEAD_BYTES + len(reply.value)  # type: ignore[arg-type]
         session.reply_bytes += size_bytes
@@ -292,7 +292,7 @@ class SessionTable:
             self._free_space()
 
     def snapshot(self) -> "Iterator[bytes]":
-        """Return the current sessions as an iterable of bytes, which later commands do not change."""
+        """Return the current sessions as an iterable of bytes. Later commands do not affect it."""
         sessions = [
             (id, session.used_ms, session.lowest, sorted(session.replies.items()), session.dropped)
             for id, session in sorted(self._sessions.items())
@@ -314,7 +314,7 @@ class SessionTable:
             except ValueError as error:
                 raise MalformedSnapshot(str(error)) from None
             count = read.take(8)
-        reply = Reply(APPLIED, b"")  # the last one: most are identical, and share one object
+        reply = Reply(APPLIED, b"")  # the previous reply; most are identical, so they share one object
         for _ in range(int.from_bytes(count, "big")):
             size_bytes = int.from_bytes(read.take(8), "big")
             if size_bytes > _MAX_SESSION_BYTES:
@@ -353,7 +353,7 @@ class SessionTable:
         self._note_due()
 
     def _forget_idle(self, before_ms: int, enough: int) -> None:
-        """Remove sessions last used before some log time, idle longest first, until at most `enough` are left."""
+        """Evict sessions last used before a given log time, oldest first, until at most `enough` are left."""
         by_use = self._by_use
         while by_use and by_use[0][0] < before_ms and len(self._sessions) > enough:
             noted_ms, id = heapq.heappop(by_use)
@@ -366,15 +366,15 @@ class SessionTable:
                 heapq.heappush(by_use, (session.used_ms, id))
 
     def _free_space(self) -> None:
-        """Drop replies until a quarter of their space is free.
+        """Drop cached replies until a quarter of the limit is free.
 
-        Sessions with more than half of an equal share together always have enough to free that much. Freeing a quarter
-        at a time makes this rare.
+        Dropping replies only from sessions with more than half of an equal share always frees enough. Freeing a quarter
+        at a time keeps evictions rare.
         """
         limit_bytes = self._limits.reply_bytes
         if self._reply_bytes <= limit_bytes:
             return
-        most = max(self._limits.sessions, len(self._sessions))  # a lowered limit may be exceeded
+        most = max(self._limits.sessions, len(self._sessions))  # the count may exceed a lowered limit
         share_bytes = limit_bytes // (2 * most)
         rich = [(each.used_ms, id) for id, each in self._sessions.items() if each.reply_bytes > share_bytes]
         for _, id in sorted(rich):
@@ -405,10 +405,10 @@ class SessionTable:
 
 
 def _check(id: int, used_ms: int, lowest: int, replies: "list[tuple[int, str, bytes | str]]", dropped: int) -> None:
-    """Check a session from a snapshot, which may come from anywhere.
+    """Validate a session from an untrusted snapshot.
 
     Raises:
-        ValueError: it is not a valid session.
+        ValueError: the session is invalid.
     """
     numbers = [id, used_ms, lowest, dropped] + [sequence for sequence, _, _ in replies]
     if not all(type(number) is int and number >= 0 for number in numbers) or dropped >> _MAX_WINDOW:

@@ -2,7 +2,7 @@
 
 A client that received no reply sends the command again, with the same session and sequence number. If it was applied
 before, under any leader, the wrapper returns the original reply, and the state machine does not see the command again
-(thesis section 6.3). The decision rests on replicated state, so it is the same on every member.
+(thesis section 6.3). The decision depends only on replicated state, so it is the same on every member.
 """
 
 from raft.features import BASE_LEVEL, FEATURE_LEVEL
@@ -46,24 +46,24 @@ if TYPE_CHECKING:
 class SessionMachine:
     """Applies entries of the log to a user's state machine. Implements the machine port of the core.
 
-    It has no `snapshot`, so the core keeps the whole log. It has `read` and `watcher` if the machine does: queries go
-    straight to the machine, because they change nothing and need no session. A machine with `pass_time` receives the
-    log time before each entry.
+    This class has no `snapshot`, so the core keeps the whole log. It has `read` and `watcher` if the machine does:
+    queries go straight to the machine, because they change nothing and need no session. A machine with `pass_time`
+    receives the log time before each entry.
 
     The result of a command in a session is kept as bytes, encoded by the machine's own `encode_result(result)` if it
-    has one, else by `result_codec.encode`. If it cannot be encoded, the reply is `UNSUPPORTED`, for the first request
-    as for retries, on every member; the command has been applied regardless.
+    has one, else by `result_codec.encode`. If the result cannot be encoded, the command is still applied, but every
+    member replies `UNSUPPORTED` to the first request and to all retries.
 
     Args:
-        limits: the session limits until the log brings others; the same on every member, forever.
-        wanted: the limits that this member puts in force when it leads, once all members support that; None for
+        limits: the session limits until the log sets others. Must be the same on every member, and must never change.
+        wanted: the limits that this member proposes as leader, once all members support changing them; None to use
             `limits`.
 
     Attributes:
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
         skipped: the term of each entry that an operator has skipped, by index.
-        has_failed_in_time: whether `pass_time` has raised; no command is to blame then.
+        has_failed_in_time: whether `pass_time` has raised; if so, the failure was not caused by a command.
     """
 
     def __init__(self, machine: "StateMachine", limits: SessionLimits, wanted: "SessionLimits | None" = None) -> None:
@@ -76,7 +76,7 @@ class SessionMachine:
         self.skipped: dict[int, int] = {}
         self.has_failed_in_time = False
         self._hooks: Hooks | None = getattr(machine, "__quorate__", None)
-        self._level = FEATURE_LEVEL  # as far as the machine knows; only one with hooks cares
+        self._level = FEATURE_LEVEL  # the level last passed to the machine; matters only if it has hooks
         if self._hooks is not None:
             self._hooks.use_level(BASE_LEVEL)
             self._level = BASE_LEVEL
@@ -96,7 +96,7 @@ class SessionMachine:
             self.due = self._due
 
     def apply(self, entry: "Entry") -> Reply:
-        """Apply a committed entry and return its reply. Raises only what the user's machine raises."""
+        """Apply a committed entry and return its reply. Only the user's machine can raise."""
         table = self._table
         due_ms = table.due_ms
         if due_ms is not None and entry.stamp_ms > due_ms:
@@ -126,7 +126,7 @@ class SessionMachine:
 
     @property
     def limits(self) -> SessionLimits:
-        """The session limits in force."""
+        """The active session limits."""
         return self._table.limits
 
     @property
@@ -135,11 +135,11 @@ class SessionMachine:
         return len(self._table)
 
     def follow_levels(self, level_at: "Callable[[int], int]") -> None:
-        """Receive a function that returns the feature level as of an entry that is about to be applied."""
+        """Set the function that returns the feature level for an entry that is about to be applied."""
         self._level_at = level_at
 
     def amendment(self, feature_level: int) -> "bytes | None":
-        """Return a command with this member's limits, if others are in force and all members support it."""
+        """Return a command that sets this member's limits; None if the log has them or the feature level is too low."""
         table = self._table
         if feature_level < CLOSING_LEVEL or (table.is_agreed and table.limits.encode() == self._wanted):
             return None
@@ -147,7 +147,7 @@ class SessionMachine:
 
     @property
     def failures(self) -> int:
-        """The number of commands and alarms that raised an exception which the machine caught."""
+        """The number of exceptions from commands and alarms that the machine has caught."""
         return 0 if self._hooks is None else self._hooks.failures
 
     def _follow_level(self, index: int) -> None:
@@ -158,7 +158,7 @@ class SessionMachine:
                 self.state.wants_snapshot = True
 
     def _skip(self, entry: "Entry") -> Reply:
-        """Skip a command, and close its session: a retry of it may follow in the log."""
+        """Skip a command and close its session, because a retry of the command may follow in the log."""
         numbers = numbers_in(entry.data)
         if numbers is not None:
             self._table.close(numbers[0])
@@ -173,7 +173,8 @@ class SessionMachine:
         try:
             command = decode(entry.data)
             if command.kind in (LIMITS, OPEN) and self._level_at(entry.index) < CLOSING_LEVEL:
-                # An older member lets clients propose these, although it does not know them, and ignores them.
+                # A member on an older release lets clients propose these commands, but ignores them when it applies the
+                # log.
                 return Reply(INVALID, "this needs feature level 2")
             if command.kind == LIMITS:
                 table.agree(SessionLimits.decode(command.payload))
@@ -187,7 +188,7 @@ class SessionMachine:
             return table.register(entry.index, entry.stamp_ms)
         if command.kind == OPEN:
             return table.register(command.session, entry.stamp_ms)
-        if command.kind == CLOSE and table.is_agreed:  # before that, some members may not support it
+        if command.kind == CLOSE and table.is_agreed:  # until then, some members may not support `CLOSE`
             table.close(command.session)
         if command.kind in (STAMP, LIMITS, CLOSE, MACHINE, COMPARE, EXPECT):
             return Reply(APPLIED)
@@ -198,7 +199,7 @@ class SessionMachine:
         """Apply a command about the state machine as a whole; return whether it has set the version.
 
         Raises:
-            ValueError: it is not valid, on any member.
+            ValueError: the command is invalid; every member raises this.
             MachineDiffers, StateDiffers: this member must stop.
         """
         level = self._level_at(entry.index)
@@ -253,11 +254,12 @@ class SnapshotSessionMachine(SessionMachine):
         return _one_after_the_other(self.version.snapshot(), self._table.snapshot(), snapshot)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
-        """Reproduce the state for which `snapshot` returned these bytes.
+        """Restore the state from the output of `snapshot`.
 
         Raises:
-            MalformedSnapshot: they do not begin with sessions. Also raises whatever the user's machine raises.
-            MachineDiffers: they are from a version that the machine does not support.
+            MalformedSnapshot: the bytes do not begin with a session table. Also raises whatever the user's machine
+                raises.
+            MachineDiffers: the snapshot is from a version that the machine does not support.
         """
         reader = Reader(chunks)
         self.version.restore(reader)
@@ -266,7 +268,7 @@ class SnapshotSessionMachine(SessionMachine):
         self.version.tell()
         self.state.suspect()
         if self._hooks is not None:
-            self._level = 0  # the snapshot has set the machine's
+            self._level = 0  # unknown, since the snapshot has set the machine's level
 
 
 def _one_after_the_other(*parts: "Iterable[bytes]") -> "Iterator[bytes]":

@@ -21,7 +21,7 @@ class Reader:
         """Return the next `count` bytes.
 
         Raises:
-            MalformedSnapshot: fewer are left.
+            MalformedSnapshot: fewer bytes are left.
         """
         start = self._at
         end = start + count
@@ -35,7 +35,7 @@ class Reader:
         """Whether the bytes that follow begin with a prefix, without consuming it.
 
         Raises:
-            MalformedSnapshot: there are fewer bytes than the prefix has.
+            MalformedSnapshot: the remaining data is shorter than the prefix.
         """
         found = self.take(len(prefix)) == prefix
         self._at -= len(prefix)

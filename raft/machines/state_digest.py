@@ -1,9 +1,9 @@
-"""The digest of one member's state as of one entry, which members compare periodically (contract M16).
+"""The digest of a member's state at a given entry, which members compare periodically (contract M16).
 
-Only machines with `comparable = True` take part: equal states have equal snapshots there, byte for byte. The state is
-read incrementally between other work, as for a snapshot. Entries after the one compared do not change it.
+Only machines with `comparable = True` take part, because their equal states have byte-identical snapshots. Like a
+snapshot, the state is read incrementally between other work, and later entries do not affect the digest.
 
-None of this is stored. A member that stopped because it diverged applies the same entries again when it starts, and
+Digests are not persisted. A member that stopped because it diverged applies the same entries again when it starts, and
 stops again.
 """
 
@@ -19,30 +19,31 @@ if TYPE_CHECKING:
 
 EVERY_ENTRIES = 100_000
 EVERY_MS = 60_000
-EVERY_BYTES = 1 << 23  # each additional this many bytes of state make comparisons rarer
+EVERY_BYTES = 1 << 23  # the comparison interval is scaled by the state's size in these units
 PIECE_BYTES = 1 << 15  # read per batch; small relative to the node's other work
 
-# A digest is the size of the state and its CRC-32. With this bit, 15 bits of the layout replace the top of the size.
+# A digest is the state's size and CRC-32. If this bit is set, 15 bits of the layout checksum replace the top bits of
+# the size.
 _HAS_LAYOUT = 1 << 63
 
 
 class StateDigest:
-    """Computes the digest, and compares it with the one that the log says a majority has.
+    """Computes the digest, and compares it with the majority's digest from the log.
 
     Args:
-        snapshot: returns the current state as an iterable of bytes; None if it cannot be compared.
+        snapshot: returns the current state as an iterable of bytes; None if the state cannot be compared.
 
     Attributes:
-        index: the entry of the last comparison, 0 for none.
+        index: the log index of the last comparison, 0 for none.
         value: the digest, 64 bits; None until it is computed.
-        every_entries: after how many entries a leader has a small state compared again.
-        every_ms: the same in milliseconds, while there are writes; 0 to compare by `every_entries` alone.
-        is_cheap: returns whether a snapshot is quick to take: members would take a long one all at the same time.
-        is_outdated: returns whether the comparison at an entry, with its log time, is too old to be worth the work.
+        every_entries: the number of entries between comparisons of a small state.
+        every_ms: the same interval in milliseconds, while there are writes; 0 to compare by `every_entries` alone.
+        is_cheap: returns whether a snapshot is quick to take. A slow one would stall all members at the same time.
+        is_outdated: returns whether the comparison at a given entry and log time is too old to be worth computing.
         failures: returns how many exceptions the machine has caught.
         suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
-        wants_snapshot: whether the entries applied so far should not be replayed by the next start.
-        diverged: the members whose digest differs, as far as this member has seen while it led.
+        wants_snapshot: whether a snapshot is needed so that the next start does not replay the entries applied so far.
+        diverged: the members whose digests differed while this member was leader.
     """
 
     def __init__(self, snapshot: "Callable[[], Iterable[bytes]] | None") -> None:
@@ -70,17 +71,17 @@ class StateDigest:
 
     @property
     def is_running(self) -> bool:
-        """Whether there is more to read."""
+        """Whether a digest is being computed."""
         return self._chunks is not None
 
     @property
     def size_factor(self) -> int:
-        """How many times rarer comparisons are than with a small state, so that they cost each command the same."""
+        """The factor that stretches the comparison interval for a large state, to keep the cost per command fixed."""
         return max(1, self._size_bytes // EVERY_BYTES)
 
     @property
     def pause_entries(self) -> int:
-        """After how many entries to compare again."""
+        """The number of entries between comparisons."""
         return self.every_entries * self.size_factor
 
     def suspect(self, index: int = 0) -> None:
@@ -88,11 +89,11 @@ class StateDigest:
         self.suspect_index = max(index, self.suspect_index or 0)
 
     def differs(self, one: int, other: int) -> bool:
-        """Whether two digests prove that states differ. Versions of a machine with different fields prove nothing."""
+        """Whether two digests prove that the states differ. Digests with different field layouts prove nothing."""
         return one != other and (one < _HAS_LAYOUT or one >> 48 == other >> 48)
 
     def command(self) -> bytes:
-        """Return the command that has all members compute a digest of their state."""
+        """Return the command that makes all members compute a digest of their state."""
         return compare()
 
     def outcome(self, index: int, value: int) -> bytes:
@@ -118,10 +119,10 @@ class StateDigest:
                 self._chunks = None
 
     def advance(self) -> bool:
-        """Read another piece of the state; return whether that was the last one.
+        """Read the next piece of the state; return whether it was the last.
 
         Raises:
-            StateDiffers: this member has diverged from the majority; this member must stop.
+            StateDiffers: this member has diverged from the majority and must stop.
         """
         chunks, self._chunks = self._chunks, None
         assert chunks is not None

@@ -1,14 +1,15 @@
 """The hard state: the current term, the vote in it, and the cluster id, in two copies.
 
 Each copy has its own sector. A new hard state is written to the first copy and synced, then to the second and synced.
-So a crash tears at most one copy; the other has the new state, or the previous one, which was still in force because no
-message has revealed the new one. If one copy is corrupted, that is detected and repaired from the other. If both are
-damaged, the node's promises are unknown, and it must not start (contract D1). Alternating between the two would be
-faster, but a corrupt newest copy would look like a torn one, and the node would vote twice in its term.
+So a crash tears at most one copy. The other holds either the new state or the previous one, which is still valid
+because no message has revealed the new state. A corrupt copy is detected and repaired from the other. If both are
+damaged, the node's term and vote are unknown, and it must not start (contract D1). Writing the copies alternately would
+be faster, but a corrupt newest copy would look like a torn one, and the node could vote twice in a term.
 
     copy     magic, version, size of the rest, checksum, then: incarnation, number, term, cluster, vote
 
-Every future version must begin with these four fields, so that a newer copy can be distinguished from a corrupt one.
+Every future version must begin with these four fields, so that a copy in a newer format can be distinguished from a
+corrupt one.
 """
 
 import struct
@@ -35,7 +36,7 @@ class HardState:
     Attributes:
         number: counts the hard states written in this directory, from 1.
         term: the current term.
-        vote: the member voted for in it, or None.
+        vote: the member voted for in that term, or None.
         cluster: the cluster id, 0 for none.
     """
 
@@ -57,7 +58,7 @@ class HardState:
         return MAGIC + struct.pack(_FRAME, VERSION, len(sealed)) + sealed
 
     def writing(self, incarnation: int):
-        """Return the operations that store it durably in the existing file."""
+        """Return the operations that store a hard state durably in the existing file."""
         data = self.encode(incarnation)
         return [
             (WRITE, FILE, 0, data),
@@ -73,10 +74,10 @@ def creation(incarnation: int, first: HardState):
 
 
 def read_hard_state(disk, incarnation: int) -> "tuple[HardState, bool]":
-    """Return the hard state, and whether its copies differ, so that it must be rewritten.
+    """Return the hard state, and whether it must be rewritten because its copies differ.
 
     Raises:
-        NewerFormat: a newer release wrote it.
+        NewerFormat: a newer release wrote the file.
         DamagedStorage: neither copy is readable.
     """
     if FILE not in disk.names():

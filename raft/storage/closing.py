@@ -1,8 +1,8 @@
-"""The clean-shutdown marker: everything that the member wrote has reached the disk, as each sync confirmed.
+"""The clean-shutdown marker, which records that everything the member wrote was synced successfully.
 
-It names the end of the log and the last hard state. The next start deletes it and writes to the log, so a marker that a
-crash brings back no longer matches. It need not be durable: if it is lost, the next start only rewrites a little, see
-`renewal.py`.
+The marker holds the end of the log and the number of the last hard state. The next start deletes it and writes to the
+log, so a marker that reappears after a crash no longer matches. It need not be durable: if it is lost, the next start
+only rewrites a little data (see `renewal.py`).
 """
 
 import struct
@@ -31,7 +31,7 @@ def note(incarnation: int, hard_state_number: int, position: "tuple[int, int]") 
 
 
 def was_closed(disk, incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> bool:
-    """Whether there is a marker that matches what was found."""
+    """Whether a marker exists and matches the recovered state."""
     expected = _encode(incarnation, hard_state_number, position)
     return FILE in disk.names() and disk.read(FILE, 0, len(expected) + 1) == expected
 

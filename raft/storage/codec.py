@@ -5,7 +5,7 @@ from binascii import crc32
 
 
 def seal(body: bytes, seed: int = 0) -> bytes:
-    """Return the body, preceded by a checksum of 4 bytes."""
+    """Return the body, preceded by a 4-byte checksum."""
     return struct.pack("<I", crc32(body, seed)) + body
 
 

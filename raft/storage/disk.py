@@ -1,11 +1,11 @@
 """The disk as the storage sees it: a flat directory of files, and the operations on them.
 
 Every change is an *operation*: a tuple with the name of a method and its arguments. The storage returns lists of
-operations. The owner of the disk carries them out in order, when and where it likes: in a thread, under simulated time,
-or at once. A crash may come between any two of them.
+operations. The caller executes them in order: in a thread, under simulated time, or synchronously. A crash may occur
+between any two operations.
 
-Written data is durable only once the file is synced, and the name of a file only once the directory is (contract D3).
-Until then a crash may keep all of it, nothing, or any part.
+Written data is durable only once the file is synced, and a file name only once the directory is synced (contract D3).
+Until then, a crash may preserve all, none or any part of a change.
 """
 
 TYPE_CHECKING = False
@@ -38,7 +38,7 @@ class Disk:
         return b""
 
     def create(self, name: str, size: int) -> None:
-        """Create a file of zeros and reserve its space; an existing file of that name is replaced."""
+        """Create a zero-filled file and reserve its space, replacing any file with that name."""
 
     def write(self, name: str, offset: int, data: bytes) -> None:
         """Write to a file, which grows if necessary."""
@@ -47,13 +47,13 @@ class Disk:
         """Make everything written to a file durable."""
 
     def rename(self, name: str, new_name: str) -> None:
-        """Rename a file; an existing file of the new name is replaced."""
+        """Rename a file, replacing any file with the new name."""
 
     def delete(self, name: str) -> None:
         """Delete a file."""
 
     def sync_directory(self) -> None:
-        """Make the names of all files durable, and the deletion of others."""
+        """Make all file creations, renames and deletions durable."""
 
 
 def replacement(name: str, data: bytes) -> "Operations":
@@ -69,6 +69,6 @@ def replacement(name: str, data: bytes) -> "Operations":
 
 
 def perform(disk, operations) -> None:
-    """Carry out operations in order; the first failure raises its `OSError`."""
+    """Execute operations in order; the first failure raises its `OSError`."""
     for operation in operations:
         getattr(disk, operation[0])(*operation[1:])

@@ -25,7 +25,7 @@ class DamagedStorage(StorageError):
     Attributes:
         file: the name of the damaged file, within the data directory.
         offset: where the damage begins, in bytes.
-        reason: what is wrong there.
+        reason: a description of the damage.
     """
 
     def __init__(self, file: str, offset: int, reason: str) -> None:
@@ -57,8 +57,8 @@ class WrongOwner(StorageError):
     """The data directory belongs to another node, or to another kind of member.
 
     Attributes:
-        owner: the member that it belongs to.
-        asked: the member that it was opened for.
+        owner: the member that the directory belongs to.
+        asked: the member that tried to open it.
     """
 
     def __init__(self, owner: str, asked: str) -> None:

@@ -1,8 +1,8 @@
-"""Content fingerprints: the same for the same bytes on every member, however they are stored.
+"""Content fingerprints: equal bytes have equal fingerprints on every member, however they are stored.
 
-A follower uses it to check whether another leader has the same bytes as its partial download, and whether the complete
-content is what was sent. It protects against accidents, not against malice: it consists of a checksum and the size, 32
-bits each.
+A follower uses the fingerprint to check that a new leader's snapshot matches its partial download, and to verify the
+complete download. A fingerprint is a 32-bit checksum and a 32-bit size, so it detects accidental corruption but not
+tampering.
 """
 
 from binascii import crc32

@@ -1,7 +1,7 @@
-"""The owner of a data directory: written once, when it is created (contract M6, M8).
+"""The identity of a data directory's owner, written once when the directory is created (contract M6, M8).
 
-The directory's incarnation is drawn at random, and the cluster binds the member's id to it. So a node that returns
-under its old id with another directory is distinguished from the one that remembers its promises.
+The directory's incarnation is drawn at random, and the cluster binds the member's id to it. So a node that rejoins
+under its old id with another directory is not mistaken for the original, which remembers its votes and entries.
 """
 
 import struct
@@ -24,7 +24,7 @@ class Identity:
         node: the id of the member.
         incarnation: 1 to 2**64 - 1, drawn at random for this directory.
         is_witness: whether the member is a witness.
-        first: the encoded initial configuration of the cluster that it helps to bootstrap; empty if it joins one.
+        first: the encoded initial configuration if the member bootstraps a cluster; empty if it joins an existing one.
     """
 
     __slots__ = ("first", "incarnation", "is_witness", "node")
@@ -42,13 +42,13 @@ class Identity:
         """Check that the directory is opened for its owner.
 
         Raises:
-            WrongOwner: it is opened for another member.
+            WrongOwner: the directory is opened for another member.
         """
         if node != self.node or is_witness != self.is_witness:
             raise WrongOwner(_member(self.node, self.is_witness), _member(node, is_witness))
 
     def creation(self):
-        """Return the operations that give an empty directory this identity; it has none until all are done."""
+        """Return the operations that write this identity to an empty directory; it exists only after the last one."""
         body = struct.pack("<QB", self.incarnation, self.is_witness) + pack_text(self.node) + self.first
         data = MAGIC + struct.pack("<I", VERSION) + seal(body, VERSION)
         return [
@@ -64,9 +64,9 @@ def read_identity(disk) -> Identity:
     """Return the owner of the directory.
 
     Raises:
-        NoDataDirectory: it has no owner.
-        NewerFormat: a newer release wrote it.
-        DamagedStorage: it is not readable.
+        NoDataDirectory: the directory has no identity.
+        NewerFormat: a newer release wrote the identity.
+        DamagedStorage: the identity is not readable.
     """
     if FILE not in disk.names():
         raise NoDataDirectory("there is no file " + FILE)

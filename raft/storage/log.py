@@ -1,6 +1,6 @@
 """Writes the log: entries form batches, batches fill segments, and segments that are no longer needed are deleted.
 
-The next segment is created in advance, with all its space, so that every entry for which space was promised can be
+The next segment is created in advance, with its space preallocated, so that every entry that was granted space can be
 written even when the disk is full (contract D2).
 """
 
@@ -33,20 +33,21 @@ _MAX_KEPT_BACK_BYTES = 1 << 16
 
 
 def segment_bytes_for(entry_bytes: int) -> int:
-    """Return the smallest segment size with which an entry of this payload eventually finds space.
+    """Return the smallest segment size that guarantees that an entry with this payload size eventually fits.
 
-    A node is granted more space once it has used half of its grant, so each half must suffice. See `Log.room_bytes`.
+    A node is granted more space once it has used half of its grant, so the entry must fit in half a grant. See
+    `Log.room_bytes`.
     """
     room_bytes = 2 * (entry_bytes + OVERHEAD_BYTES)
     return HEADER_BYTES + _MAX_KEPT_BACK_BYTES + -(-room_bytes * (RECORD_BYTES + BATCH_BYTES) // OVERHEAD_BYTES)
 
 
 class Segment:
-    """One segment: a full one, or the current one.
+    """A full segment, or the current segment.
 
     Attributes:
         number: counts from 1.
-        name: of its file.
+        name: its file name.
         highest: the highest index of its entries, 0 if it has none.
     """
 
@@ -61,7 +62,7 @@ class Segment:
 class Log:
     """The append end of the log.
 
-    It collects records until they are written.
+    Records are buffered until `flush`.
 
     Args:
         segment_bytes: size of a new segment; larger only if it must hold a larger batch.
@@ -69,14 +70,14 @@ class Log:
     Attributes:
         segments: all segments, newest last.
         base: (index, term) of the entry after which the log begins.
-        last: the index of its last entry, or that of the base.
+        last: the index of the last entry; the base index if the log is empty.
         offset: the end of the newest segment's content, in bytes.
         size: the size of the newest segment.
-        chain: the checksum of the last record, written or collected.
+        chain: the checksum of the last record, written or buffered.
         is_marked: whether a header after the last batch records how far the log is durable.
         synced: (segment, offset) up to which the log is known to be durable.
         has_spare: whether the space of the next segment is reserved.
-        taken_bytes: the total `Entry.size_bytes` of all entries that it was given.
+        taken_bytes: the total `Entry.size_bytes` of all entries appended so far.
     """
 
     def __init__(self, incarnation: int, segment_bytes: int = SEGMENT_BYTES) -> None:
@@ -93,19 +94,19 @@ class Log:
         self._parts = []  # type: ignore[var-annotated]
         self._count = 0
         self._highest = 0
-        self._is_unsynced = False  # whether data was written that no operation syncs yet
+        self._is_unsynced = False  # whether some written data has no sync operation yet
         self.is_marked = True
         self.has_spare = False
         self.taken_bytes = 0
 
     def resume(self, segments, end: "tuple[int, int, int]", base: "tuple[int, int]", last: int) -> None:
-        """Continue where recovery has found the end.
+        """Continue at the end of the log that recovery found.
 
         Args:
             segments: all segments, newest last.
             end: offset and size of the newest segment, and the checksum of its last record.
             base: (index, term) of the entry after which the log begins.
-            last: the index of its last entry.
+            last: the index of the log's last entry.
         """
         self.segments = segments
         self.offset, self.size, self.chain = end
@@ -133,7 +134,7 @@ class Log:
             making = (RENAME, SPARE, name)
             self.has_spare = False
         header = SegmentHeader(number, self._incarnation, previous_end, self._written, self.base)
-        # The header is durable before there is any batch, so a segment without a header is empty.
+        # The header is synced before any batch is written, so a segment without a header is empty.
         return [making, (WRITE, name, 0, header.encode()), (SYNC, name), (SYNC_DIRECTORY,)]
 
     # Space
@@ -146,32 +147,32 @@ class Log:
     def room_bytes(self) -> int:
         """How many bytes of entries, by `Entry.size_bytes`, are guaranteed to fit into the reserved space.
 
-        A batch that does not fit into the newest segment goes to the next, with everything after it; so whatever fits
-        into the next segment alone always fits. Each entry may need its own batch. Some is held back for records that
-        need no reservation: sync marks, and the entries that a leader needs to take office.
+        A batch that does not fit into the newest segment goes to the next segment, as do all later batches. So anything
+        that fits into the next segment alone is guaranteed to fit. The worst case is one batch per entry. Some space is
+        held back for records that need no reservation: sync marks, and a new leader's first entries.
         """
         free = self._segment_bytes - HEADER_BYTES if self.has_spare else self.size - self.offset
         free -= min(_MAX_KEPT_BACK_BYTES, self._segment_bytes // 4)
         return max(free, 0) * OVERHEAD_BYTES // (RECORD_BYTES + BATCH_BYTES)
 
-    # Collecting records
+    # Buffering records
 
     def move_base(self, index: int, term: int) -> None:
-        """Let the log begin after this entry; later entries stay."""
+        """Move the log's base to this entry, keeping later entries."""
         self.chain = encode_mark(BASE, index, term, self.chain, self._parts)
         self._count += 1
         self.base = (index, term)
         self.last = max(self.last, index)
 
     def reset(self, index: int, term: int) -> None:
-        """Let the log begin after this entry, and be empty."""
+        """Move the log's base to this entry, and discard all entries."""
         self.chain = encode_mark(RESET, index, term, self.chain, self._parts)
         self._count += 1
         self.base = (index, term)
         self.last = index
 
     def append(self, entries) -> None:
-        """Add consecutive entries; they replace everything from the first of them on."""
+        """Append consecutive entries, replacing any existing entries from the first one's index on."""
         self.chain = encode_entries(entries, self.chain, self._parts)
         self._count += len(entries)
         for entry in entries:
@@ -182,17 +183,17 @@ class Log:
     # Writing records
 
     def flush(self, sync: bool) -> "Operations":
-        """Return the operations that write the collected records.
+        """Return the operations that write the buffered records.
 
         Args:
-            sync: whether to make them, and everything written before, durable.
+            sync: whether to make these records and all earlier ones durable.
         """
         if not self._count:
             return self.sync() if sync and self._is_unsynced else []
         data = b"".join(self._parts)
         operations: "Operations" = []
         if self.offset + BATCH_BYTES + len(data) > self.size:
-            # The previous segment must be durable before the header of the new one says so.
+            # The previous segment must be synced before the new segment's header declares it durable.
             operations += self.sync() + self.begin_segment(BATCH_BYTES + len(data))
         operations.append(self._batch(data, self._count))
         newest = self.segments[-1]
@@ -206,7 +207,7 @@ class Log:
         return operations
 
     def sync(self) -> "Operations":
-        """Return the operations that make everything written durable; older segments already are."""
+        """Return the operations that make everything written durable; older segments are already synced."""
         self._is_unsynced = False
         return [(SYNC, self.segments[-1].name)]
 

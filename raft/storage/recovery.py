@@ -1,10 +1,10 @@
-"""Recovery: reads the whole log at startup, and repairs what a crash has left.
+"""Recovery: reads the whole log at startup, and repairs the effects of a crash.
 
-A crash may leave a torn batch at the end, a segment that was being created, unfinished snapshots, and a snapshot
-without the compaction of the log that follows it. Each case has its own rule below. Anything else that differs from
-what was written is damage, and stops the node (contract D1).
+A crash may leave a torn batch at the end, a half-created segment, unfinished snapshots, or a snapshot whose log
+compaction has not happened yet. Each case has its own rule below. Anything else that differs from what was written is
+damage, and stops the node (contract D1).
 
-Data that can be read may still not be on the disk, unless the last shutdown was clean: see `renewal.py`, `closing.py`.
+Unless the last shutdown was clean, readable data may exist only in the page cache; see `renewal.py` and `closing.py`.
 """
 
 from raft.entries import Entry
@@ -23,10 +23,10 @@ from .segment import BASE, HEADER_BYTES, RESET, damaged, file_name, number_of, r
 
 
 class Replayed:
-    """The log according to its records.
+    """The log as reconstructed from its records.
 
     Attributes:
-        base: (index, term) of the entry after which it begins.
+        base: (index, term) of the entry after which the log begins.
         entries: the stored entries, consecutive; the first ones may lie at or before the base, see `Log.purge`.
         records: how many records were read.
     """
@@ -39,7 +39,7 @@ class Replayed:
 
     @property
     def last(self) -> int:
-        """The index of the last entry, or that of the base."""
+        """The index of the last entry; the base index if the log is empty."""
         return max(self.entries[-1].index, self.base[0]) if self.entries else self.base[0]
 
     def term_at(self, index: int) -> "int | None":
@@ -51,7 +51,7 @@ class Replayed:
         return None
 
     def _holds(self, index: int, term: int) -> bool:
-        """Whether the log continues after an entry: it is stored, or was, in a deleted segment."""
+        """Whether the log contains this entry, or had it in a segment that has since been deleted."""
         entries = self.entries
         if not entries or index > entries[-1].index:
             return False
@@ -85,16 +85,17 @@ class Recovered:
         identity: the owner of the directory.
         restored: the `Restored` that the node starts from.
         snapshots: the names of the readable snapshots, newest last.
-        received: a partly received newer snapshot, see `snapshots.Received`; None if there is nothing useful.
+        received: a partly received newer snapshot, see `snapshots.Received`; None if there is no usable download.
         segments, end, base, last: see `Log.resume`.
         is_cut_short: whether the log must be reset to the snapshot before it grows.
         passed_over: the `DamagedStorage` error of each unreadable snapshot, newest first.
-        torn_tail: None, or (file, offset, bytes) of the end that a crash has torn and recovery has dropped.
+        torn_tail: (file, offset, bytes) of the torn tail that recovery dropped, or None.
         records: how many records the log has.
         was_closed: whether the last shutdown was clean, so that everything read is on the disk.
-        header: that of the newest segment.
-        synced, synced_base: up to where the newest segment is known to be durable, and the base of the log there.
-        unsynced: the `Batch`es after that, as read; the disk may not return them again.
+        header: the newest segment's header.
+        synced, synced_base: the offset up to which the newest segment is known to be durable, and the log's base at
+            that offset.
+        unsynced: the `Batch`es after that offset, kept in memory because a second read may not return them.
         batches: how many batches the newest segment has.
         repairs: operations to be executed before anything is written.
     """
@@ -126,10 +127,10 @@ def recover(disk) -> Recovered:
     """Read a data directory without changing it.
 
     Raises:
-        NoDataDirectory: it is not a data directory.
-        NewerFormat: a newer release wrote it.
-        ProgramTooOld: it is of a feature level that this release cannot read.
-        DamagedStorage: no node may start from it.
+        NoDataDirectory: the directory is not a data directory.
+        NewerFormat: a newer release wrote the directory.
+        ProgramTooOld: the data has a feature level that this release cannot read.
+        DamagedStorage: the data is corrupt, so no node may start from it.
     """
     identity = read_identity(disk)
     ballot, differs = read_hard_state(disk, identity.incarnation)
@@ -147,13 +148,13 @@ def recover(disk) -> Recovered:
     found.records = log.records
     found.base = log.base
     if newest is not None and log.term_at(newest.index) != newest.term and newest.index > log.base[0]:
-        # The log ends before the snapshot, or has another entry there: it was about to be replaced (contract N3).
+        # The log ends before the snapshot or conflicts with it, so it was about to be replaced (contract N3).
         log.entries = []
         found.base = (newest.index, newest.term)
         found.is_cut_short = True
     elif (newest.index if newest is not None else 0) < log.base[0]:
-        # The snapshot for which the log was compacted is damaged or missing; an older one, or the whole log, replaces
-        # it.
+        # The snapshot that the log was compacted to is damaged or missing. Fall back to an older snapshot, or to the
+        # whole log.
         found.base = (newest.index, newest.term) if newest is not None else (0, 0)
     first = log.entries[0].index if log.entries else found.base[0] + 1
     entries = log.entries[max(found.base[0] + 1 - first, 0) :]
@@ -173,7 +174,7 @@ def recover(disk) -> Recovered:
 
 
 def _replay(disk, found: Recovered) -> Replayed:
-    """Read all segments, and record how the last one ends."""
+    """Read all segments, and record where the last one ends."""
     numbers = sorted([number for number in [number_of(name) for name in disk.names()] if number is not None])
     incarnation = found.identity.incarnation
     headers = [_header(disk, number, incarnation) for number in numbers]
@@ -199,7 +200,8 @@ def _replay(disk, found: Recovered) -> Replayed:
         elif scanned is not None and (header.chain != chain or header.previous_end != scanned.end):
             is_newest = position + 1 == len(numbers)
             if is_newest and header.previous_end < scanned.end and was_never_begun(disk, number, incarnation):
-                # A crash undid the first rename to this segment's name; then the log grew, and the name was used again.
+                # A crash undid a rename to this segment's name; the previous segment then grew, and the name was
+                # reused.
                 found.repairs += [(DELETE, file_name(number)), (SYNC_DIRECTORY,)]
                 break
             raise damaged(number - 1, scanned.end, f"the next segment says that it ended at {header.previous_end}")
@@ -221,8 +223,8 @@ def _replay(disk, found: Recovered) -> Replayed:
         found.segments.append(Segment(number, log.highest))
         position += 1
         if position == len(numbers) and end_of(disk, number, incarnation) is not None:
-            # A member running concurrently with this reader has started another segment, perhaps with the end of this
-            # one.
+            # A member running concurrently with this reader has started another segment, which may hold this segment's
+            # tail.
             numbers.append(number + 1)
             headers.append(_header(disk, number + 1, incarnation))
     assert log is not None and scanned is not None
@@ -241,10 +243,10 @@ def _header(disk, number: int, incarnation: int):
 
 
 def _snapshots(disk, found: Recovered, log: Replayed):
-    """Find the newest intact snapshot that is complete together with the log, and partly received ones.
+    """Find the newest intact snapshot that leaves no gap before the log, and any partly received snapshots.
 
-    A damaged snapshot is skipped only if the log has all entries after an older one, or after none. Otherwise nothing
-    is lost by stopping, and much by continuing (contract D1).
+    A damaged snapshot is skipped only if the log has every entry since an older snapshot, or since the beginning.
+    Otherwise recovery stops, because continuing would lose data (contract D1).
     """
     damage = None
     newest = None

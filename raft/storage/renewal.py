@@ -1,11 +1,11 @@
-"""Rewrites what was read at startup, because it may not be on the disk (contract D1).
+"""Rewrites data read at startup that may exist only in the page cache (contract D1).
 
 After a failed writeback Linux marks pages as clean and keeps returning them: the next sync succeeds without writing
-anything. Writing the same bytes to the same offset is enough only where the disk held data before. In space that was
-only reserved, ext4 writes them but still treats the space as empty. So the end of the log goes to a new file: the next
-segment begins with it, or the newest segment is copied if it has little else. A partly received snapshot is copied too.
-Only data that shares a block with something durable is rewritten in place, and so is the hard state, whose blocks were
-written when it was created.
+anything. Rewriting in place works only for blocks that already held data: in preallocated space, ext4 writes the bytes
+but still treats the blocks as empty. So the log's tail goes to a new file. Either the next segment begins with the
+tail, or the newest segment is copied if it holds little else. A partly received snapshot is copied too. Only data that
+shares a block with something durable is rewritten in place, and so is the hard state, whose blocks were written when it
+was created.
 
 Older segments and finished snapshots were synced before anything referred to them.
 """
@@ -17,7 +17,7 @@ from .segment import HEADER_BYTES, SegmentHeader, encode_again, encode_batch, pl
 from .snapshots import AGAIN_PART as NEW_FILE
 
 BLOCK_BYTES = 512
-"""The smallest block of a file system: either all of its content is there, or none."""
+"""The smallest file system block, which is stored either completely or not at all."""
 
 _MAX_SHARE = 8  # a segment that is less than 1/8 full is copied as a whole
 _MIN_FREE_BYTES = 1 << 16  # for records that need no reservation, see `Log.room_bytes`
@@ -28,7 +28,7 @@ _NO_SPACE = (28, 122)  # ENOSPC and EDQUOT
 def renew(disk, found) -> None:
     """Rewrite everything that may not be on the disk, and make it durable.
 
-    The data comes from memory, or is checked once more: the page cache may since have evicted what it returned.
+    The data is taken from memory or verified again, because the page cache may have evicted it since recovery.
 
     Args:
         found: the `Recovered` directory; its description of the log and of a received snapshot is updated.
@@ -36,9 +36,9 @@ def renew(disk, found) -> None:
     perform(disk, found.ballot.writing(found.identity.incarnation))
     if found.received is not None:
         _renew_received(disk, found)
-    # Last, and without delay: earlier releases can read the log again only when the previous segment is cleared.
+    # Do this last, right before clearing the previous segment: until then, earlier releases cannot read the log.
     is_moved_on = _renew_log(disk, found)
-    perform(disk, [(SYNC_DIRECTORY,)])  # new names cannot be undone, so any failure here is fatal
+    perform(disk, [(SYNC_DIRECTORY,)])  # the renames cannot be undone, so any failure here is fatal
     if len(found.segments) > 1:
         _clear_behind(disk, found, is_moved_on)
 
@@ -48,7 +48,7 @@ def _renew_received(disk, found) -> None:
     if _has_space(disk, received.copying(disk, NEW_FILE)) and received.size:
         found.restored.download = received.download
     else:
-        # The download starts again. All other stored data matters more.
+        # Drop the download, which can be restarted; all other stored data matters more.
         perform(disk, [(DELETE, received.part)])
         found.received = found.restored.download = None
 
@@ -66,7 +66,7 @@ def _renew_log(disk, found) -> bool:
                 return False
         elif _goes_on_in_next(disk, found):
             return True
-    # The disk is completely full. This is all that can be done, and is enough unless a writeback has failed as well.
+    # The disk is completely full, so rewrite in place. That is enough unless a writeback has failed as well.
     if found.torn_tail is not None:
         perform(disk, _wiping(disk, *found.torn_tail))
     perform(disk, _writing(found, name))
@@ -76,7 +76,7 @@ def _renew_log(disk, found) -> bool:
 def _wiping(disk, name: str, begin: int, size: int):
     """Yield the operations that overwrite a torn tail with zeros, so that it is not mistaken for part of later batches.
 
-    Empty blocks are left alone: if the sync failed, they would lose what the next run writes to them.
+    Empty blocks are skipped: if they were written and the sync failed, the next run's writes to them would be lost.
     """
     window = Window(disk, name)
     end = begin + size
@@ -104,7 +104,7 @@ def _moving(disk, found, begin: int):
 
 
 def _writing(found, name: str):
-    """Yield the operations that durably write the part of the newest segment that may not be durable."""
+    """Yield the operations that rewrite and sync the newest segment's unsynced tail."""
     if found.end[0] == HEADER_BYTES:
         yield (WRITE, name, 0, found.header.encode())
     for batch in found.unsynced:
@@ -116,7 +116,7 @@ def _writing(found, name: str):
 
 
 def _goes_on_in_next(disk, found) -> bool:
-    """Begin the next segment with the part of the newest one that may not be durable; return whether there is space."""
+    """Begin the next segment with the newest segment's unsynced tail; return whether there was space for it."""
     newest = found.segments[-1]
     _, size, chain = found.end
     incarnation = found.identity.incarnation
@@ -131,7 +131,7 @@ def _goes_on_in_next(disk, found) -> bool:
     operations = [
         (WRITE, NEW_FILE, 0, data),
         (SYNC, NEW_FILE),
-        (RENAME, NEW_FILE, following.name),  # not earlier: recovery reads no further in the previous segment
+        (RENAME, NEW_FILE, following.name),  # rename last: from then on, recovery ignores the old tail
     ]
     if not (
         _has_space(disk, _making(disk, max(size, len(data))) + operations)
@@ -147,8 +147,9 @@ def _goes_on_in_next(disk, found) -> bool:
 def _clear_behind(disk, found, is_new: bool) -> None:
     """Fill the previous segment with zeros after its end, because earlier releases treat anything else as damage.
 
-    What is there was rewritten in the newest segment, perhaps by a start that was stopped before it came here. In that
-    case the newest segment has nothing else, and zeros may exist only in the cache, after a failed attempt.
+    The data there was rewritten in the newest segment, possibly by an earlier start that was interrupted before this
+    step. In that case the newest segment holds nothing else, and zeros from a failed attempt may exist only in the page
+    cache.
 
     Args:
         is_new: whether this start has created the newest segment.
@@ -167,9 +168,9 @@ def _clear_behind(disk, found, is_new: bool) -> None:
 
 
 def _making(disk, size: int):
-    """Return the operations that create the new file, if possible with the space of the next segment.
+    """Return the operations that create the new file, reusing the preallocated spare segment if possible.
 
-    In that case the rename must be durable first: if a crash undid it later, the content would be mistaken for the next
+    The spare's rename must be durable first: if a crash undid it later, the new content would be mistaken for the next
     segment.
     """
     if SPARE in disk.names() and disk.size(SPARE) >= size:
@@ -178,7 +179,7 @@ def _making(disk, size: int):
 
 
 def _has_space(disk, operations) -> bool:
-    """Carry out operations that write a new file; without enough space, delete it and return False."""
+    """Execute operations that write a new file; if space runs out, delete the file and return False."""
     try:
         perform(disk, operations)
     except OSError as error:

@@ -54,7 +54,7 @@ class Batch:
     Attributes:
         offset: where it begins.
         records: a list of `Record`.
-        synced: up to where the segment was known to be durable when the batch was written.
+        synced: the offset up to which the segment was known to be durable when the batch was written.
         chain: the checksum of the previous record.
     """
 
@@ -77,8 +77,8 @@ class SegmentScan:
     Attributes:
         end: the end of the last intact batch.
         chain: the checksum of the last intact record.
-        tail: the end of whatever was written after `end`; the same as `end` if there is nothing.
-        synced: up to where the segment was durable, according to the last intact batch.
+        tail: the end of any data written after `end`; equal to `end` if there is none.
+        synced: the offset up to which the segment was durable, according to the last intact batch.
     """
 
     def __init__(self, disk, number: int, incarnation: int, chain: int, limit: "int | None" = None) -> None:
@@ -110,7 +110,7 @@ class SegmentScan:
             if before != self.chain or first + size > window.size:
                 break
             if synced < self.synced:
-                break  # older than the previous batch: the rest of a torn tail that should have been zeros
+                break  # older than the previous batch, so a leftover from a torn tail that was not zeroed
             records, intact = self._records(first, size, count)
             problem_at = first + intact
             if intact != size or len(records) != count:
@@ -129,8 +129,8 @@ class SegmentScan:
     def _records(self, first: int, size: int, count: int):
         """Return the records of a batch, and where the intact ones end, as `read_records` does.
 
-        They are read in pieces: the size in a header may be wrong, so no memory is reserved for it. A record larger
-        than a piece is read as a whole only once its checksum matches.
+        Records are read in pieces, because the size in a header may be corrupt and must not determine an allocation. A
+        record larger than a piece is read as a whole only once its checksum matches.
         """
         window = self._window
         records: "list[Record]" = []
@@ -152,7 +152,7 @@ class SegmentScan:
         return records, at
 
     def _is_intact(self, offset: int, size: int, chain: int) -> bool:
-        """Whether the checksum of a record matches; keeps no more of it in memory than a piece."""
+        """Whether a record's checksum matches. Holds at most one piece in memory."""
         data = self._window.read(offset, PIECE_BYTES)
         checksum = checksum_of(data)
         chain = crc32(data[CHECKSUM_BYTES:], chain)
@@ -165,7 +165,7 @@ class SegmentScan:
 
 
 def end_of(disk, number: int, incarnation: int) -> "int | None":
-    """Return where a segment ends according to the next one; None if that one is empty or missing.
+    """Return a segment's end as recorded in the next segment's header; None if the next segment is empty or missing.
 
     Anything after that end was rewritten in the next segment, see `renewal.py`.
     """
@@ -185,8 +185,8 @@ def look_behind(window: Window, number: int, incarnation: int, end: int) -> "tup
     """Search for intact batch headers after the end of the intact content.
 
     Returns:
-        Up to where the segment was durable, according to those headers, or 0 if there are none; and the end of whatever
-        was written.
+        The offset up to which those headers declare the segment durable (0 if there are none), and the end of all
+        written data.
     """
     synced = 0
     tail = end

@@ -34,10 +34,10 @@ MAX_SEGMENT_BYTES = 1 << 33
 """More than the space for the largest entry, see `log.segment_bytes_for`."""
 
 BASE = 16
-"""Kind of a record: the log begins after the entry (index, term); later entries stay if the log had that entry."""
+"""Record kind: move the log's base to (index, term), keeping later entries if the log had that entry."""
 RESET = 17
-"""Kind of a record: the log begins after the entry (index, term), and is empty."""
-_ENTRY = 1  # added to the kind of an entry, so that no kind is 0
+"""Record kind: move the log's base to (index, term), and discard all entries."""
+_ENTRY = 1  # added to an entry's kind, so that no record has kind 0
 
 _HEADER = "<QQQQQI"
 _BATCH = "<IIQQ"
@@ -52,7 +52,7 @@ def file_name(number: int) -> str:
 
 
 def number_of(name: str) -> "int | None":
-    """Return the number of the segment with this file name, or None if it is not a segment's."""
+    """Return the segment number in a file name, or None if the file is not a segment."""
     digits = name[: -len(SUFFIX)]
     return int(digits) if name.endswith(SUFFIX) and len(digits) == 16 and digits.isdigit() else None
 
@@ -62,7 +62,7 @@ class SegmentHeader:
 
     Attributes:
         number: counts from 1.
-        previous_end: the end of the previous segment, all of it durable; 0 for the first segment.
+        previous_end: the end offset of the previous segment, which is fully synced; 0 for the first segment.
         chain: the checksum of the previous record.
         base: (index, term) of the entry after which the log began when the segment was created.
     """
@@ -86,7 +86,7 @@ def read_header(data: bytes, name: str) -> "SegmentHeader | None":
     """Return the header of a segment, or None if it was never written or is damaged.
 
     Raises:
-        NewerFormat: a newer release wrote it.
+        NewerFormat: a newer release wrote the segment.
     """
     if len(data) < HEADER_BYTES or data[:8] != MAGIC:
         return None
@@ -111,7 +111,7 @@ def encode_batch(where: int, size: int, count: int, synced: int, chain: int) -> 
         where: see `place`.
         size: the size of its records, in bytes.
         count: the number of its records.
-        synced: up to which offset the segment is known to be durable.
+        synced: the offset up to which the segment is known to be durable.
         chain: the checksum of the previous record.
     """
     body = struct.pack(_BATCH, size, count, synced, chain)
@@ -129,7 +129,7 @@ def read_batch(data: bytes, where: int) -> "tuple[int, int, int, int] | None":
 
 
 def encode_entries(entries, chain: int, parts) -> int:
-    """Append the records of entries to a list of bytes, and return the chain after them."""
+    """Append the records of entries to a list of bytes, and return the updated checksum chain."""
     pack = struct.pack
     for entry in entries:
         data = entry.data
@@ -141,7 +141,7 @@ def encode_entries(entries, chain: int, parts) -> int:
 
 
 def encode_mark(kind: int, index: int, term: int, chain: int, parts) -> int:
-    """Append a record of kind `BASE` or `RESET` to a list of bytes, and return the chain after it."""
+    """Append a record of kind `BASE` or `RESET` to a list of bytes, and return the updated checksum chain."""
     body = struct.pack(_RECORD, 0, kind, term, index, 0)
     chain = crc32(body, chain)
     parts.append(struct.pack("<I", chain))
@@ -156,7 +156,7 @@ class Record:
         offset: where it begins in the segment.
         kind: the kind of the entry, or `BASE` or `RESET`.
         index, term, stamp_ms, data: those of the entry; `BASE` and `RESET` have only index and term.
-        checksum: of this and all previous records.
+        checksum: covers this record and all previous ones.
     """
 
     __slots__ = ("checksum", "data", "index", "kind", "offset", "stamp_ms", "term")
@@ -188,13 +188,13 @@ def read_records(data: bytes, count: int, chain: int, offset: int):
     """Return the intact records of a batch.
 
     Args:
-        data: the records, from beginning to end.
+        data: the batch's encoded records.
         count: the number of records expected.
         chain: the checksum of the previous record.
-        offset: where they begin in the segment.
+        offset: where the records begin in the segment.
 
     Returns:
-        A list of `Record`, and where the intact ones end in the data, which is its end unless one is damaged.
+        A list of `Record`, and the offset in `data` where the intact records end: `len(data)` unless one is damaged.
     """
     unpack = struct.unpack
     records: "list[Record]" = []

@@ -7,8 +7,8 @@
 The checksum of a piece covers its number, so that swapped pieces are detected. The file does not depend on the data
 directory, so it can be copied elsewhere. A backup is such a file too.
 
-The temporary name of a snapshot that a leader sends contains its expected fingerprint. So after a crash the download
-can continue after the last intact full piece.
+A snapshot received from a leader has its expected fingerprint in its temporary name, so after a crash the download can
+resume after the last intact full piece.
 """
 
 import struct
@@ -35,7 +35,7 @@ SUFFIX = ".snap"
 PART = ".part"
 SAVED_PART = "saved" + PART
 AGAIN_PART = "again" + PART
-"""The temporary file that replaces another one at a start, see `renewal.py`; a crash may leave it."""
+"""The temporary name of a file that is rewritten at startup (see `renewal.py`); a crash may leave it behind."""
 PIECE_BYTES = 1 << 16
 _PIECE = "<II"
 _PIECE_HEADER_BYTES = 8
@@ -71,16 +71,16 @@ def received_part(snapshot: Snapshot, fingerprint: int) -> str:
 
 
 class SnapshotWriter:
-    """Writes a snapshot to a temporary file, and renames that when it is complete.
+    """Writes a snapshot to a temporary file, and renames the file when it is complete.
 
     Args:
         part: the temporary name.
         snapshot: the snapshot's metadata.
-        name: the final name; None for that of a snapshot in a data directory.
+        name: the final name; None for the standard name in a data directory.
 
     Attributes:
         size: the size of the content so far, in bytes.
-        fingerprint: of the content so far.
+        fingerprint: the fingerprint of the content so far.
     """
 
     def __init__(self, part: str, snapshot: Snapshot, name: "str | None" = None) -> None:
@@ -102,7 +102,7 @@ class SnapshotWriter:
         return [(CREATE, self.part, 0), (WRITE, self.part, 0, header)]
 
     def add(self, data: bytes) -> "Operations":
-        """Return the operations that write more of the content; an incomplete piece waits."""
+        """Return the operations that write more of the content; an incomplete piece is buffered."""
         self.size += len(data)
         self.fingerprint = extended(self.fingerprint, data)
         self._rest.append(data)
@@ -120,7 +120,7 @@ class SnapshotWriter:
         return operations
 
     def complete(self) -> "Operations":
-        """Return the operations that write the rest of the content; none if this was called before."""
+        """Return the operations that write the rest of the content; later calls return none."""
         if self._is_complete:
             return []
         self._is_complete = True
@@ -144,7 +144,7 @@ class SnapshotWriter:
 
 
 class Received(SnapshotWriter):
-    """A snapshot that a leader sends.
+    """A snapshot being received from a leader.
 
     Args:
         snapshot: the snapshot's metadata.
@@ -162,7 +162,7 @@ class Received(SnapshotWriter):
 
     @property
     def download(self) -> Download:
-        """The received part, as the node knows it."""
+        """The download's progress, in the form that the node uses."""
         return Download(self.snapshot, self.expected, self.size)
 
     def resume(self, disk) -> None:
@@ -171,7 +171,7 @@ class Received(SnapshotWriter):
             pass
 
     def copying(self, disk, new_name: str) -> "Iterator[tuple[object, ...]]":
-        """Like `resume`, and yield the operations that copy those pieces to a new file that replaces the old one."""
+        """Like `resume`, but also yield the operations that replace the file with a copy of its intact pieces."""
         yield (CREATE, new_name, 0)
         yield (WRITE, new_name, 0, encode_header(self.snapshot))
         for offset, data in self._pieces(disk):
@@ -180,7 +180,7 @@ class Received(SnapshotWriter):
         yield (RENAME, new_name, self.part)
 
     def _pieces(self, disk) -> "Iterator[tuple[int, bytes]]":
-        """Yield (offset, bytes) of each intact full piece, and continue after it."""
+        """Yield (offset, bytes) for each intact full piece, advancing the write position past it."""
         self.size = self._number = 0
         self.fingerprint = EMPTY
         self._offset = len(encode_header(self.snapshot))
@@ -198,7 +198,7 @@ class Received(SnapshotWriter):
 
 
 def find_received(disk, name: str) -> "Received | None":
-    """Return the partly received snapshot in a file, or None if the file has nothing useful."""
+    """Return the partly received snapshot in a file, or None if the file has no usable data."""
     try:
         snapshot, _ = read_header(disk, name)
         received = Received(snapshot, int(name[-len(PART) - 16 : -len(PART)], 16))
@@ -219,12 +219,12 @@ def encode_header(snapshot: Snapshot) -> bytes:
 
 
 def read_header(disk, name: str) -> "tuple[Snapshot, int]":
-    """Return the snapshot's metadata in a file, and where its pieces begin.
+    """Return a snapshot file's metadata, and the offset at which its pieces begin.
 
     Raises:
         DamagedStorage: the file has no valid snapshot header.
-        NewerFormat: a newer release wrote it.
-        ProgramTooOld: it is of a feature level that this release cannot read.
+        NewerFormat: a newer release wrote the file.
+        ProgramTooOld: the snapshot has a feature level that this release cannot read.
     """
     first = disk.read(name, 0, _FIRST_BYTES)
     if len(first) < _FIRST_BYTES or first[:8] != MAGIC:
@@ -244,11 +244,11 @@ def read_header(disk, name: str) -> "tuple[Snapshot, int]":
 
 
 def counted(chunks, told, done: int, of: int) -> "Iterator[bytes]":
-    """Yield chunks and report the progress; the total may differ slightly from the expected one.
+    """Yield chunks and report progress; the actual total may differ slightly from the expected total.
 
     Args:
         told: called as told(bytes done, total bytes) after each chunk.
-        done: how many bytes were done before.
+        done: the number of bytes already processed.
         of: the expected total.
     """
     for data in chunks:
@@ -263,12 +263,12 @@ class SnapshotFile:
     Attributes:
         snapshot: its metadata.
         size: the size of its content, in bytes.
-        fingerprint: of its content.
+        fingerprint: its content's fingerprint.
 
     Raises:
-        DamagedStorage: its beginning or its end is not readable.
-        NewerFormat: a newer release wrote it.
-        ProgramTooOld: it is of a feature level that this release cannot read.
+        DamagedStorage: the file's header or trailer is not readable.
+        NewerFormat: a newer release wrote the file.
+        ProgramTooOld: the snapshot has a feature level that this release cannot read.
     """
 
     def __init__(self, disk, name: str) -> None:
@@ -318,8 +318,8 @@ class SnapshotFile:
 
         Args:
             told: called as told(bytes done, total bytes) after each piece.
-            before: how many bytes were done before.
-            times: how often the content is read in total.
+            before: the number of bytes already processed.
+            times: the total number of passes over the content.
         """
         return counted(self.pieces(), told, before, times * self.size)
 

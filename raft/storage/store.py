@@ -1,7 +1,7 @@
-"""The stable storage of a member: it decides what must be written, and leaves the writing to others.
+"""A member's stable storage. It decides what to write, and leaves the I/O to the caller.
 
-`Store` takes what the core wants stored and returns operations (see `disk.py`), in an order that is safe whenever the
-power fails: a `Write` becomes durable as `raft.driver.ports.Storage.write` requires.
+`Store` turns the core's writes into operations (see `disk.py`), ordered so that a power failure at any point is safe. A
+`Write` becomes durable as `raft.driver.ports.Storage.write` requires.
 """
 
 from raft.entries import CONFIGURATION
@@ -35,8 +35,8 @@ _LEAST_BALLAST_BYTES = 1 << 16
 def create(disk, identity: Identity, segment_bytes: int = SEGMENT_BYTES) -> None:
     """Turn an empty directory into the data directory of a member.
 
-    It becomes valid only with the last operation; after a crash in between it can be created again. The clean-shutdown
-    marker comes last, when the names of the files are durable.
+    The directory becomes valid only with the last operation; after an earlier crash it can be created again. The
+    clean-shutdown marker is written last, once the file names are durable.
     """
     log = Log(identity.incarnation, segment_bytes)
     perform(disk, ballot.creation(identity.incarnation, HardState(1, 0, None, 0)))
@@ -48,11 +48,11 @@ def create(disk, identity: Identity, segment_bytes: int = SEGMENT_BYTES) -> None
 def create_from(disk, identity: Identity, snapshot: "Snapshot", chunks, segment_bytes: int = SEGMENT_BYTES) -> None:
     """Turn an empty directory into the data directory of a member that begins with a snapshot, and has not voted.
 
-    It becomes valid only with the last operation. After a crash in between it must be deleted, never created again.
+    The directory becomes valid only with the last operation. After an earlier crash it must be deleted, not reused.
 
     Args:
         identity: the owner of the directory.
-        chunks: its content, an iterable of bytes.
+        chunks: the snapshot's content, an iterable of bytes.
         segment_bytes: size of the first segment.
     """
     writer = SnapshotWriter(SAVED_PART, snapshot)
@@ -75,14 +75,14 @@ def exists(disk) -> bool:
 
 
 def changes_members(entries: "tuple[Entry, ...]") -> bool:
-    """Whether there is a configuration entry. A member that lost one could be elected by the former voters."""
+    """Whether any entry is a configuration. A member that lost such an entry could be elected by the former voters."""
     return CONFIGURATION in [entry.kind for entry in entries]
 
 
 class Store:
     """The stored data of a member, opened for writing.
 
-    Reads the directory, and repairs what a crash has left.
+    Opening it reads the directory and repairs the effects of a crash.
 
     Args:
         segment_bytes: size of new segments.
@@ -131,8 +131,8 @@ class Store:
 
         Args:
             writes: `Write`s, in the order of their numbers.
-            sync: whether their entries must be durable. Terms, votes, truncations, snapshots and configuration
-                entries always are.
+            sync: whether their entries must be durable. Terms, votes, truncations, snapshots and configuration entries
+                are always synced.
 
         Returns:
             The operations, and the position to pass to `synced` when they are done.
@@ -142,7 +142,7 @@ class Store:
         must_sync = sync
         for write in writes:
             if write.term is not None or write.cluster:
-                # Everything written before this hard state must be durable before it.
+                # All earlier writes must be durable before this hard state is written.
                 operations += log.flush(True)
                 operations += self._vote(write)
             if write.base[0] > log.base[0]:
@@ -160,7 +160,7 @@ class Store:
         return operations, log.position
 
     def sync(self) -> "tuple[Operations, tuple[int, int]]":
-        """Return the operations that make the whole log durable, and the position to pass to `synced` then."""
+        """Return the operations that make the whole log durable, and the position to pass to `synced` afterwards."""
         return self._log.sync(), self._log.position
 
     def mark(self) -> "tuple[Operations, tuple[int, int]]":
@@ -169,7 +169,7 @@ class Store:
         return operations, self._log.position
 
     def close(self) -> "Operations":
-        """Return the operations for a clean shutdown, after all others; the next start then rewrites nothing."""
+        """Return the final operations of a clean shutdown, which spare the next start from rewriting anything."""
         operations, position = self.sync()
         if self.wants_mark:
             self.synced(position)
@@ -180,9 +180,9 @@ class Store:
 
     @property
     def wants_mark(self) -> bool:
-        """Whether no header records the current end of the log as durable, and there is space for one.
+        """Whether a sync mark is due: no header records the log's current end as durable, and a mark would fit.
 
-        Without the next segment's space, all space may be promised to entries, and marks have none of their own.
+        Marks have no reserved space. Until the next segment is preallocated, all free space may be promised to entries.
         """
         return not self._log.is_marked and self._log.has_spare
 
@@ -194,12 +194,12 @@ class Store:
 
     @property
     def limit_bytes(self) -> int:
-        """How many bytes of entries, by `Entry.size_bytes`, it is guaranteed to accept in total since it was opened."""
+        """The total `Entry.size_bytes` that the store is guaranteed to accept, counted from when it was opened."""
         return self._log.taken_bytes + self._log.room_bytes
 
     @property
     def room_bytes(self) -> int:
-        """How many of those bytes are left."""
+        """The unused part of `limit_bytes`."""
         return self._log.room_bytes
 
     @property
@@ -211,7 +211,7 @@ class Store:
         """Return the operations that reserve space; pass them to `reserved` when they are done."""
         operations = self._log.reserve()
         if self._wants_ballast:
-            # A little more than needed, so that it is not created again for each snapshot that is larger than the last.
+            # Allocate a little extra, so that the ballast is not recreated each time the snapshot grows.
             operations.append((CREATE, BALLAST, self._snapshot_bytes * 5 // 4 + _LEAST_BALLAST_BYTES))
         return operations
 
@@ -248,7 +248,7 @@ class Store:
         return operations
 
     def _purge(self) -> "Operations":
-        """Delete segments needed neither by the log nor by the oldest snapshot, the fallback for a damaged one."""
+        """Delete segments that neither the log nor the oldest snapshot (the fallback after damage) needs."""
         if not self._snapshots:
             return []
         oldest = int(self._snapshots[0][:20])
@@ -272,7 +272,7 @@ class Store:
         return [(DELETE, SAVED_PART)]
 
     def finish_snapshot(self) -> "Operations":
-        """Return the operations that make the saved snapshot the newest, unless there is a newer one by now."""
+        """Return the operations that make the saved snapshot the newest, unless a newer one was stored meanwhile."""
         writer, self._saving = self._saving, None
         assert writer is not None, "no snapshot is being saved"
         if self._snapshots and self._snapshots[-1] >= snapshots.file_name(writer.snapshot.index, writer.snapshot.term):
@@ -294,7 +294,7 @@ class Store:
         return operations + self.received.complete() if chunk.last else operations
 
     def check_received(self) -> "tuple[bool, Operations]":
-        """Return whether the received snapshot is what was sent, and the operations that delete it if it is not."""
+        """Return whether the received snapshot's fingerprint matches, and the operations that delete it if not."""
         assert self.received is not None, "no snapshot was received"
         return (True, []) if self.received.fits else (False, self._drop_received())
 
@@ -310,13 +310,13 @@ class Store:
         """Return a stored snapshot, or None if it has been deleted.
 
         Raises:
-            DamagedStorage: it is damaged.
+            DamagedStorage: the snapshot is damaged.
         """
         name = snapshots.file_name(snapshot.index, snapshot.term)
         return SnapshotFile(self._disk, name) if name in self._snapshots else None
 
     def _keep(self, writer: SnapshotWriter) -> "Operations":
-        """Make a written snapshot the newest, and delete those beyond `KEPT_SNAPSHOTS`.
+        """Make a written snapshot the newest, and delete all but the newest `KEPT_SNAPSHOTS`.
 
         A partly received older snapshot is deleted too.
         """

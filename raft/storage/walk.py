@@ -16,8 +16,8 @@ def walk(disk: "Any") -> "Iterator[tuple[str, Record]]":
     """Yield (name of the segment, `Record`) for every record, in the order in which they were written.
 
     Raises:
-        NoDataDirectory: it is not a data directory.
-        NewerFormat: a newer release wrote it.
+        NoDataDirectory: the directory is not a data directory.
+        NewerFormat: a newer release wrote the directory.
         DamagedStorage: a record is corrupt; everything before it has been yielded.
     """
     incarnation = read_identity(disk).incarnation
@@ -32,7 +32,7 @@ def walk(disk: "Any") -> "Iterator[tuple[str, Record]]":
         header = read_header(disk.read(name, 0, HEADER_BYTES), name)
         if header is None or header.incarnation != incarnation:
             if position and number == numbers[-1] and was_never_begun(disk, number, incarnation):
-                return  # a crash came before the segment was used
+                return  # the member crashed before using this segment
             raise damaged(number, 0, "its header is corrupt")
         for batch in SegmentScan(disk, number, incarnation, header.chain, end_of(disk, number, incarnation)).batches():
             for record in batch.records:

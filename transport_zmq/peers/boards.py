@@ -1,8 +1,8 @@
-"""Members that are boards. They share one UDP port, and each has its own link (see `micro.link`).
+"""Peers that are MicroPython boards. They share one UDP port, and each has its own link (see `micro.link`).
 
-A member is a board if the board key file has a key for it. It counts as connected while it answers, because only the
-leader hears from a witness regularly. If its datagrams come from a new address, this member replies there and has the
-cluster commit that address, as for any member that has moved.
+A member is a board if the board key file has a key for it. A board counts as connected unless it stops answering;
+silence alone proves nothing, because only the leader hears from a witness regularly. If a board's datagrams come from a
+new address, this member replies to that address and asks the cluster to commit it, as for any member that has moved.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ class Board:
     """One board, with the same interface as `Peer`.
 
     Attributes:
-        key: the key that it shares with this member.
+        key: the key that the board shares with this member.
         unresolved: its host names that do not resolve.
     """
 
@@ -126,26 +126,26 @@ class Board:
         self.key = boards.keys.key_of(name)
         self._boards = boards
         self._link = Link(boards.member, name, self.key, os.urandom)
-        self._counted: dict[str, int] = {}  # the link's refusals already counted
+        self._counted: dict[str, int] = {}  # link refusals already added to the statistics
         self._addresses: list[str] = []
         self._places: dict[str, list[Address]] = {}  # the latest lookup of each address
         self.unresolved: list[str] = []
         self._looked_up_ms = 0
-        self._source: Address | None = None  # of its last authenticated datagram
+        self._source: Address | None = None  # source of the last authenticated datagram
         self._unanswered_ms: int | None = None  # when the oldest unanswered message was sent
         self._stop_lookup: Stop | None = None
         self._alarm: tuple[int, Stop] | None = None  # due time, and how to cancel
 
     @property
     def connected(self) -> bool:
-        """Whether it has answered before, and no message has gone unanswered for too long."""
+        """Whether the board has answered before, and no message has gone unanswered for too long."""
         waits_since = self._unanswered_ms
         is_patient = waits_since is None or self._boards.now_ms() - waits_since <= self._boards.grace_ms
         return self._link.connected and is_patient
 
     @property
     def reached(self) -> str:
-        """The address that it sends from, in configured form if possible; empty if it is not connected.
+        """The board's source address, in configured form if possible; empty if the board is not connected.
 
         A configured host name is kept, on the assumption that the name follows the board.
         """
@@ -157,7 +157,7 @@ class Board:
         return f"{BOARD}{self._source}"
 
     def set_addresses(self, addresses: list[str]) -> None:
-        """Set its addresses. While it is silent, datagrams go to all of them."""
+        """Set the board's addresses. While the board is silent, datagrams go to all of them."""
         if addresses == self._addresses:
             return
         self._addresses = addresses
@@ -212,7 +212,7 @@ class Board:
         """Do nothing: `Boards.keys_changed` replaces a board whose key has changed."""
 
     def close(self) -> None:
-        """Stop sending to it, except for replies."""
+        """Stop sending to the board, except for replies."""
         self._addresses = []
         self._places = {}
         if self._stop_lookup is not None:
@@ -221,7 +221,7 @@ class Board:
         self._set_alarm()
 
     def _to(self) -> list[Address]:
-        """Return the destinations: its source address if it is connected, else every candidate."""
+        """Return the destinations: the board's source address if it is connected, else every candidate address."""
         if self._source is not None and self.connected:
             return [self._source]
         known = [place for places in self._places.values() for place in places]
@@ -250,7 +250,7 @@ class Board:
         self._set_alarm()
 
     def _look_up(self) -> None:
-        """Resolve its host names in the background."""
+        """Resolve the board's host names in the background."""
         self._looked_up_ms = self._boards.now_ms()
         if self._stop_lookup is None and any(not Address.of_board(text).is_literal for text in self._places):
             self._stop_lookup = self._boards.network.loop.spawn(self._resolve)

@@ -36,11 +36,11 @@ class Peer:
 
     Args:
         on_connected: called whenever a link connects.
-        on_refused: called when its host refuses a connection, which suggests that its process has exited.
+        on_refused: called when the peer's host refuses a connection, which suggests that its process has exited.
 
     Attributes:
         links: by address.
-        answers_probes: whether its release answers probes, which is known once it has sent one.
+        answers_probes: whether the peer's release answers probes; known once the peer has sent a probe itself.
     """
 
     def __init__(
@@ -73,20 +73,20 @@ class Peer:
 
     @property
     def reached(self) -> str:
-        """The address that answered a probe, or the connected one if its release predates probes; else empty."""
+        """The address that answered a probe, or the connected address if the peer predates probes; else empty."""
         connected = (at for at, link in self._used.items() if link.channel.connected)
         return next((at for at in connected if at in self.proofs or not self.answers_probes), "")
 
     @property
     def unresolved(self) -> list[str]:
-        """Its host names that do not resolve."""
+        """The peer's host names that do not resolve."""
         return [host for link in self._used.values() for host in link.channel.unresolved]
 
     def set_addresses(self, addresses: list[str], hints: list[str] | None = None) -> None:
-        """Send to all `addresses`, and keep links open to `hints`, a superset of them."""
+        """Send to all `addresses`, and keep links open to all `hints`, which include `addresses`."""
         hints = addresses if hints is None else hints
         if hints[:1] != self._hints[:1]:
-            self.answers_probes = False  # it may have restarted there with an older release
+            self.answers_probes = False  # the peer may have restarted with an older release
         for text in self.links.keys() - hints:
             link = self.links.pop(text)
             link.channel.close()
@@ -152,7 +152,7 @@ class Peer:
         return Connection(self._network, route, self._limits.queue_bytes, on_change, on_refused=self._refused)
 
     def _refused(self) -> None:
-        if not self.connected:  # otherwise it is reachable at another address
+        if not self.connected:  # otherwise the peer is reachable at another address
             self._on_refused(self)
 
     def _send(self, channels: list[Channel], framer: Framer, messages: list[Message]) -> None:

@@ -51,8 +51,8 @@ ONLY_WITNESS = "in a cluster with servers a board is a witness, and stores nothi
 class PeerTransport:
     """The transport of one member.
 
-    It connects to every hint in the address book and probes it. A sender that is not in the configuration yet is
-    answered at the address that it advertises, since a joining member knows no other addresses.
+    The transport connects to and probes every address hint in the address book. A sender that is not in the
+    configuration yet is answered at the address that it advertises, since a joining member knows no other addresses.
 
     Args:
         listen: address to listen on, as `host:port`; port 0 picks a free port.
@@ -67,9 +67,10 @@ class PeerTransport:
     Attributes:
         feature_level: returns the active feature level, which selects the wire version. Replace it once the node runs;
             until then it returns the lowest level.
-        signature: returns the (cluster, incarnation) that this node puts on its messages. Replace it too.
+        signature: returns the (cluster, incarnation) that this node puts on its messages. Replace it once the node
+            runs.
         probe_s: the probe interval while any peer's address is unproven; may be set.
-        elsewhere: the peers whose last frame came from another cluster.
+        elsewhere: the peers whose last frame carried another cluster's id.
         client_addresses: the client addresses that peers have sent, by id.
         tracing: the node's tracing, or None. Replace it when the node starts.
     """
@@ -127,7 +128,7 @@ class PeerTransport:
         return now_s - self._heard_s.get(member, now_s)
 
     def reached(self, member: str) -> str:
-        """Return the address at which a peer is connected, or this member itself if it has moved; empty if none."""
+        """Return the address at which a peer is connected, or this member's own new address; empty if there is none."""
         peer = (self._namesakes if member == self.member else self._peers).get(member)
         return "" if peer is None else peer.reached
 
@@ -252,10 +253,10 @@ class PeerTransport:
         return peer
 
     def _way(self, receiver: str, message: Message) -> Peer | Board | None:
-        """Return the peer to send to. A reply may be for another node with the same id."""
+        """Return the peer to send to. A reply may be addressed to another node that shares a member's id."""
         board = self._board(receiver)
         if board is not None:
-            return board  # replies go to its source address, even if it is not a member
+            return board  # replies go to the board's source address, even if it is not a member
         place = self.book.namesake(receiver, message)
         if place is None:
             return None
@@ -273,7 +274,7 @@ class PeerTransport:
         self._namesakes.clear()
 
     def _relink(self) -> None:
-        """Give the address book the proofs that still hold, and connect to its hints."""
+        """Pass the still valid address proofs to the address book, and connect to its hints."""
         book = self.book
         self._framer.set_address(book.own)
         for name, peer in self._peers.items():
@@ -286,7 +287,7 @@ class PeerTransport:
             self._namesake(self.member, book.own).answers_probes = True
 
     def _on_connected(self, peer: Peer) -> None:
-        self._tracers.discard(peer.name)  # another release may be running there now
+        self._tracers.discard(peer.name)  # the peer may have restarted with another release
         self._probe(peer)
         if self.tracing is not None:
             peer.greet(contexts.question(self.member, peer.name))
@@ -300,7 +301,7 @@ class PeerTransport:
     def _send_contexts(
         self, tracing: MemberTracing, for_each: dict[tuple[str, Peer | Board | None], list[Message]]
     ) -> None:
-        """Send trace contexts to the peers that asked for them, and periodically ask all peers for theirs."""
+        """Send trace contexts to the peers that asked for them, and periodically request contexts from all peers."""
         for (receiver, peer), messages in for_each.items():
             if receiver in self._tracers and peer is not None:
                 rows = tracing.contexts(messages)
@@ -314,7 +315,7 @@ class PeerTransport:
                     peer.greet(contexts.question(self.member, peer.name))
 
     def _probe_if_due(self) -> None:
-        """Probe all peers after a wire version change, and while any hint is unproven, as answers carry addresses."""
+        """Probe all peers after a wire version change, or while any hint is unproven: probe answers carry addresses."""
         now_s, is_upgraded = time.monotonic(), self._framer.version != self.wire_version
         if is_upgraded or now_s >= self._probe_at_s:
             self._probe_at_s = now_s + self.probe_s
@@ -335,7 +336,7 @@ class PeerTransport:
                 link.channel.send(probes.probe(self.member, peer.name, cluster, link.nonce))
 
     def _answer(self, probe: Header) -> None:
-        """Answer a probe. The answer is lost if the link back is not connected yet; the sender then probes again."""
+        """Answer a probe. The answer is lost if the return link is not connected yet; the sender then probes again."""
         cluster, incarnation = self.signature()
         peer = self._peers.get(probe.sender)
         if probe.sender == self.member and self.member in self._namesakes:
@@ -363,7 +364,7 @@ class PeerTransport:
             sender = header.sender
             if mailbox is None:
                 statistics.dropped[NODE_DOWN] += 1
-                self.book.hear(sender, header.address, header.incarnation, header.cluster)  # may not be repeated
+                self.book.hear(sender, header.address, header.incarnation, header.cluster)  # may not be sent again
                 return
             if header.kind != PEER:
                 (self._take_contexts if header.kind == CONTEXTS else self._take_answer)(header, body)
@@ -440,7 +441,7 @@ class PeerTransport:
             statistics.dropped[NODE_DOWN] += 1
 
     def _hear(self, header: Header, leads: bool) -> None:
-        """Record the address that a peer advertises. The number of peers outside the configuration is limited."""
+        """Record the address that a peer advertises. Only a limited number of non-members are recorded."""
         sender = header.sender
         is_new = sender not in self._peers
         if is_new and (sender == self.member or len(self._peers) >= MAX_PEERS):

@@ -7,9 +7,9 @@ Each line of the file has a name, its roles and a public key:
     n1      peer        Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID
     alice   client,admin  ...   # a comment
 
-The name of a peer is the id of its member. A name may have several keys, so that one can be replaced without downtime:
-add the new key everywhere, restart the member with it, remove the old one. The next `reload` revokes a removed key, on
-open connections too.
+A peer's name is its member id. A name may have several keys, so that one can be replaced without downtime: add the new
+key everywhere, restart the member with it, remove the old one. The next `reload` revokes a removed key, on open
+connections too.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def entry_in(line: str) -> Entry | None:
     """Return the entry in a line; None if the line is empty or a comment.
 
     Raises:
-        ValueError: it has fewer than three fields.
+        ValueError: the line has fewer than three fields.
     """
     line = line.strip()
     if not line or line.startswith("#"):
@@ -72,7 +72,7 @@ def entry_in(line: str) -> Entry | None:
     if len(fields) != 3:
         raise ValueError("expected three fields")
     name, roles, key = fields
-    most = 2 * len(ROLES)  # pieces of a role list with spaces around its commas
+    most = 2 * len(ROLES)  # the most tokens that a role list with spaces around its commas can have
     while most and (name.endswith(",") or roles.startswith(",")):
         most -= 1
         *before, word = name.rsplit(None, 1)

@@ -24,17 +24,17 @@ class NotOnList(KeyFileError):
 
 
 class KeyOfAnother(KeyFileError):
-    """The list has the key under another name."""
+    """The key is already listed under another name."""
 
     def __init__(self, path: object, owner: str, name: str) -> None:
         super().__init__(path, f"this key belongs to {owner}; revoke it first if it should belong to {name}")
 
 
 def allow(path: Path, name: str, roles: Iterable[str], key: str) -> None:
-    """Add a key under a name, or replace its roles if the name has it already. Creates the file if necessary.
+    """Add a key under a name, or replace its roles if it is already listed there. Creates the file if necessary.
 
     Raises:
-        KeyOfAnother: the list has the key under another name.
+        KeyOfAnother: the key is already listed under another name.
         KeyFileError: the file cannot be read or written.
         InvalidAllowList: the new line would be invalid; nothing has changed.
     """
@@ -84,7 +84,7 @@ def _replace(path: Path, lines: list[str]) -> None:
     If `path` is a symlink, its target is replaced.
     """
     if path.exists():
-        path = path.resolve()  # members may read the list through that path
+        path = path.resolve()  # members may read the list through the symlink's target
 
     def prepare(new: Path) -> None:
         if path.exists():

@@ -45,7 +45,7 @@ class BoardKeys:
         self.reload()
 
     def reload(self) -> None:
-        """Read the file again. Raises the same errors as the constructor, and then keeps the old keys."""
+        """Read the file again. On failure, keep the old keys and raise the same errors as the constructor."""
         content = read_secret(self.path, MAX_FILE_BYTES + 1)
         if len(content) > MAX_FILE_BYTES:
             raise KeyFileError(self.path, f"a board key file must have at most {MAX_FILE_BYTES:,} bytes")

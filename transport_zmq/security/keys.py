@@ -88,7 +88,7 @@ def is_key_file(path: Path) -> bool:
 
 
 def _key_in(content: bytes) -> str | None:
-    """Return the single key in a file's content; None unless the rest is only comments."""
+    """Return the key in a file's content; None unless there is exactly one key and only comments besides."""
     try:
         lines = decoded(content).splitlines()
     except NotText:

@@ -40,7 +40,7 @@ class NewMember(NamedTuple):
 
     Attributes:
         address: where boards reach it: `udp://host:port`, or `espnow://` and a MAC address.
-        listens: what a board listens on: the same for all of the host's addresses, or `espnow:` and a channel.
+        listens: a board's listen address: `address` with a wildcard host, or `espnow:` and a channel.
     """
 
     address: str
@@ -75,7 +75,7 @@ class Mesh:
     def add(self, new: Mapping[str, NewMember], joins: bool = False) -> None:
         """Create the files of new members, and add these members to the files of all others.
 
-        The members of the first call bootstrap the cluster. Later ones wait to be added to it.
+        The members added by the first call bootstrap the cluster. Later members wait to be added to it.
 
         Args:
             new: the members by id.
@@ -111,7 +111,7 @@ class Mesh:
             _make_directory(self._directory / id)
         for path, text in changed.items():
             replace(path, text)
-        replace(self._directory / MEMBERS, _as_json(members))  # last: this write commits the new members
+        replace(self._directory / MEMBERS, _as_json(members))  # written last, as this commits the new members
         self._members = members
 
 

@@ -61,7 +61,7 @@ class AdmissionControl:
         caller.pending_bytes += pending.size
 
     def end(self, pending: Pending, numbers: Sequence[int]) -> None:
-        """Remove answered requests. The batch's size counts until its last request is removed."""
+        """Remove answered requests. A batch's full size counts against the limits until its last request is removed."""
         caller = pending.caller
         for number in numbers:
             del caller.pending[number]

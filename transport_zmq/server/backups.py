@@ -1,8 +1,8 @@
 """Online backups: copies of the state machine that clients fetch piece by piece.
 
 `BACKUP` is answered with the member id, and the index, term, log time and configuration of the copy's last entry. Each
-`PIECE` is answered with the next bytes and None, or with the last bytes and the fingerprint of the whole copy. The
-client asks for a piece only after storing the previous one, so neither side holds more than one.
+`PIECE` is answered with a pair: the next bytes, and the fingerprint of the whole copy (None until the last piece). The
+client requests a piece only after storing the previous one, so neither side holds more than one piece.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from raft.storage.fingerprint import EMPTY, extended
 from transport_zmq.errors import NotAnswerable, PortOverloaded
 from transport_zmq.sockets.alarm import Alarm
 
-PIECE_BYTES = 1024 * 1024  # minimum piece size, except for the last; always below twice this
+PIECE_BYTES = 1024 * 1024  # minimum piece size, except for the last piece; pieces stay below twice this
 TURN_S = 0.002  # building a piece yields to the event loop after this long
-MAXIMUM = 4  # concurrent backups; each keeps alive the state that has since been overwritten
+MAXIMUM = 4  # concurrent backups; each one pins state that has since been overwritten
 IDLE_S = 10.0  # a copy idle for this long may be evicted for another
 FORGOTTEN_S = 120.0  # a copy idle for this long is dropped: its client is gone or has a stalled disk
 
@@ -29,7 +29,7 @@ Reply = Callable[[Exception | None, Any], object]
 
 
 class _Copy:
-    """The unfetched rest of a copy of the state machine. Empty until the node has taken the copy."""
+    """The part of a state machine copy that is not fetched yet. Empty until the node has taken the copy."""
 
     def __init__(self) -> None:
         self.content: Iterator[bytes] | None = None
@@ -49,7 +49,7 @@ class Backups:
         return len(self._copies)
 
     def begin(self, connection: bytes, reply: Reply) -> Reply:
-        """Reserve a slot, dropping the connection's earlier copy; return the callback that receives the new one.
+        """Reserve a slot, dropping the connection's earlier copy; return the callback that receives the new copy.
 
         Raises:
             PortOverloaded: other clients are taking too many backups.

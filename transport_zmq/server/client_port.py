@@ -93,9 +93,9 @@ from .watches import Watches
 if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
 
-MAX_WATCH_MS = 90_000  # bounds the watches of disconnected clients; the client renews after a minute
+MAX_WATCH_MS = 90_000  # expires disconnected clients' watches; live clients renew after a minute
 SWEEP_S = 1.0  # interval between checks for requests whose clients have timed out
-LATE_SWEEP_S = 5.0  # the same when all pending requests are watches
+LATE_SWEEP_S = 5.0  # the interval when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
 
 _IN_SESSION = bytes([SESSION])  # the prefix of a command in a session
@@ -119,7 +119,7 @@ class ClientPort:
 
     Attributes:
         facts: returns extra JSON fields for `status`; may be replaced at any time.
-        set_log_level: sets the log level, unless passed None, and returns the current one. None without a daemon.
+        set_log_level: sets the log level, unless passed None, and returns the current level. None without a daemon.
         dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
         tracing: the node's tracing, or None. Replace it when the node starts.
     """
@@ -137,7 +137,7 @@ class ClientPort:
         self.set_log_level: Callable[[str | None], str] | None = None
         self.dump: Callable[[], bytes] | None = None
         self.tracing: MemberTracing | None = None
-        self._context: TraceContext | None = None  # of the next request in the same frame
+        self._context: TraceContext | None = None  # trace context of the next request in the frame
         self._drawn: set[int] = set()  # requests in that frame sampled by this node, not by their client
         self._network = network
         self._member = member
@@ -216,7 +216,7 @@ class ClientPort:
         New requests are redirected to another node.
 
         Returns:
-            Whether all were answered.
+            Whether all pending requests were answered.
         """
         self._draining = True
         for pending in self._watches.all():
@@ -308,7 +308,7 @@ class ClientPort:
                 for request in together or group:
                     try:
                         if request.kind in _AT_ONCE:
-                            self._put(messages)  # the request may refer to one of them
+                            self._put(messages)  # this request may refer to a collected one
                             self._answer_at_once(caller, request)
                         elif request.kind in _APART:
                             self._check_permission(request, grant)
@@ -323,13 +323,13 @@ class ClientPort:
                     except RaftError as error:
                         self._answer_error(caller, [request.number], error)
         finally:
-            self._put(messages)  # they already count as pending
+            self._put(messages)  # these requests already count as pending
             self._sweep_alarm.set()
 
     def _goes_with_others(self, request: Request) -> int:
         """Return a request's kind if consecutive requests of this kind can be batched, else 0.
 
-        That holds for linearizable reads, and for small untraced commands in a session.
+        Linearizable reads can be batched, and so can small untraced commands in a session.
         """
         kind, number, _, argument = request
         if kind == PROPOSE:
@@ -338,7 +338,7 @@ class ClientPort:
         return kind if kind in (READ, READ_LEASE) else 0
 
     def _may_begin(self, caller: Caller, requests: list[Request]) -> bool:
-        """Whether the node accepts requests and all these numbers are unused, so that they can be batched."""
+        """Whether a batch may begin: the node accepts requests, and none of these request numbers is in use."""
         numbers = {request.number for request in requests}
         return (
             self._actor is not None
@@ -353,13 +353,13 @@ class ClientPort:
         """Register requests of one kind, and return a single message that carries them all to the node.
 
         Raises:
-            RaftError: one of them is refused; none is registered.
+            RaftError: one of the requests is refused, so none is registered.
         """
         _, numbers, patiences_ms, arguments = zip(*requests, strict=True)
         queries = [] if kind == PROPOSE else queries_in(arguments, budget)
         encode: Encode = of_reply if kind == PROPOSE else of_encoded
         size, until_s = sum(map(len, arguments)), now_s + max(patiences_ms) / 1000
-        self._context = None  # it belonged to the first request
+        self._context = None  # the context belonged to the first request
         pending = Pending(caller, numbers, kind != PROPOSE, encode, size, until_s)
         self._admission.begin(pending)
         reply = partial(self._on_replies, pending)
@@ -368,14 +368,14 @@ class ClientPort:
         return ReadAll(queries, CONSISTENCIES[kind], reply, partial(self._encode_read, caller))
 
     def _encode_read(self, caller: Caller, result: Any) -> bytes:
-        """Encode a result during the read, so that a batch that runs late defers the other reads to the next."""
+        """Encode a result as part of the read, so that a batch that overruns its time defers the remaining reads."""
         if caller.room_bytes <= 0:
             self._network.statistics.dropped[SLOW_CLIENT] += 1
             raise ReadFailed(UNREAD)
         return self._translator.encode(result)
 
     def _opened(self, frame: zmq.Frame) -> tuple[Grant | None, int, list[Request]]:
-        """Return the client's permissions, the cluster that it names, and its requests."""
+        """Return the client's permissions, the cluster id in the frame, and the frame's requests."""
         if len(frame) > self._limits.frame_bytes:
             raise Refusal(TOO_LARGE, f"{len(frame)} bytes, at most {self._limits.frame_bytes}")
         security = self._network.security
@@ -407,7 +407,7 @@ class ClientPort:
         elif kind == CONTEXT:
             assert type(argument) is bytes
             self._context = TraceContext.decode(argument)
-            self._network.statistics.client_requests -= 1  # it is part of the next request
+            self._network.statistics.client_requests -= 1  # a context counts as part of the next request
         else:
             assert kind == UNWATCH and type(argument) is int
             unwanted = caller.pending.get(argument)
@@ -430,7 +430,7 @@ class ClientPort:
         raise NotUnderstood(self._member, request.kind)
 
     def _back_up(self, caller: Caller, request: Request, now_s: float) -> None:
-        """Take a copy of the state for a client, or send a piece of it.
+        """Take a copy of the state for a client, or send the next piece of that copy.
 
         Raises:
             RaftError: the request is refused.
@@ -559,7 +559,7 @@ class ClientPort:
             return of_error(number, error)
 
     def _stop(self, pending: Pending, error: RaftError | None) -> None:
-        """Answer a watch although nothing has changed."""
+        """Answer a watch that has seen no change."""
         self._watches.stop(pending)
         self._on_reply(pending, error, None)
 
@@ -577,7 +577,7 @@ class ClientPort:
         if self._listener is None:
             return
         if caller.answer(answers) or is_last:
-            # Flush early: either the batch is full, or no other answer could join it.
+            # Flush early: either the batch is full, or no other answer could be added to it.
             caller.flush(self._cluster, time.monotonic())
         self._answered[caller] = None
         if self._flush_soon is None:
@@ -600,7 +600,7 @@ class ClientPort:
             self._look_after(caller)
 
     def _look_after(self, caller: Caller) -> None:
-        """Schedule a retry for a client that is not reading, or forget an idle one."""
+        """Schedule a retry for a client that is not reading, or forget an idle client."""
         if caller.queued_bytes:
             self._unread.add(caller)
         elif caller.idle:

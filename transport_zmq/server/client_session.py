@@ -48,14 +48,14 @@ class Caller:
 
     Args:
         connection: its ZeroMQ routing id.
-        answer_bytes: once this many bytes are queued for it, it gets errors instead of results.
+        answer_bytes: once this many bytes are queued, the client gets errors instead of results.
         descriptor: its connection's file descriptor; -1 if unknown.
 
     Attributes:
         pending: its pending requests, by number; maintained by `admission.AdmissionControl`.
         pending_bytes: their total size, maintained likewise.
         queued_bytes: size of the frames that it has not read.
-        stuck_since_s: monotonic time of its last read, while frames are queued.
+        stuck_since_s: monotonic time of the client's last read, while frames are queued.
     """
 
     def __init__(
@@ -79,12 +79,12 @@ class Caller:
         self._answers: list[bytes] = []  # from this loop iteration
         self._size = 0
         self._queue: deque[bytes] = deque()
-        self._sent_sizes: deque[int] = deque(maxlen=WAITING_FRAMES)  # frames that ZeroMQ holds when its queue is full
+        self._sent_sizes: deque[int] = deque(maxlen=WAITING_FRAMES)  # sizes of frames that ZeroMQ may still hold
         self.stuck_since_s = 0.0
 
     @property
     def idle(self) -> bool:
-        """Whether it has neither pending requests nor queued answers."""
+        """Whether the client has neither pending requests nor queued answers."""
         return not (self.pending or self._answers or self._queue)
 
     @property
@@ -94,11 +94,11 @@ class Caller:
 
     @property
     def room_bytes(self) -> int:
-        """How many more bytes of answers may be queued before it gets errors instead of results."""
+        """How many more bytes of answers may be queued before the client gets errors instead of results."""
         return self._answer_bytes - self.queued_bytes - self._size
 
     def answer(self, answers: list[Answer]) -> bool:
-        """Buffer answers until `flush`. If the client does not even read errors, drop and count them.
+        """Buffer answers until `flush`. If the client is not even reading its errors, drop and count the answers.
 
         Returns:
             Whether enough answers are buffered to send a frame early.
@@ -112,7 +112,7 @@ class Caller:
         return len(self._answers) >= BATCH_ITEMS
 
     def flush(self, cluster: int, now_s: float) -> None:
-        """Send the buffered answers, in frames of about `FRAME_BYTES` at most."""
+        """Send the buffered answers, in frames of up to roughly `FRAME_BYTES`."""
         if self._size <= FRAME_BYTES:
             frames = [self._answers]
         else:

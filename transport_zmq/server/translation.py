@@ -102,7 +102,7 @@ def query_in(argument: bytes, budget: result_codec.Budget) -> Any:
     """Decode a request's query.
 
     Raises:
-        RaftError: it is malformed, or too large.
+        RaftError: the query is malformed, or too large.
     """
     is_first = budget.is_whole
     try:
@@ -186,7 +186,7 @@ class Translator:
         if reply.outcome == APPLIED:
             try:
                 reply = Reply(APPLIED, self._encode(reply.value))
-            except Exception as problem:  # whatever the state machine raises, the command was applied
+            except Exception as problem:  # the command was applied, whatever the encoder raises
                 reply = Reply(UNSUPPORTED, str(problem))
         return of_reply(number, reply)
 

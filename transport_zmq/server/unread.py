@@ -16,8 +16,8 @@ class Unread:
     """Retries sending to slow clients.
 
     Args:
-        max_bytes: the limit on what is held for all of them. Above it, the clients that have been stalled longest are
-            disconnected until half of it is left.
+        max_bytes: the limit on the bytes queued for all slow clients. Above it, the clients that have been stalled
+            longest are disconnected until the total is down to half the limit.
         look_after: called with each client after a retry; it may add the client again.
         cut: closes a client's connection, with a reason.
     """

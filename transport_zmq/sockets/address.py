@@ -59,7 +59,7 @@ class Address(NamedTuple):
 
     @property
     def is_loopback(self) -> bool:
-        """Whether only this machine can reach it."""
+        """Whether only this machine can reach the address."""
         ip = _ip(self.host)
         return self.host == "localhost" if ip is None else ip.is_loopback
 

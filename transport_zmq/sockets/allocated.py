@@ -1,4 +1,4 @@
-"""Measures what this process has allocated with malloc: ZeroMQ's buffers and large Python objects."""
+"""Measures this process's malloc usage: ZeroMQ's buffers and large Python objects."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class _Mallinfo2(ctypes.Structure):
 
 
 class Growth:
-    """Measures memory growth that the accepted frames counted in `statistics` do not explain."""
+    """Measures memory growth beyond what the accepted frames counted in `statistics` account for."""
 
     def __init__(self, statistics: Statistics) -> None:
         self._statistics = statistics
@@ -67,7 +67,7 @@ def allocated_bytes() -> int:
         with open("/proc/self/statm", encoding="ascii") as file:
             return int(file.read().split()[1]) * mmap.PAGESIZE
     except OSError:
-        return 0  # such a system reports no per-connection byte counts either
+        return 0  # systems without /proc report no per-connection byte counts either
 
 
 @cache

@@ -101,7 +101,7 @@ class Channel:
             if self._connection is None or attempt_timeout_s:
                 await self._try_next()
             attempt_timeout_s = min((2 * attempt_timeout_s) or FIRST_TIMEOUT_S, MAX_TIMEOUT_S)
-            # Jitter, so that everyone who lost the same peer does not retry at once.
+            # Add jitter, so that all nodes that lost the same peer do not retry at the same time.
             if not await self._loop.wait(self._changed, attempt_timeout_s * uniform(1.0, 1.5)):
                 await self._loop.sleep(0)  # in a busy process the connect event may still be unread
 
@@ -135,10 +135,10 @@ class Channel:
         return [Route(self._address, endpoint, key) for endpoint in endpoints for key in self._server_keys()]
 
     async def _try_next(self) -> None:
-        """Open the next route, or the same one again: after some errors ZeroMQ does not retry by itself.
+        """Open the next route, or reopen the same one: after some errors ZeroMQ does not retry by itself.
 
-        The exception is a single route whose handshake has begun. A new connection to a busy peer would queue again and
-        cost it another handshake. ZeroMQ times out a handshake that never completes.
+        Do nothing if there is only one route and its handshake has begun. A new connection would go to the back of a
+        busy peer's queue and cost that peer another handshake. ZeroMQ times out a handshake that never completes.
         """
         routes = await self._routes()
         if self._closed or self.connected or not routes:

@@ -18,7 +18,7 @@ ANSWER_BYTES = 64 * 1024 * 1024  # maximum size of an answer; nodes are trusted,
 TURN_ANSWERS = 64  # frames to read before yielding to the event loop
 QUEUE_BYTES = 256 * 1024 * 1024  # never reached: the session window and the node's limits keep requests far below it
 SILENCE_MS = 2000  # shorter than `connection.SILENCE_MS`: a user is waiting, and another node may answer sooner
-HEARTBEAT_MS = 900  # often enough for the watchdog; a node may have thousands of idle clients
+HEARTBEAT_MS = 900  # often enough for the watchdog, but no more: a node may have thousands of idle clients
 HUNG_UP = (errno.EPIPE, errno.ECONNRESET)
 BREAKS = 3  # this many aborted handshakes in a row mean that the keys are wrong
 
@@ -34,7 +34,7 @@ class ClientConnection(Connection):
     """
 
     KIND = zmq.DEALER
-    # Not `REFUSED`: those events would pile up while the application is not calling the client.
+    # Omit `REFUSED`: those events would pile up while the application is not calling the client.
     EVENTS = OPENED | CONNECTED | DISCONNECTED | NOT_ADMITTED | MISUNDERSTOOD | BROKEN_OFF
 
     def __init__(
@@ -87,7 +87,7 @@ class ClientConnection(Connection):
         elif event == MISUNDERSTOOD and value == zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH:
             self._on_refusal(NotAdmitted.no_keys(node) if self._key is None else NotAdmitted.plain(node))
         elif self._key is not None and value in HUNG_UP:  # a timeout would say nothing about keys
-            self._breaks += 1  # a node with an unexpected key cannot report that, and hangs up
+            self._breaks += 1  # a node with an unexpected key just hangs up
             if self._breaks >= BREAKS:
                 self._on_refusal(NotAdmitted.server_key(node))
 

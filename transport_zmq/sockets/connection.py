@@ -1,8 +1,8 @@
 """One outgoing connection: a PUSH socket, and a queue of frames.
 
-Frames may be lost, so none are kept for a disconnected peer, and sending never blocks. ZeroMQ queues only a few frames;
-the rest wait here, under a limit in bytes. A limit in frames would be useless, since a frame may be an empty heartbeat
-or an entry of megabytes.
+The protocol tolerates lost frames, so none are kept for a disconnected peer, and sending never blocks. ZeroMQ queues
+only a few frames; the rest wait here, under a limit in bytes. A limit in frames would be useless, since a frame may be
+an empty heartbeat or an entry of megabytes.
 """
 
 from __future__ import annotations
@@ -163,7 +163,7 @@ class Connection:
 
     def _sent(self, frame: bytes) -> bool:
         try:
-            # Copying is faster: otherwise a thread of pyzmq has to report when the bytes can be freed.
+            # Copying is faster than zero-copy, which needs a pyzmq thread to report when the bytes can be freed.
             self._socket.send(frame, NOBLOCK, copy=True)
         except zmq.Again:
             return False

@@ -1,4 +1,4 @@
-"""A gevent timer for periodic work that need not wake an idle process on time."""
+"""A gevent timer for periodic work that may be delayed while the process is idle."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class DeferrableTimer:
     """Calls a function periodically.
 
     Args:
-        least_s: the minimum interval between calls. It does not wake a sleeping loop.
+        least_s: the minimum interval between calls. This interval does not wake a sleeping loop.
         max_s: the longest that the loop may sleep before the timer wakes it.
         on_time: the callback; must not block or raise.
     """

@@ -3,8 +3,8 @@
 ZeroMQ reports connects and disconnects, and the descriptor on which each frame arrived, but it has three gaps. It
 limits the size of a message part but not the number of parts, and buffers them all until the last arrives. It accepts
 connections until the process runs out of descriptors, and then retries in a busy loop. And it keeps connections whose
-key has been revoked. This module closes the gaps through the kernel: it reads how many bytes a connection has received,
-and shuts connections down.
+key has been revoked. This module works around all three through the kernel: it reads how many bytes a connection has
+received, and shuts connections down.
 
 A descriptor may have been reused by the time it is handled here, so the remote address is compared first. At worst,
 another client has to reconnect.
@@ -31,22 +31,22 @@ from .deferrable_timer import DeferrableTimer
 from .security import user_of
 
 LOOK_S = 0.1  # interval between checks for unfinished messages
-ASLEEP_S = 0.25  # the same while the event loop sleeps
-IDLE_LOOK_S = 1.0  # the same while the process uses less CPU time than `LITTLE_S`
-LITTLE_S = 0.005  # CPU time in which ZeroMQ reads some ten megabytes at most
-SHARE = 10  # after a slow check, wait until the process has used this many times as much CPU time
+ASLEEP_S = 0.25  # the interval while the event loop sleeps
+IDLE_LOOK_S = 1.0  # the interval while the process uses less CPU time than `LITTLE_S`
+LITTLE_S = 0.005  # in this much CPU time, ZeroMQ reads at most about ten megabytes
+SHARE = 10  # after a slow check, wait until the process has used this multiple of the check's CPU time
 LOOK_CONNECTIONS = 200  # connections per check, round robin; takes a few milliseconds
-PATIENT_LOOKS = 10  # checks that a connection may stay over its limit while complete messages are queued
+PATIENT_LOOKS = 10  # how many checks a connection may stay over its limit while complete messages are queued
 HEARTBEAT_BYTES_S = 200  # upper bound on heartbeat traffic per second, even encrypted
-BACKLOG_BYTES = 16 * 1024 * 1024  # of queued complete messages; honest clients and members send far less
-FEW_BYTES = 1024 * 1024  # of unfinished messages on all connections; less is never a problem
-HELD_BYTES = 256 * 1024 * 1024  # limit on all unfinished messages: four times that on pending requests
+BACKLOG_BYTES = 16 * 1024 * 1024  # limit on a connection's queued complete messages; honest senders stay far below it
+FEW_BYTES = 1024 * 1024  # unfinished messages that total less than this are never a problem
+HELD_BYTES = 256 * 1024 * 1024  # limit on all unfinished messages; four times the limit on pending requests
 PLAIN_BYTES = 2  # ZeroMQ's overhead on a small frame
-CURVE_BYTES = 35  # the same with CURVE
+CURVE_BYTES = 35  # the overhead with CURVE
 LONG_BYTES = 7  # extra overhead on a frame longer than `SHORT_BYTES`
 SHORT_BYTES = 255 - CURVE_BYTES
 SPARE_BYTES = 256 * 1024  # for handshakes, heartbeats, and the overhead of encryption
-SHARE_OF_FILES = 3  # a port may use a third of the file descriptors: there are two ports and a disk
+SHARE_OF_FILES = 3  # each of the two ports may use a third of the file descriptors; the rest is for the disk
 
 
 class InboundConnection:
@@ -58,8 +58,8 @@ class InboundConnection:
         has_brought: whether a complete message has arrived since the last check.
         bytes: bytes received up to that check.
         looked_s: the time of that check.
-        looks: number of checks at which it has exceeded its limit.
-        taken: wire size of all the messages read from it.
+        looks: the number of checks at which the connection was over its limit.
+        taken: wire size of all the messages read from the connection.
         unfinished: size of an unfinished message at the last check.
     """
 
@@ -82,7 +82,7 @@ class Inbound:
     Args:
         statistics: counts closed connections, by reason.
         connections: the maximum number; lowered if the open file limit requires it. At the limit, the oldest connection
-            that has sent nothing is closed, or the newest one if all have sent something.
+            that has sent nothing is closed, or the newest connection if all have sent something.
         message_bytes: maximum size of an unfinished message with all its parts.
         some_wait: returns whether complete messages are waiting to be read.
         encrypted: whether CURVE adds to the size of frames.
@@ -106,7 +106,7 @@ class Inbound:
         self._message_bytes = message_bytes + SPARE_BYTES
         self._around_bytes = CURVE_BYTES if encrypted else PLAIN_BYTES
         self._connections: dict[int, InboundConnection] = {}  # by descriptor; the next one to check comes first
-        self._silent: dict[int, None] = {}  # those that have sent nothing yet, oldest first
+        self._silent: dict[int, None] = {}  # connections that have sent nothing yet, oldest first
         self._unfinished = 0  # bytes of unfinished messages on all connections
         self._growth = Growth(statistics)
         self._looked_s = 0.0  # when connections were last checked
@@ -121,7 +121,7 @@ class Inbound:
         source = tcp.peer_of(descriptor)
         known = self._connections.get(descriptor)
         if source is None or (known is not None and known.source == source):
-            return  # it has disconnected, or its first frame was read before the accept event
+            return  # already disconnected, or its first frame was read before the accept event
         self.forget(descriptor)
         self._connections[descriptor] = InboundConnection(source)
         self._silent[descriptor] = None
@@ -166,7 +166,7 @@ class Inbound:
             self._cut(descriptor, reason, detail)
 
     def keys_changed(self, is_good: Callable[[str], bool]) -> None:
-        """Close connections whose key fails `is_good`, and silent ones, which must authenticate again."""
+        """Close connections whose key fails `is_good`, and those with no known key yet, which must reauthenticate."""
         for descriptor, connection in list(self._connections.items()):
             if connection.key is None:
                 self._end(descriptor)
@@ -192,7 +192,7 @@ class Inbound:
             if progress is None:
                 continue
             if progress.silent_ms > self._silence_ms:
-                self._end(descriptor)  # its process hangs; the kernel handles network failures
+                self._end(descriptor)  # the remote process is hung; the kernel handles network failures
                 continue
             sent = progress.read_bytes
             if none_waits:
@@ -219,7 +219,7 @@ class Inbound:
             self._timer.stop()
 
     def _look_at_all(self) -> None:
-        """If unfinished messages use too much memory, close the connections that have the largest ones."""
+        """If unfinished messages use too much memory, close the connections with the largest such messages."""
         if self._unfinished < FEW_BYTES:
             self._growth.restart()
         elif (grown := self._growth.unexplained_bytes()) > HELD_BYTES:

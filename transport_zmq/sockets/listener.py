@@ -1,4 +1,4 @@
-"""A node's port: the one socket to which all senders connect."""
+"""A node's listening port: a single socket to which all senders connect."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Listener:
         address: the address to bind; port 0 picks a free port.
         role: the role that a connection's key must have, with CURVE.
         frame_bytes: maximum size of a valid frame. Frames of up to twice that size are still passed on, so that they
-            can be counted; a larger one closes the connection before anything is buffered. The same limit applies to
+            can be counted; a larger frame closes the connection before anything is buffered. The same limit applies to
             multipart messages, which are never valid.
         connections: maximum number of connections.
         on_frame: called with each frame, in one greenlet; must not block or raise.
@@ -160,7 +160,7 @@ class Listener:
         return len(frame)
 
     def _is_whole(self, frame: zmq.Frame) -> bool:
-        """Return whether a frame is a complete message. If it is part of a multipart one, disconnect the sender."""
+        """Return whether a frame is a complete message. Disconnect the sender of a multipart message."""
         begins, self._in_parts = not self._in_parts, frame.more
         self._inbound.count(frame)
         if begins and frame.more:

@@ -1,4 +1,4 @@
-"""What all ports of a node share: the ZeroMQ context, the keys and the counters."""
+"""Resources shared by all of a node's ports: the ZeroMQ context, the keys and the counters."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ class Network:
         self._insecure_bind = insecure_bind
         self._authenticator: Authenticator | None = None
         if security is not None:
-            # This must come first: connections are refused while nothing answers.
+            # Start this first: connections are refused until an authenticator answers.
             self._authenticator = Authenticator(self.context, security.allow_list, self.statistics, loop)
 
     def check_bind(self, address: Address) -> None:
         """Check that a port may be opened at an address.
 
         Raises:
-            InsecureBind: there are no keys, and other machines could reach it.
+            InsecureBind: there are no keys, and other machines could reach the address.
         """
         if self.security is not None or address.is_loopback:
             return

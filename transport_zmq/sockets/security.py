@@ -27,14 +27,14 @@ _REQUEST_PARTS = 7  # version, request id, domain, address, identity, mechanism,
 
 
 class Security:
-    """A node's own keys, and the allow-list of everyone else's."""
+    """A node's own keys, and the allow-list of other parties' keys."""
 
     def __init__(self, keys: KeyPair, allow_list: AllowList) -> None:
         self.keys = keys
         self.allow_list = allow_list
 
     def serve(self, socket: zmq.Socket[bytes], role: str) -> None:
-        """Make a server socket accept only keys with a role."""
+        """Make a server socket accept only keys that have the given role."""
         self.keys.apply_to(socket)
         socket.set(zmq.CURVE_SERVER, 1)
         socket.set_string(zmq.ZAP_DOMAIN, role)
@@ -46,7 +46,7 @@ class Security:
         socket.set(zmq.CURVE_SERVERKEY, server_key.encode())
 
     def granted(self, frame: zmq.Frame, role: str) -> Grant:
-        """Return the current permissions of the key that has sent a frame.
+        """Return the current permissions of the key that a frame's sender used.
 
         Raises:
             Refusal: the key lacks the role, or has been revoked.
@@ -80,7 +80,8 @@ class Authenticator:
         self._socket.close()
 
     def _answer(self) -> bool:
-        # One at a time, so that a flood of connections cannot block the loop. The watcher calls again for the rest.
+        # Handle one request per call, so that a flood of connections cannot block the loop. The watcher calls again for
+        # the rest.
         try:
             request = self._socket.recv_multipart(NOBLOCK)
         except zmq.Again:
@@ -110,12 +111,12 @@ class Authenticator:
 
 
 def user_of(frame: zmq.Frame) -> str:
-    """Return the public key that has sent a frame; empty without CURVE."""
+    """Return the public key of a frame's sender; empty without CURVE."""
     return _property(frame, USER)
 
 
 def source_of(frame: zmq.Frame) -> str:
-    """Return the IP address that has sent a frame, for the log."""
+    """Return the IP address of a frame's sender, for the log."""
     return _property(frame, ADDRESS) or "an unknown address"
 
 

@@ -13,7 +13,7 @@ import termios
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 
-DROPPED_BYTES = 64 * 1024 * 1024  # discarded per call; this needs no memory
+DROPPED_BYTES = 64 * 1024 * 1024  # bytes discarded per `recv` call; MSG_TRUNC needs no buffer
 REPORTS = sys.platform == "linux"
 """Whether this system reports traffic counters for a connection."""
 
@@ -54,7 +54,7 @@ def unsent_bytes(descriptor: int) -> int:
 
 
 def end(descriptor: int, peer: Any, *, at_once: bool = False) -> None:
-    """Shut the connection with `peer` down; ZeroMQ notices it, and closes the descriptor.
+    """Shut down the connection to `peer`; ZeroMQ notices and closes the descriptor.
 
     Args:
         peer: as returned by `peer_of`.

@@ -1,9 +1,9 @@
 """Closes connections that make no progress.
 
-ZeroMQ can close a connection whose heartbeats go unanswered. But heartbeats queue behind data, so a large frame on a
-slow link would never get through. And without a timeout, nothing would be sent after a partition until TCP retransmits,
-up to two minutes later. So the watchdog reads the kernel's traffic counters, and heartbeats only keep the connection
-from going idle.
+ZeroMQ can close a connection whose heartbeats go unanswered. But heartbeats queue behind data, so that timeout would
+always cut off a large frame on a slow link. And without a timeout, nothing would be sent after a partition until TCP
+retransmits, up to two minutes later. So the watchdog reads the kernel's traffic counters, and heartbeats only keep the
+connection from going idle.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from . import tcp
 from .alarm import Alarm
 
 LOOKS = 4  # checks without progress before the connection is closed
-BULK_BYTES = 4096  # more than the heartbeats and small requests that may be in flight
+BULK_BYTES = 4096  # heartbeats and small requests in flight stay below this size
 
 
 def unanswered_ms(silence_ms: int) -> int:
-    """Return ZeroMQ's heartbeat timeout: 0, meaning none, where the watchdog works."""
+    """Return ZeroMQ's heartbeat timeout: 0 (disabled) on systems where the watchdog works."""
     return 0 if tcp.REPORTS else silence_ms
 
 
@@ -34,7 +34,7 @@ class Watchdog:
         silence_ms: close the connection after this long without progress.
 
     Attributes:
-        carries_bulk: whether more than heartbeats is in flight, or was recently.
+        carries_bulk: whether data other than heartbeats is in flight, or was recently.
     """
 
     def __init__(self, silence_ms: int, loop: Loop) -> None:
@@ -43,15 +43,15 @@ class Watchdog:
         self._descriptor = -1
         self._peer: Any = None
         self._last = tcp.Progress(0, 0, 0)
-        self._still = 0  # checks without progress; not a time, since this process may have been suspended
+        self._still = 0  # checks without progress; a count, not a duration, as this process may be suspended
 
     @property
     def sends_bulk(self) -> bool:
-        """Whether more than heartbeats and small requests is still unacknowledged."""
+        """Whether the unacknowledged data exceeds what heartbeats and small requests account for."""
         return tcp.unsent_bytes(self._descriptor) > BULK_BYTES
 
     def watch(self, descriptor: int) -> None:
-        """Watch this connection, and no other."""
+        """Watch this connection instead of the previous one."""
         self._descriptor, self._peer = descriptor, tcp.peer_of(descriptor)
         self._last, self._still, self.carries_bulk = tcp.Progress(0, 0, 0), 0, False
         if tcp.REPORTS:
@@ -65,7 +65,7 @@ class Watchdog:
     def _look(self) -> None:
         progress = tcp.progress_of(self._descriptor)
         if progress is None:
-            return  # it is closed, and ZeroMQ is about to report that
+            return  # the connection is closed, and ZeroMQ is about to report that
         last, self._last = self._last, progress
         read_bytes, arrived_bytes = progress.read_bytes - last.read_bytes, progress.arrived_bytes - last.arrived_bytes
         self.carries_bulk = read_bytes > BULK_BYTES or (arrived_bytes > 0 and self.sends_bulk)

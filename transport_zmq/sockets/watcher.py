@@ -3,9 +3,9 @@
 A ZeroMQ socket's descriptor is edge-triggered: it signals once that something may have changed, and ZMQ_EVENTS says
 what. Any call on the socket may consume that signal, so ZMQ_EVENTS must be checked after each call, before waiting.
 
-All sockets here are therefore plain and non-blocking. Each has a watcher, which checks it after every signal and after
-every use by its owner. Messages cause no greenlet switches: the owner reads as many as it likes, and while there are
-more, it is called again after other callbacks have run.
+All sockets here are therefore plain and non-blocking. Each socket has a watcher, which checks it after every signal and
+after every use by its owner. Messages cause no greenlet switches: the owner reads as many as it likes, and if more
+remain, the watcher calls the owner again after other callbacks have run.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ NOBLOCK_MORE = int(zmq.NOBLOCK | zmq.SNDMORE)  # not the last part
 _EVENTS = int(zmq.EVENTS)
 
 FEW = 2
-"""After this many frames, an attempt to read costs less than checking each time whether there is another."""
+"""After this many frames, reading until it fails is cheaper than checking before each read."""
 
 UNBOUNDED = 0
-"""Maximum number of frames that wait to be read on any socket here: no limit.
+"""The receive high-water mark of every socket here: no limit.
 
 With a limit, ZeroMQ (4.3.5) stops reading a connection while its frames wait. If the other end then hangs up or sends a
 heartbeat, an assertion in ZeroMQ aborts the process (libzmq issues 3937 and 4767): a member that was frozen for a while
-would crash when it resumes, and every client could cause this. `inbound.Inbound` limits what may wait instead.
+would crash when it resumes, and every client could cause this. `inbound.Inbound` limits the backlog instead.
 """
 
 
@@ -39,8 +39,9 @@ class Watcher:
 
     Args:
         event: `zmq.POLLIN` or `zmq.POLLOUT`.
-        on_ready: does some of the work, possibly none, and returns whether there may be more. It must not return False
-            before the socket, or `is_still_ready`, has said so. It may stop the watcher, or close the socket.
+        on_ready: does some of the work, possibly none, and returns whether there may be more. It may return False only
+            after the socket or `is_still_ready` has reported that nothing is left. It may stop the watcher, or close
+            the socket.
     """
 
     def __init__(
@@ -56,7 +57,7 @@ class Watcher:
         self._comes_alone = False  # whether the previous signal brought only one frame
 
     def watch_for(self, event: int) -> None:
-        """Wait for another event from now on."""
+        """Wait for a different event from now on."""
         self._event = int(event)
         self.look_again()
 
@@ -93,10 +94,10 @@ class Watcher:
 
     @property
     def is_still_ready(self) -> bool:
-        """Whether `on_ready` should keep reading. If not, it is called again when there is more.
+        """Whether `on_ready` should keep reading. If not, `on_ready` is called again when more arrives.
 
         The exception from reading an empty socket costs as much as two or three checks. When frames arrive one at a
-        time, the check is deferred until the first has been processed, because its sender is waiting.
+        time, the check is deferred until the first frame has been processed, because its sender is waiting.
         """
         is_first, self._is_unasked = self._is_unasked, False
         if is_first and self._comes_alone:
@@ -129,12 +130,14 @@ class Watcher:
     def _use(self) -> None:
         if self._unwatch is None:
             return
-        # No check after a signal: there is nearly always a frame, and checking costs as much as reading.
+        # Skip the readiness check after a signal: there is nearly always a frame, and checking costs as much as
+        # reading.
         more = True
         try:
             more = self._on_ready()
         except Exception as error:
-            # The loop would report the error too, but stop watching: one bad frame must not close a port.
+            # The loop would report the error too, but would also stop watching, and one bad frame must not close a
+            # port.
             self._loop.report(error)
         if more:
             self.look_again()

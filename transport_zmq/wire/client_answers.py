@@ -60,7 +60,7 @@ OUTCOMES = {
     8: CROWDED,
     9: INVALID,
 }
-"""Outcomes of entries of the log, see `raft.machines.session_table.Reply`."""
+"""Log entry outcomes, see `raft.machines.session_table.Reply`."""
 
 ERRORS: dict[int, tuple[type[RaftError], tuple[str, ...]]] = {
     32: (ProposalRefused, ()),
@@ -93,7 +93,7 @@ ERRORS: dict[int, tuple[type[RaftError], tuple[str, ...]]] = {
 _OUTCOME_CODES = {outcome: code for code, outcome in OUTCOMES.items()}
 _ERROR_CODES = {kind: code for code, (kind, _) in ERRORS.items()}
 MAX_CHANGES = 2 * MAX_MEMBERS  # all members may be replaced at once; each change is compared with all others
-_MAX_TEXT = 1000  # characters of an error message; a state machine's may be of any length
+_MAX_TEXT = 1000  # maximum characters in an error message; a state machine's errors may be of any length
 
 
 def of_reply(number: int, reply: Reply) -> Answer:
@@ -159,7 +159,7 @@ def encode_changes(changes: list[Change]) -> bytes:
 
 
 def decode_changes(data: bytes, budget: result_codec.Budget | None = None) -> list[Change]:
-    """Decode membership changes from untrusted bytes. The leader validates what they ask for.
+    """Decode membership changes from untrusted bytes. The leader validates the changes themselves.
 
     Args:
         budget: limits how much is decoded; None for no limit.

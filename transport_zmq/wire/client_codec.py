@@ -58,12 +58,12 @@ STATUS = 6  # argument: nil
 CHANGE = 7  # argument: the changes, by `client_answers.encode_changes`
 TRANSFER = 8  # argument: the next leader, or nil
 WATCH = 9  # answered when something has changed, or with nil after a while; argument: as for READ
-UNWATCH = 10  # argument: the number of the WATCH to cancel; neither is answered
+UNWATCH = 10  # argument: the number of the WATCH to cancel; neither request is answered
 LEAVE = 11  # argument: the session to close; not answered
 LOG_LEVEL = 12  # answered with the daemon's log level; argument: the new level, or nil to keep it
 DUMP = 13  # answered with the daemon's debug dump, as JSON; argument: nil
 CONTEXT = 14  # argument: the span of the next request in the frame, see `actors.tracing.context`; not answered
-BACKUP = 15  # takes a copy of the state, answered with its description, see `server/backups.py`; argument: nil
+BACKUP = 15  # takes a copy of the state and returns its description, see `server/backups.py`; argument: nil
 PIECE = 16  # the next piece of the copy that this connection has taken; argument: nil
 
 _NOTHING = type(None)
@@ -96,7 +96,7 @@ class Request(NamedTuple):
     """A client request.
 
     Attributes:
-        kind: one of the constants above. A received request may have any other, from a later release.
+        kind: one of the constants above. A received request may have an unknown kind from a later release.
         number: identifies the answer; unique among the pending requests of a connection.
         grace_ms: the client's timeout, from 1 ms to a day.
         argument: depends on the kind.
@@ -128,7 +128,7 @@ class Answer(NamedTuple):
 
 
 new_row: Any = tuple.__new__
-"""Creates a `Request` or an `Answer` from a plain tuple of its fields, in half the time that its class needs."""
+"""Creates a `Request` or an `Answer` from a plain tuple of its fields, twice as fast as the constructor."""
 
 
 class RowPacker:
@@ -182,7 +182,7 @@ class RowReader:
         """Return all requests of a body.
 
         Raises:
-            Refusal: any part of it is malformed. No other error is ever raised, whatever the bytes.
+            Refusal: any part of the body is malformed. No other error is ever raised, whatever the bytes.
         """
         requests: list[Request] = []
         for row in self._rows(body):
@@ -204,7 +204,7 @@ class RowReader:
         return requests
 
     def answers(self, body: memoryview) -> list[Answer]:
-        """Return all answers of a body; raises as `requests` does."""
+        """Return all answers of a body; raises the same errors as `requests`."""
         answers: list[Answer] = []
         for row in self._rows(body):
             if type(row) is not tuple or len(row) != 3:

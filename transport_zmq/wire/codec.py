@@ -1,9 +1,8 @@
 """The msgpack encoding of Raft messages.
 
 A body is a sequence of small arrays, ended by a nil. A message is one array: the number of its kind, then its fields in
-the order of `FIELDS`, without the sender, which is in the header of the frame. An `Append` has the number of its
-entries in place of the entries, and each entry follows as an array of its own. A `SnapshotChunk` has the fields of its
-snapshot in place of the snapshot.
+the order of `FIELDS`, without the sender, which is in the header of the frame. An `Append` holds an entry count instead
+of its entries, and each entry follows as a separate array. A `SnapshotChunk` inlines the fields of its snapshot.
 
 Nothing is nested, so a hostile body cannot make the reader allocate much more than was sent: msgpack reserves memory
 for an array on reading its header, at every nesting level. The nil reveals a body that was truncated between two
@@ -58,8 +57,8 @@ from .limits import Limits
 from .rows import END as END
 from .rows import KEPT_BYTES, MAX_ARRAY_LENGTH, long_rows, may_nest
 
-# The message numbers of all wire versions. A number is never reused, and a new one needs a new wire version, because a
-# release that does not know a number drops the whole frame.
+# The message numbers of all wire versions. A number is never reused, and a new number needs a new wire version, because
+# a release that does not know a number drops the whole frame.
 KINDS: dict[int, type[Any]] = {
     1: PreVoteRequest,
     2: PreVoteReply,
@@ -118,7 +117,7 @@ class MessagePacker:
     def pack(self, message: Message) -> tuple[bytes, int]:
         """Return the message as a part of a body, and the number of messages and entries in it.
 
-        An `Append` must live until the next `forget`.
+        The caller must keep an `Append` alive until the next `forget`.
         """
         kind = type(message)
         fields = _FIELDS[kind](message)
@@ -151,7 +150,7 @@ class MessageUnpacker:
         """Return all messages in a body. The header supplies their sender.
 
         Raises:
-            Refusal: any part of it is malformed. No other error is ever raised, whatever the bytes.
+            Refusal: any part of the body is malformed. No other error is ever raised, whatever the bytes.
         """
         if len(body) > self._limits.frame_bytes:
             raise Refusal(TOO_LARGE, f"{len(body)} bytes, at most {self._limits.frame_bytes}")
@@ -234,7 +233,7 @@ def _count(value: object, room: int) -> int:
 
 
 def _entries(items: Iterator[Any], count: int) -> tuple[Entry, ...]:
-    """Return the next entries. If some are missing, so is the end of the body, which the caller notices."""
+    """Return the next `count` entries. If the body is truncated, the caller detects the missing terminator."""
     return tuple(
         [Entry(index, term, kind, data, stamp_ms) for index, term, kind, data, stamp_ms in islice(items, count)]
     )

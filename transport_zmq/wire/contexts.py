@@ -1,8 +1,8 @@
 """Frames that carry trace contexts between members. They are optional, and may be lost.
 
-A tracing member asks its peers for contexts with an empty frame: no messages, no address, no incarnation. Only a peer
-that was asked sends `CONTEXTS` frames, each ahead of the entries that it describes. Releases that do not know this kind
-therefore never receive one, and treat the request as a greeting.
+A tracing member asks its peers for contexts with an empty frame: no messages, no address, no incarnation. A peer sends
+`CONTEXTS` frames only after such a request, each ahead of the entries that it describes. Releases that predate this
+frame kind therefore never receive it, and they treat the request as a greeting.
 
 The body is a sequence of rows of equal size, big-endian:
 
@@ -22,7 +22,7 @@ from transport_zmq.refusal import MALFORMED, TOO_MANY, Refusal
 from .frame import PEER, Header
 from .rows import END
 
-CONTEXTS = 4  # the kind of a frame; `client_codec` has 2 and 3
+CONTEXTS = 4  # frame kind; `client_codec` uses 2 and 3
 MAX_ROWS = 1024
 
 Traced = tuple[int, int, TraceContext]
@@ -32,7 +32,7 @@ _ROW = struct.Struct(f">QQ{CONTEXT_BYTES}s")
 
 
 def question(member: str, receiver: str) -> bytes:
-    """Return the frame by which a member asks another for contexts."""
+    """Return the frame that requests trace contexts from a peer."""
     return Header(PEER, 0, 0, member, receiver).encode() + END
 
 
@@ -51,7 +51,7 @@ def contexts_in(body: memoryview) -> list[Traced]:
     """Decode the contexts in an untrusted body.
 
     Raises:
-        Refusal: it is malformed. No other error is ever raised, whatever the bytes.
+        Refusal: the body is malformed. No other error is ever raised, whatever the bytes.
     """
     if len(body) > MAX_ROWS * _ROW.size:
         raise Refusal(TOO_MANY, f"more than {MAX_ROWS} trace contexts")

@@ -11,8 +11,8 @@
     address            where the sender can be reached, empty if not advertised; from version 3 on followed by a space
                        and its client address, `host:port`, or `:port` if the host is the same
 
-All numbers are big-endian. The receiver is named because addresses are reused: a vote meant for another member must not
-count here. The address lets a member answer a sender that is not in its configuration yet.
+All numbers are big-endian. The header names the receiver because addresses are reused: a vote meant for another member
+must not count here. The address lets a member answer a sender that is not in its configuration yet.
 """
 
 from __future__ import annotations

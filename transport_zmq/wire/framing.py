@@ -18,7 +18,7 @@ class Framer:
     """Builds the frames of one member.
 
     Args:
-        address: where others reach it, for the header; empty if unknown.
+        address: the member's advertised address, for the header; empty if unknown.
 
     Attributes:
         version: the wire version of the frames that it builds.
@@ -56,7 +56,7 @@ class Framer:
     def frames(self, receiver: str, messages: list[Message]) -> Iterator[bytes]:
         """Yield the frames for these messages to a receiver, in order.
 
-        The messages must live until the next `forget`.
+        The caller must keep the messages alive until the next `forget`.
         """
         pieces: list[bytes] = []
         size = items = 0

@@ -1,4 +1,4 @@
-"""Limits on sizes and numbers on the wire."""
+"""Size and count limits for the wire protocols."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .rows import BATCH_ITEMS as BATCH_ITEMS
 from .rows import FULL_BYTES, OVERHEAD_BYTES
 from .rows import FULL_ITEMS as FULL_ITEMS
 
-MIN_ITEMS = 65_536  # peers may send more than this member does while settings are being rolled out
+MIN_ITEMS = 65_536  # during a settings rollout, peers may send more items per frame than this member does
 
 REQUEST_VALUES = 8  # a request's overhead beyond its query, as an equivalent number of values
 
@@ -33,7 +33,7 @@ class Limits:
 
     @classmethod
     def of(cls, config: Config) -> Limits:
-        """Return limits that allow everything that a node with these settings sends."""
+        """Return limits large enough for anything that a node with these settings sends."""
         largest = max(config.max_entry_bytes, config.max_append_bytes, config.snapshot_chunk_bytes)
         return cls(
             frame_bytes=FULL_BYTES + largest + OVERHEAD_BYTES,
@@ -50,16 +50,17 @@ class ClientLimits:
         frame_bytes: maximum size of a frame; larger ones are refused.
         frame_requests: maximum number of requests in a frame; clients send at most `BATCH_ITEMS`.
         frame_values: maximum number of values in all queries of a frame, see `raft.machines.result_codec.Budget`. Each
-            request after the first counts as `REQUEST_VALUES`. Nothing else is served meanwhile, for up to 10 ms.
+            request after the first counts as `REQUEST_VALUES`. Decoding a frame blocks all other work, for up to 10 ms.
         requests: maximum number of pending requests of one client.
         request_bytes: maximum size of the pending requests of one client; a single request may exceed it.
-        all_requests, all_request_bytes: the same for all clients together, without exception.
-        answer_bytes: once this many bytes of answers are queued for one client, it gets errors instead of results;
-            after as many bytes of errors it gets nothing.
+        all_requests, all_request_bytes: the same limits for all clients together; no request may exceed them.
+        answer_bytes: once this many bytes of answers are queued for a client, it gets errors instead of results. After
+            the same amount of errors, further answers are dropped.
         all_answer_bytes: once this many bytes are held for clients that are not reading, those that have been stalled
             longest are disconnected.
         watches: maximum number of watches of one client; they count as requests too.
-        all_watches: the same for all clients together. Every watch examines every change, so this also limits CPU time.
+        all_watches: the same limit for all clients together. Every watch examines every change, so this also limits CPU
+            time.
         clients: maximum number of clients with pending requests or answers.
         connections: maximum number of connected clients.
     """

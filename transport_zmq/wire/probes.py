@@ -1,8 +1,9 @@
 """Probes, by which a member proves that it is at an address before others rely on it (contract M11).
 
 A *probe* has no messages and no address, and a nonce in place of the incarnation. Releases that predate probes ignore
-it. Only the sender of a probe gets an *answer*, so those releases never have to read one. An answer's body is a
-sequence of headers: the probe's, then one for each member whose address is passed on. Both kinds of frame may be lost.
+it. An *answer* goes only to the sender of a probe, so those releases never receive one. An answer's body is a sequence
+of headers: the probe's header, then one header for each member whose address is forwarded. Both kinds of frame may be
+lost.
 """
 
 from __future__ import annotations
@@ -13,11 +14,11 @@ from transport_zmq.refusal import TOO_MANY, Refusal
 from .frame import MAX_HEADER_BYTES, PEER, Header, split
 from .rows import END
 
-ANSWER = 5  # the kind of a frame
+ANSWER = 5  # frame kind
 
 
 def probe(member: str, receiver: str, cluster: int, nonce: int) -> bytes:
-    """Return a probe. The nonce must not be 0, which asks for the contexts of traces."""
+    """Return a probe. The nonce must not be 0, because that frame would be a request for trace contexts."""
     return Header(PEER, cluster, nonce, member, receiver).encode() + END
 
 

@@ -14,8 +14,8 @@ KEPT_BYTES = 64 * 1024  # a longer body gets its own unpacker, so that its memor
 
 OVERHEAD_BYTES = 64 * 1024  # upper bound on what the header and msgpack add to the largest payload
 FULL_BYTES = 1024 * 1024  # a frame is sent when it reaches this size
-FULL_ITEMS = 4096  # the same for messages and entries
-BATCH_ITEMS = 256  # requests or answers per frame: the receiver starts while the rest is still being encoded
+FULL_ITEMS = 4096  # or when it holds this many messages and entries
+BATCH_ITEMS = 256  # requests or answers per frame, so that the receiver can start while the rest is being encoded
 
 FEW_ARRAYS = 8192  # this many arrays take little memory, even at `MAX_ARRAY_LENGTH`
 
@@ -30,8 +30,9 @@ def may_nest(body: memoryview) -> bool:
 def long_rows(body: memoryview, unpacker: msgpack.Unpacker) -> Iterator[tuple[Any, ...] | None]:
     """Yield the rows of a long body that `may_nest`, and None for its end.
 
-    msgpack decodes an array with everything nested in it before it can be checked, which takes half a second for a body
-    of maximum size. Here each field is decoded separately and cannot be an array. Valid rows take four times as long.
+    msgpack decodes an array and everything nested in it before the result can be validated, which takes half a second
+    for a maximum-size body. Here each field is decoded separately and may not be an array. In exchange, valid rows take
+    four times as long to decode.
 
     Args:
         body: already fed to the unpacker.

@@ -1,4 +1,4 @@
-"""Wire versions between members. A release reads all versions up to its own, and sends one that all members read.
+"""Wire versions between members. A release reads all versions up to its own, and sends one that all members can read.
 
 During a rolling upgrade, members run different releases. Two members cannot negotiate a version between themselves,
 because a frame may be in flight while its receiver restarts with the older release. So the version follows the active
@@ -18,10 +18,10 @@ from raft.members.removal import NOT_MEMBER_LEVEL
 
 OLDEST = 1
 CLIENT_ADDRESSES = 3
-"""The first version whose header has the client address of the sender."""
+"""The first version whose header has the sender's client address."""
 
 SENT_FROM = {OLDEST: BASE_LEVEL, 2: NOT_MEMBER_LEVEL, CLIENT_ADDRESSES: 3, 4: MACHINE_LEVEL}
-"""By version: the first feature level at which it is sent. Both only ever increase."""
+"""The first feature level at which each wire version is sent. Versions and levels only increase."""
 
 
 @cache
