@@ -20,7 +20,7 @@ from importlib import import_module as _import_module
 from . import compat as _compat  # noqa: F401  # installs the old import paths
 from . import errors
 
-DISTRIBUTION = "quorate-raft"  # identifies this package among others of the same name
+DISTRIBUTION = "quorate-raft"  # distinguishes this package from others with the same name
 
 # Type checkers read __init__.pyi, which `python -m tests.api.stub` generates from this table.
 _EXPORTS = {
@@ -80,7 +80,7 @@ def __getattr__(name: str) -> object:
         return _import_module(f"quorate.{name}")
     if name not in _MODULE_OF:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    for package in map(_import_module, ("raft", "actors")):  # common names for a user's own modules
+    for package in map(_import_module, ("raft", "actors")):  # a user's own modules may shadow these names
         if getattr(package, "DISTRIBUTION", None) != DISTRIBUTION:
             raise ImportError(f"{package.__file__} hides the package {package.__name__!r} of Quorate: rename it")
     value = globals()[name] = getattr(_import_module(_MODULE_OF[name]), name)

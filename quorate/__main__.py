@@ -1,4 +1,4 @@
-"""The command `quorate`. `python -m quorate` is the same."""
+"""The `quorate` command, which also runs as `python -m quorate`."""
 
 from __future__ import annotations
 
@@ -8,17 +8,17 @@ import sys
 
 from .cli.standard_error import set_up
 
-INTERRUPTED = 130  # the exit code of shells for Ctrl-C
+INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 
 
 def main() -> None:
     """Run the command line; the entry point of the installed command."""
-    os.environ.pop("GEVENT_LOOP", None)  # meant for other programs: members run on libev only
+    os.environ.pop("GEVENT_LOOP", None)  # ignore a value set for other programs: members need libev
     if sys.argv[1:2] == ["serve"]:
         set_up()
-        # The imports take a while. The daemon gets these signals when it listens to them.
+        # The imports are slow, so block these signals until the daemon has installed its handlers.
         signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGHUP,))
-        if os.getpid() == 1:  # the first process of a container, to which SIGTERM would be lost
+        if os.getpid() == 1:  # PID 1 in a container ignores SIGTERM until it has a handler
             signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM,))
     try:
         from .cli.main import main as run

@@ -1,6 +1,6 @@
-"""Old import paths, so that programs written for an earlier release keep working. Nothing else uses them.
+"""Old import paths, so that programs written for an earlier release keep working. Quorate does not use them.
 
-When `import` cannot find a module, it is looked up in `MOVED` and replaced by an empty module that forwards to the new
+A module that `import` cannot find is looked up in `MOVED` and replaced by an empty module that forwards to the new
 one. Importing `quorate`, `actors`, `storage` or a transport installs that lookup; `raft` cannot, as it imports nothing.
 """
 
@@ -170,7 +170,7 @@ EXPORTED = {
 
 
 def moved_modules() -> dict[str, str]:
-    """Return the current name of every module that moved, by its old name."""
+    """Return a mapping from the old name of each moved module to its current name."""
     return {
         f"{old_package}.{name.partition('=')[0]}".lstrip("."): f"{new_package}.{name.rpartition('=')[2]}"
         for (old_package, new_package), names in MOVED.items()
@@ -211,7 +211,7 @@ def forward_exports(package: str) -> "Callable[[str], object]":
 
 
 class _Finder:
-    """The last finder that `import` asks, and the loader of what it finds."""
+    """The last finder on `sys.meta_path`, and the loader for the modules that it finds."""
 
     _PACKAGES = frozenset(package for package, _ in MOVED if package)
 

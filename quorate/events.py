@@ -1,4 +1,4 @@
-"""What an observer receives: one class for each kind of event, and the levels that select them.
+"""The events that an observer receives, one class for each kind, and the levels that filter them.
 
 An event's `level` is `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE`, and `FIELDS` names its attributes.
 """

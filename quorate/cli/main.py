@@ -49,7 +49,7 @@ SIM_COMMANDS = {
     "soak": "Simulate seed after seed until you stop it.",
 }
 SHELLS = ("bash", "fish", "zsh")
-COMPLETE_VARIABLE = "_QUORATE_COMPLETE"  # set by the completion script of a shell when it asks for suggestions
+COMPLETE_VARIABLE = "_QUORATE_COMPLETE"  # set by the shell's completion script when it asks for suggestions
 INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 
 
@@ -79,12 +79,12 @@ def _end(error: OSError) -> NoReturn:
 
 
 def _show(error: click.ClickException) -> None:
-    """Print an error on stderr. It may quote input or a file, so control characters must not reach the terminal."""
+    """Print an error on stderr, escaping control characters: the message may quote user input or a file."""
     shown = io.StringIO()
     error.show(shown)
     text = shown.getvalue() + _advice(error)
     if not text.replace("\n", "").isprintable():
-        from actors.text import lines  # only if needed, since this import is slow
+        from actors.text import lines  # imported lazily: it is slow to load
 
         text = lines(text)
     sys.stderr.write(text)
@@ -102,7 +102,7 @@ def _advice(error: click.ClickException) -> str:
 
 
 def _shadowed_package() -> str | None:
-    """Return an error if one of our packages is shadowed or overwritten; their names are common ones."""
+    """Return an error if a Quorate package is shadowed or overwritten by another with the same name."""
     home = Path(__file__).resolve().parents[2]
     for name in PACKAGES:
         spec = importlib.util.find_spec(name)
@@ -141,7 +141,7 @@ class _Subcommands(click.Group):
             formatter.write_dl(self._lines())
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
-        """Return the command that the arguments name; if there is none, suggest the most similar one."""
+        """Return the command named by the arguments; for an unknown name, suggest the closest match."""
         name = args[0]
         if not name.startswith("-") and not ctx.resilient_parsing and self.get_command(ctx, name) is None:
             from difflib import get_close_matches

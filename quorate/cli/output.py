@@ -1,4 +1,4 @@
-"""Exits a command whose output cannot be written. It imports little, because every command may need it."""
+"""Exits a command whose output cannot be written. Keep the imports light: every command may load this module."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PIPE_CLOSED = 141  # the shell's exit code for a closed pipe
 
 def end(error: OSError) -> NoReturn:
     """Exit silently on a broken pipe, otherwise with an error message."""
-    # Python must not fail again when it flushes stdout at exit.
+    # Redirect stdout, so that Python does not fail again when it flushes stdout at exit.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     if isinstance(error, BrokenPipeError):
         sys.exit(PIPE_CLOSED)

@@ -1,4 +1,4 @@
-"""The type of all paths on the command line."""
+"""The click type for path arguments and options."""
 
 from __future__ import annotations
 

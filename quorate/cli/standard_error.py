@@ -1,4 +1,4 @@
-"""The standard error of a daemon, which may be a pipe that nobody reads, a stopped terminal, a full disk, or closed.
+"""A daemon's stderr, which may be an unread pipe, a stopped terminal, a file on a full disk, or closed.
 
 Output that cannot be written in time is silently dropped. Otherwise a daemon that fails to start could hang while
 printing the error, or exit with the wrong code.
@@ -24,19 +24,19 @@ def set_up() -> None:
     while (opened := os.open(os.devnull, os.O_RDWR)) <= NUMBER:
         pass
     os.close(opened)
-    signal.signal(signal.SIGTTOU, signal.SIG_IGN)  # a terminal may stop the whole process when it writes
+    signal.signal(signal.SIGTTOU, signal.SIG_IGN)  # otherwise a background write to a terminal may stop the process
     sys.stderr = io.TextIOWrapper(_Patient(_opened()), encoding="utf-8", errors="backslashreplace", write_through=True)
 
 
 def _opened() -> int:
     """Return the descriptor to write to.
 
-    A terminal is reported writable when it can take one byte, so it needs a non-blocking descriptor. That must be a new
-    one, because stderr's flags are shared with the shell.
+    `select` reports a terminal as writable when it can take a single byte, so writes must be non-blocking. The terminal
+    is reopened for that, because stderr's flags are shared with the shell.
     """
     try:
         return os.open(os.ttyname(NUMBER), os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
-    except OSError:  # not a terminal, or another user's
+    except OSError:  # not a terminal, or another user's terminal
         return NUMBER
 
 
@@ -58,15 +58,15 @@ class _Patient(io.RawIOBase):
     def write(self, data: Any) -> int:
         left = memoryview(data)
         size = len(left)
-        with suppress(OSError):  # there is nowhere to report it
-            while left and (taken := self._write_some(left[: select.PIPE_BUF])):  # more could block on a pipe
+        with suppress(OSError):  # there is nowhere to report the error
+            while left and (taken := self._write_some(left[: select.PIPE_BUF])):  # a larger write could block on a pipe
                 left = left[taken:]
         return size
 
     def _write_some(self, data: memoryview) -> int:
-        """Return how many bytes were written; 0 if none could be in time."""
+        """Return the number of bytes written; 0 on timeout."""
         end = time.monotonic() + TIMEOUT_S
         while (left_s := end - time.monotonic()) > 0 and select.select((), (self._descriptor,), (), left_s)[1]:
-            with suppress(BlockingIOError):  # another writer was quicker
+            with suppress(BlockingIOError):  # another writer filled the buffer first
                 return os.write(self._descriptor, data)
         return 0

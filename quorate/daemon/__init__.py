@@ -1,4 +1,4 @@
-"""A member as a process of its own: settings, the node with its ports, start and shutdown, and HTTP.
+"""The member daemon: settings, the node and its ports, startup and shutdown, and HTTP.
 
 Start reading at `service.py`, which starts and stops a daemon; `member.py` shows its parts.
 """

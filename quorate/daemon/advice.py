@@ -1,4 +1,4 @@
-"""Advice for a member that the cluster refuses, in the same words in the log, at `/readyz` and in the status."""
+"""Advice for a member that the cluster refuses, shared by the log, `/readyz` and the status."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ AWAY = (
     "start them, or check their network and their logs; if they have moved, restart this member with their new "
     "addresses in --peers, including its own"
 )
-MOVED = AWAY  # an older name
+MOVED = AWAY  # alias for an old name
 ONE_AWAY = "start it, or check its network and its log"
 SLOW = "check its disk and its log"
 NO_LEADER = "all other members are reachable, but no candidate wins a majority; check their logs"

@@ -1,4 +1,4 @@
-"""The client addresses of the members: from the settings, or else from the members themselves."""
+"""The members' client addresses, taken from the settings or else announced by the members themselves."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ def reachable(address: Address) -> str:
 
 
 class ClientAddresses(Mapping[str, str]):
-    """The client addresses of the members, by id, as far as they are known.
+    """The known client addresses, by member id.
 
     Args:
         configured: addresses from the settings, which take precedence.
-        transport: receives the addresses of the others.
+        transport: receives the addresses that other members announce.
     """
 
     def __init__(self, member: str, listen: Address, configured: Mapping[str, str], transport: PeerTransport) -> None:
@@ -29,7 +29,7 @@ class ClientAddresses(Mapping[str, str]):
         self._transport = transport
 
     def announce(self, listens: str) -> None:
-        """Announce the client port of this member to the others."""
+        """Announce this member's client port to the other members."""
         address = Address.parse(listens)
         self._transport.set_client_address(f":{address.port}" if address.host in ANY_HOST else listens)
 

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from actors.storage.ownership import CRASH
 
-WRITE_S = 2.0  # the disk may be what has failed
+WRITE_S = 2.0  # write timeout: the disk itself may have failed
 
 
 def write(directory: Path, dump: bytes) -> Path | None:
-    """Replace the file; return its path, or None if the write fails or times out."""
+    """Replace the crash file; return its path, or None if the write fails or times out."""
     path = directory / CRASH
     written = []
 

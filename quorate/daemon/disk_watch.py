@@ -1,4 +1,4 @@
-"""Logs when the disk of a member hangs, and when it works again."""
+"""Logs when a member's disk stalls, and when it recovers."""
 
 from __future__ import annotations
 

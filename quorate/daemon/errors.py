@@ -1,4 +1,4 @@
-"""Errors that keep a daemon from starting, each in one line with the remedy, and the exit codes."""
+"""Startup errors and exit codes. Each error is a single line that includes the remedy."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class MissingLibrary(SettingsError):
     """An option needs a library that is not installed.
 
     Attributes:
-        extra: the extra of the distribution that installs it.
+        extra: the package extra that installs the library.
     """
 
     def __init__(self, option: str, extra: str, module: str) -> None:
@@ -59,7 +59,7 @@ class MissingLibrary(SettingsError):
 
 
 class ConflictingSettings(SettingsError):
-    """Two options exclude each other, or one needs the other."""
+    """Two options are mutually exclusive, or one requires the other."""
 
     def __init__(self, options: tuple[str, ...], problem: str) -> None:
         super().__init__(problem)

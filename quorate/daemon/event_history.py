@@ -1,4 +1,4 @@
-"""The recent events of a node, for live pages that connect later."""
+"""A node's recent events, kept for live pages that connect later."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 from raft.events.observer import INFO
 from raft.membership import Configuration
 
-MAX_EVENTS = 200  # a healthy cluster has few, so these may cover days
+MAX_EVENTS = 200  # a healthy cluster emits few events, so this many may cover days
 MAX_CHARACTERS = 300  # per string in an event
 STARTED = "Started"
 ENDING = "Ending"
@@ -25,7 +25,7 @@ class EventHistory:
 
     Attributes:
         level: the most detailed event level to observe.
-        run: random; event numbers can only be compared if this is equal.
+        run: a random id; event numbers are only comparable within the same run.
         newest: number of the newest event, 0 if there is none.
     """
 
@@ -46,7 +46,7 @@ class EventHistory:
         self._add(what, {})
 
     def after(self, number: int) -> list[dict[str, Any]]:
-        """Return the kept events with higher numbers, oldest first, as JSON objects.
+        """Return the retained events after the given event number, oldest first, as JSON objects.
 
         Each has its `number`, the wall-clock time (`at_ms`), its name (`event`), and the fields of the event.
         """

@@ -1,9 +1,9 @@
 """The host names under which the HTTP port answers.
 
-A browser lets a page read answers from the page's own host name only. The owner of a name can redirect it to this port
-after somebody has opened a page of theirs, and the page then reads everything here (DNS rebinding; etcd:
-CVE-2018-1099). The request still has the attacker's name in its `Host` header. So the port accepts only names that an
-attacker cannot register.
+This guards against DNS rebinding (see etcd's CVE-2018-1099). A browser only lets a page read responses from the page's
+own host name. But an attacker can point that name at this port after a victim has opened the page, which can then read
+everything served here. Such a request still has the attacker's name in its `Host` header, so the port accepts only
+names that an attacker cannot register.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from collections.abc import Iterable
 
 ANY = "*"
 
-# Suffixes that nobody can register: RFC 6761 and 8375, ICANN's "internal", appendix G of RFC 6762, and the
-# services of Kubernetes.
+# Suffixes that nobody can register: RFC 6761 and 8375, ICANN's "internal", appendix G of RFC 6762, and Kubernetes
+# service names.
 _PRIVATE = (
     "localhost",
     "local",

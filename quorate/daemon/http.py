@@ -23,13 +23,13 @@ from .server_sent_events import MAX_STREAMS, Streams
 from .state import State
 
 METHODS = ("GET", "HEAD")
-MAX_LETTERS = 255  # of a host name in an error
+MAX_LETTERS = 255  # maximum length of a host name quoted in an error
 
 Answer = tuple[str, str, str]  # status, content type, body
 EVENTS = "/events"
 METRICS = "text/plain; version=0.0.4; charset=utf-8"
 _TEXT = "text/plain; charset=utf-8"
-_PROBES = ("/livez", "/readyz")  # answered under any name, so that probes need no configuration
+_PROBES = ("/livez", "/readyz")  # served for any Host header, so that probes need no configuration
 _UNKNOWN_HOST = (
     "this node does not know the host name {0}, and rejects unknown host names. If the name is right, "
     "start the node with --http-hosts {0}, or make the proxy in front of it send the address of the node as Host. "
@@ -45,9 +45,9 @@ class HttpServer:
         address: the listen address; port 0 picks a free port.
         state: reports whether the member is alive and ready.
         status: returns the status of the member as a JSON object.
-        streams: serve `/events`.
-        others: the HTTP addresses of all members, as far as known, as `host:port`. Their pages may read this port, and
-            pages from here read theirs.
+        streams: serves `/events`.
+        others: the known HTTP addresses of all members, as `host:port`. Their live pages may read from this port, and
+            this member's page reads from their ports.
         names: the host names under which to answer.
         statistics: counts refused requests.
         metrics: returns the metrics in the Prometheus text format; None to serve none.
@@ -87,7 +87,7 @@ class HttpServer:
         """Open the port.
 
         Raises:
-            CannotListen: another program listens there, or this machine does not have the address.
+            CannotListen: the port is in use, or the address does not belong to this machine.
         """
         server = self._server = open_one(self.address, resolve, self._started)
         self.address = self.address._replace(port=int(server.server_port or 0))
@@ -149,7 +149,7 @@ class HttpServer:
         return "200 OK", *part
 
     def _answered_unknown_peers(self, method: str, path: str, name: str, source: str) -> Answer:
-        """Answer a request under an unknown host name: only whether the node is alive and ready."""
+        """Answer a request with an unknown host name, revealing only liveness and readiness."""
         if path in _PROBES and method in METHODS:
             status, kind, _ = self._answered(method, path)
             return status, kind, "yes\n" if status.startswith("200") else "no\n"
@@ -165,7 +165,7 @@ class HttpServer:
         return environment.get("HTTP_SEC_FETCH_SITE", "none") not in ("none", "same-origin")
 
     def _sharing(self, environment: dict[str, Any]) -> list[tuple[str, str]]:
-        """Return the headers that let pages of the other members, and no other pages, read an answer."""
+        """Return the CORS headers that let only the other members' pages read a response."""
         origin = environment.get("HTTP_ORIGIN", "")
         allowed = [("Access-Control-Allow-Origin", origin)] if origin in self._origins else []
         return [("Vary", "Origin"), *allowed]

@@ -1,4 +1,4 @@
-"""Connections of the HTTP port, with limits on their number, duration and size."""
+"""HTTP connections, with limits on their number, duration and size."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from transport_zmq.sockets.alarm import Alarm
 from transport_zmq.statistics import Statistics
 
 MAX_CONNECTIONS = 64
-CONNECTION_S = 5.0  # for all requests on a connection, however slow the client is
+CONNECTION_S = 5.0  # total time for all requests on a connection, however slow the client is
 MAX_REQUEST_BYTES = 16 * 1024
 HANDLER = "quorate.handler"
 
 
 class Room:
-    """The open connections. At the limit, a new one replaces the one that has been silent for longest.
+    """The open connections. At the limit, a new connection evicts the one that has been idle longest.
 
     Args:
         statistics: counts dropped connections.
@@ -30,7 +30,7 @@ class Room:
 
     def __init__(self, statistics: Statistics) -> None:
         self.statistics = statistics
-        self._handlers: dict[Handler, None] = {}  # the oldest first
+        self._handlers: dict[Handler, None] = {}  # oldest first
         self._streams: set[Handler] = set()  # `Streams` limits their number
 
     def enter(self, handler: Handler) -> None:
@@ -41,7 +41,7 @@ class Room:
         self._handlers[handler] = None
 
     def keep(self, handler: Handler) -> None:
-        """Stop limiting the duration of a connection."""
+        """Mark a connection as an event stream, which is never evicted."""
         del self._handlers[handler]
         self._streams.add(handler)
 
@@ -72,7 +72,7 @@ class Handler(WSGIHandler):
         self._room.enter(self)
         self._limit.set()
         try:
-            with suppress(OSError):  # the client hung up while it was sent an error
+            with suppress(OSError):  # the client disconnected while an error was being sent
                 super().handle()
         finally:
             self._limit.cancel()
@@ -87,12 +87,12 @@ class Handler(WSGIHandler):
 
     def handle_error(self, t: Any, v: Any, tb: Any) -> None:
         if self._is_cut:
-            self.close_connection = True  # `cut` has reported it
+            self.close_connection = True  # `cut` has already reported this connection
         else:
             super().handle_error(t, v, tb)
 
     def unlimit(self) -> None:
-        """Remove the time limit of the connection."""
+        """Remove the connection's time limit."""
         self._limit.cancel()
         self._room.keep(self)
 
@@ -106,7 +106,7 @@ class Handler(WSGIHandler):
         environment = super().get_environ()
         environment[HANDLER] = self
         if self.content_length or "HTTP_TRANSFER_ENCODING" in environment:
-            self.close_connection = True  # no request needs a body, so it is not read
+            self.close_connection = True  # no endpoint takes a body, so the body is left unread
             self.wsgi_input = Input(self.rfile, 0)
         return environment
 
@@ -139,7 +139,7 @@ class Server(WSGIServer):
     """
 
     handler_class = Handler
-    max_accept = 1  # so a request that has arrived is answered before the next connection may replace its own
+    max_accept = 1  # answer a request that has arrived before the next connection can evict it
 
     def __init__(self, address: tuple[str, int], answer: Callable[..., Any], statistics: Statistics) -> None:
         super().__init__(address, answer, spawn=Pool(), log=None, error_log=None)  # `stop` kills everything in the pool
@@ -152,7 +152,7 @@ class Server(WSGIServer):
 
 
 class _Bounded:
-    """A file to read requests from, with a limit on the size of each."""
+    """An input stream that limits the size of each request."""
 
     def __init__(self, file: Any) -> None:
         self._file = file

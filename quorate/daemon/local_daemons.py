@@ -1,6 +1,7 @@
 """Daemons on this machine, each a process that runs `quorate serve`.
 
-They are started with the standard library: gevent's `subprocess` would reap all children of this process.
+The daemons are started with the standard library's `subprocess`, because gevent's would reap all children of this
+process.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ IDS = ("n1", "n2", "n3")
 PORTS_EACH = 3  # for members, clients and HTTP
 LOCALHOST = "127.0.0.1"
 LOOKED_EVERY_S = 0.001  # polling interval while waiting for a process to exit
-SIGNALLED = 128  # a shell reports a signal as this plus its number
+SIGNALLED = 128  # shells report a signal as 128 plus its number
 
 
 class DaemonProcess:
@@ -89,7 +90,7 @@ class DaemonProcess:
 
 
 def three(folder: Path) -> list[DaemonProcess]:
-    """Return three members of one cluster, on free ports, not started."""
+    """Return a three-member cluster on free ports, not yet started."""
     ports = free_ports(PORTS_EACH * len(IDS))
     each = [ports[PORTS_EACH * i : PORTS_EACH * (i + 1)] for i in range(len(IDS))]
     members = list(zip(IDS, each, strict=True))
@@ -106,7 +107,8 @@ def signals_as_exceptions() -> Iterator[None]:
     starting a process and recording it. Only the first signal counts: a closing terminal sends two, and the second
     would interrupt the cleanup.
     """
-    loop, main = gevent.get_hub().loop, main_greenlet()  # a handler might interrupt the creation of the hub
+    # Fetched now: a signal handler might interrupt the hub's creation.
+    loop, main = gevent.get_hub().loop, main_greenlet()
     earlier = itertools.count()
 
     def end(number: int, frame: FrameType | None) -> None:

@@ -1,4 +1,4 @@
-"""The log of a daemon: what goes into it, and in which form."""
+"""The daemon's log: which events are logged, and in what format."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _WORDS = re.compile(r"(?<!^)(?=[A-Z])")
 
 
 def set_up(node: str, level: str, form: str) -> ProcessLog:
-    """Send the log to stderr; the caller closes it at the end.
+    """Send the log to stderr; the caller must close the returned log on exit.
 
     Args:
         node: the id of the member, included in every line.
@@ -64,7 +64,7 @@ class EventLog:
     def __init__(self, level: str, problem: Callable[[str], str] = lambda id: "", directory: object = "") -> None:
         self._directory = directory
         self._problem = problem
-        self._members = ""  # as last logged
+        self._members = ""  # the membership, as last logged
         self._in_vain: set[object] = set()  # campaign events logged since the last known leader
         self.set_level(level)
 
@@ -80,7 +80,7 @@ class EventLog:
         """
         kind = type(event)
         if kind is SnapshotFailed:
-            return  # the supervisor has logged it, with the source location in the state machine
+            return  # already logged by the supervisor, with the source location in the state machine
         fields = {name: getattr(event, name) for name in getattr(kind, "FIELDS", ()) if name != "node"}
         extra = {name: value if isinstance(value, int) else _shown(value) for name, value in fields.items()}
         if trace_id:
@@ -91,7 +91,7 @@ class EventLog:
         logger.bind(event=kind.__name__, **extra).log(severity, "{}", text)
 
     def _for_operators(self, event: object) -> tuple[str, str] | None:
-        """Return the severity and meaning of an event that operators should know; None for all others."""
+        """Return the severity and description of an event that matters to operators; None for any other event."""
         match event:
             case StorageFault():
                 which = f" of {self._directory}" if self._directory else ""
@@ -123,9 +123,9 @@ class EventLog:
         match event:
             case ConfigurationChanged():
                 earlier, self._members = self._members, _shown(event.configuration)
-                return self._members != earlier  # otherwise only their details changed, as at bootstrap
+                return self._members != earlier  # skip changes to member details only, as at bootstrap
             case RoleChanged(leader=None):
-                return False  # the campaign, or the lost leadership, is logged
+                return False  # the campaign or the loss of leadership is logged instead
             case RoleChanged():
                 self._in_vain.clear()
             case CampaignBegun(kind=what) | CampaignLost(reason=what):
@@ -141,7 +141,7 @@ def _severity(event: object) -> str:
 
 
 def _named(kind: type, fields: dict[str, object]) -> str:
-    """Return the name of an event in words, and its fields except for the node, included in every line."""
+    """Return an event's readable name and its fields, omitting the node id, which every line already has."""
     what = _WORDS.sub(" ", kind.__name__).lower()
     return f"{what}: {', '.join(f'{name} {_shown(value)}' for name, value in fields.items() if value != '')}"
 

@@ -1,4 +1,4 @@
-"""State machines that are named in the settings of a daemon."""
+"""Loads the state machine named in the daemon's settings."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class MachineFactory:
         source: where the name was given, for the error.
 
     Raises:
-        InvalidSetting: the class cannot be imported, or does not make a state machine.
+        InvalidSetting: the class cannot be imported, or does not produce a state machine.
     """
 
     def __init__(self, name: str, source: str) -> None:

@@ -1,4 +1,4 @@
-"""The parts of a daemon: one node, its storage, and its ports for members, clients and HTTP, on one gevent loop."""
+"""The daemon's components: one node, its storage, and its peer, client and HTTP ports, on one gevent loop."""
 
 from __future__ import annotations
 
@@ -65,21 +65,21 @@ if TYPE_CHECKING:
     from actors.tracing.spans import Spans
 
 SEED_BITS = 30
-ANSWER_TIMEOUTS = 2  # election timeouts within which a connected board answers
-LIMITS = SessionLimits()  # apply until the log sets limits, so not configurable
+ANSWER_TIMEOUTS = 2  # a connected board answers within this many election timeouts
+LIMITS = SessionLimits()  # not configurable: these apply until an entry in the log sets the limits
 _DERIVED = ("config", "machine_source", "files")  # derived from other settings
 
 
 class Member:
-    """One member of a cluster with everything that it needs.
+    """One cluster member, with its node, storage and ports.
 
     Args:
         on_down: called when the node has stopped, with the error that stopped it, or None.
         log: the process log; None if the caller manages logging.
 
     Raises:
-        SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the library
-            for traces is missing.
+        SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the tracing
+            library is missing.
         KeyFileError: the keys cannot be used.
         DirectoryInTheWay: the data directory contains foreign files.
         StorageError, OSError: the identity in the data directory cannot be read.
@@ -188,7 +188,7 @@ class Member:
 
         Raises:
             DirectoryInUse, StorageError, OSError: the directory cannot be used.
-            RaftError: the data in it is contradictory.
+            RaftError: the stored data is inconsistent.
         """
         self.supervisor.start()
         if self._metrics is not None:
@@ -207,7 +207,8 @@ class Member:
         """Transfer leadership, answer pending requests, and stop the node; the ports stay open.
 
         Args:
-            timeout_s: seconds for the transfer and the answers, 0 or more; the node is stopped in any case.
+            timeout_s: seconds allowed for the transfer and the pending requests, 0 or more; the node is stopped in any
+                case.
 
         Returns:
             Whether all requests were answered.
@@ -227,7 +228,7 @@ class Member:
             logger.warning("there is no allow-list to reload: this member has no keys")
             return
         self._reloads += 1
-        which = f"(reload {self._reloads})"  # the log suppresses repeats, and the operator waits for this line
+        which = f"(reload {self._reloads})"  # makes the line unique, since the log suppresses repeats
         boards, security = self._board_keys, self._security
         if boards is not None and _reloaded(boards, f"keeping the previous board keys {which}"):
             self._transport.keys_changed()
@@ -239,7 +240,7 @@ class Member:
             logger.info("reloaded the allow-list {}", which)
 
     def set_log_level(self, level: str | None) -> str:
-        """Set the log level until the next restart, and return the current level. None only queries it.
+        """Set the log level until the next restart, and return the current level. Pass None to only read the level.
 
         Raises:
             NotAnswerable: there is no such level.
@@ -348,7 +349,7 @@ class Member:
 
 
 def names_of(settings: Settings) -> set[str]:
-    """Return the host names under which the HTTP port answers: those in the settings, and that of this machine."""
+    """Return the host names that the HTTP port accepts: the configured names and this machine's name."""
     lists = (settings.peers, settings.client_peers, settings.http_peers)
     known = [address for addresses in lists for address in addresses.values() if not is_board(address)]
     hosts = [Address.parse(address).host for address in known]
@@ -359,7 +360,7 @@ def names_of(settings: Settings) -> set[str]:
 
 
 class _Observers:
-    """Passes the events of a node to the log, the supervisor, the live pages, the dump, the metrics and the traces.
+    """Passes a node's events to the log, the supervisor, the live pages, the dump, the metrics and the traces.
 
     Attributes:
         recorder: keeps recent events for the dump.
@@ -377,20 +378,23 @@ class _Observers:
 
     @property
     def level(self) -> int:
-        """The most detailed level that any observer needs. Metrics and traces never need more than the live page."""
+        """The most detailed event level that any observer needs.
+
+        Metrics and traces never need more detail than the live page does.
+        """
         return max(self.log.level, self._history.level, self.recorder.level)
 
     def observe(self, event: object) -> None:
         level = getattr(event, "level", ESSENTIAL)
         self._supervisor.observe(event)
-        if type(event) is SnapshotFailed:  # the error's text may quote users' data, so only the log has it
+        if type(event) is SnapshotFailed:  # the error text may quote user data, so it goes only to the log
             event = SnapshotFailed(event.node, event.reason.partition(":")[0], event.retry_ms)
         self.recorder.observe(event)
         trace_id = ""
         if self.tracing is not None and level <= self.tracing.level:
             trace_id = self.tracing.trace_id(event)  # read first: the event may end the trace
             self.tracing.observe(event)
-            trace_id = trace_id or self.tracing.trace_id(event)  # or it may have started one
+            trace_id = trace_id or self.tracing.trace_id(event)  # the event may have started a trace
         if level <= self.log.level:
             self.log.observe(event, trace_id)
         if level <= self._history.level:
@@ -443,7 +447,7 @@ def _security(settings: Settings) -> Security | None:
 
 
 def _board_keys(settings: Settings) -> BoardKeys | None:
-    """Return the keys of boards; None without any.
+    """Return the board keys, or None if there are none.
 
     Raises:
         KeyFileError: the file cannot be used, or a board in the settings has no key.
@@ -483,11 +487,11 @@ def _beginning(settings: Settings, stored: Identity | None) -> Configuration | N
     """Return the member's first configuration, from its data directory or else from --peers; None if it joins.
 
     Raises:
-        MissingSetting: neither has one.
+        MissingSetting: neither source provides a configuration.
         ConflictingSettings: a board is not a witness.
     """
     if stored is not None and settings.sync is NEVER:
-        return None  # it has forgotten its promises as an initial member (contract D6)
+        return None  # unsynced writes may be lost, so it cannot resume as an initial member (contract D6)
     if stored is not None:
         return Configuration.decode(stored.first) if stored.first else None
     if settings.join:

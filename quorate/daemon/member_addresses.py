@@ -26,10 +26,10 @@ from transport_zmq.sockets.address import unknown_names
 from .advice import AWAY, LOST, NO_LEADER, REPLACED
 from .settings import Settings
 
-LOOKS = 4  # per election timeout, at most
-GRACE_TIMEOUTS = 5  # election timeouts without a leader until missing members are logged
-SILENCE_TIMEOUTS = 3  # without a leader, each member asks the others for votes at least every two
-RESEND_S = 60.0  # until they are logged again; this interval doubles each time
+LOOKS = 4  # maximum number of checks per election timeout
+GRACE_TIMEOUTS = 5  # election timeouts without a leader before missing members are logged
+SILENCE_TIMEOUTS = 3  # without a leader, each member requests votes at least every two election timeouts
+RESEND_S = 60.0  # delay before missing members are logged again; doubles each time
 MAX_RESEND_S = 3600.0
 SAVED_WITHIN_S = 5.0
 
@@ -54,8 +54,8 @@ class MemberAddresses:
         self._transport: PeerTransport | None = None
         self._is_outside: Callable[[], bool] = lambda: False
         self._saving: AsyncResult[None] | None = None
-        self._asks = False  # whether a change of addresses is in flight
-        self._disputes: dict[tuple[str, str, str], float] = {}  # when each began; 0 once it was logged
+        self._asks = False  # whether an address change is in flight
+        self._disputes: dict[tuple[str, str, str], float] = {}  # start time of each address conflict; 0 once logged
         self._alone_since_s: float | None = None
         self._missing = ""  # the missing members, and when that set last changed
         self._missing_since_s = 0.0
@@ -64,10 +64,10 @@ class MemberAddresses:
         self._resend_s = 0.0
 
     def begin(self, actor: NodeActor, transport: PeerTransport, is_outside: Callable[[], bool] = lambda: False) -> None:
-        """Decide on the addresses of the others, and save them, before the node sends anything.
+        """Resolve and persist the peer addresses before the node sends anything.
 
         Args:
-            is_outside: returns whether the cluster has not added this member, or no longer wants it.
+            is_outside: returns whether this member is outside the cluster: not yet added, removed or refused.
         """
         self._actor, self._transport, self._is_outside = actor, transport, is_outside
         self.book.incarnation = actor.incarnation
@@ -94,12 +94,12 @@ class MemberAddresses:
             self._bring_up_to_date(self._actor, self._transport)
 
     def close(self) -> None:
-        """Wait until everything is saved."""
+        """Wait for any pending save to finish."""
         if self._saving is not None:
             self._saving.wait(SAVED_WITHIN_S)
 
     def missing(self) -> str:
-        """Return the voters that this member cannot find, with addresses and the remedy; empty if there are none."""
+        """Describe the unreachable voters, with their addresses and the remedy; empty if there are none."""
         if self._actor is None or self._transport is None:
             return ""
         configuration = self._actor.configuration
@@ -112,7 +112,7 @@ class MemberAddresses:
         return f"{', '.join(missing)}; {advice}"
 
     def problem(self, id: str) -> str:
-        """Return why another member cannot be found, with its addresses; empty if it can."""
+        """Return why another member is unreachable, with its addresses; empty if it is reachable."""
         if self._transport is None:
             return ""
         where = " or ".join(self.book.addresses(id))
@@ -138,7 +138,7 @@ class MemberAddresses:
         return min(silent_s, alone_s) > SILENCE_TIMEOUTS * self._timeout_s
 
     def _save(self) -> None:
-        """Save all entries. A full disk is harmless: --peers gives them again at the next start."""
+        """Save the address book. A full disk is harmless: --peers supplies the addresses again at the next start."""
         try:
             address_file.write(self._directory, self.book.entries)
         except OSError as error:
@@ -166,7 +166,10 @@ class MemberAddresses:
         actor.actor_ref.tell(ChangeMembership(moved.changes, done))
 
     def _report_disputes(self, disputes: list[tuple[str, str, str]]) -> None:
-        """Log once which members claim the same address. Two members that swap addresses do so briefly."""
+        """Log each conflict in which members claim the same address, once.
+
+        A brief conflict is normal when two members swap addresses.
+        """
         now_s = time.monotonic()
         self._disputes = {dispute: self._disputes.get(dispute, now_s) for dispute in disputes}
         for (member, address, other), since_s in self._disputes.items():

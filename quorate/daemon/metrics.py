@@ -1,4 +1,4 @@
-"""The metrics of a daemon beside those of its node: clients, network, and whether it is ready."""
+"""Daemon metrics, in addition to the node's: clients, network and readiness."""
 
 from __future__ import annotations
 

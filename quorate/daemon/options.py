@@ -1,6 +1,7 @@
-"""The options of a daemon: name, default, help text, and the parser.
+"""The daemon's options, each with a name, default, help text and parser.
 
-Each can be a flag, an environment variable or a line of a file. All arrive as strings and are parsed here.
+An option can be set by a flag, an environment variable or the settings file. All values arrive as strings and are
+parsed here.
 """
 
 from __future__ import annotations
@@ -28,10 +29,10 @@ from .host_names import ANY
 LOG_LEVELS = ("error", "warning", "info", "debug", "trace")
 LOG_FORMATS = ("human", "text", "json")
 OFF = "off"
-PATHS = ("DIR", "FILE")  # placeholders of paths
+PATHS = ("DIR", "FILE")  # metavars of the options that take a path
 _YES = ("true", "yes", "on", "1")
 _NO = ("false", "no", "off", "0")
-_PLAIN_PATH = re.compile("[A-Za-z0-9./-]+")  # only one key in 46,000 matches this
+_PLAIN_PATH = re.compile("[A-Za-z0-9./-]+")  # only one secret key in 46,000 matches this pattern
 
 _HOST = re.compile("[A-Za-z0-9._-]{1,255}")
 _COLLECTOR = re.compile(
@@ -44,7 +45,7 @@ class Unreadable(PortableError):
     """A string is not a valid value for an option.
 
     Attributes:
-        bound: what is valid, in words that follow "must be".
+        bound: the valid values, phrased to follow "must be".
         shown: the string, or "***" for a secret.
     """
 
@@ -90,7 +91,7 @@ def member_id(text: str) -> str:
 
 
 def path(text: str) -> Path:
-    """Return a path. A secret key that was given instead of the path of its file is never shown."""
+    """Parse a path. If a secret key was passed instead of its file's path, the error never shows the key."""
     if is_key(text) and not _PLAIN_PATH.fullmatch(text):
         raise Unreadable("the path of the key file, not the key: this key is now exposed, so create a new one", "***")
     if not text or "\0" in text:
@@ -102,12 +103,12 @@ def path(text: str) -> Path:
 
 
 def optional_path(text: str) -> Path | None:
-    """Return a path, or None for an empty string."""
+    """Parse a path; None for an empty string."""
     return path(text) if text else None
 
 
 def address(text: str) -> Address:
-    """Return an address to listen on; port 0 picks a free port."""
+    """Parse a listen address; port 0 picks a free port."""
     try:
         return Address.parse(text)
     except InvalidAddress:
@@ -115,14 +116,14 @@ def address(text: str) -> Address:
 
 
 def optional_board_keys(text: str) -> Path | None:
-    """Return the path of the keys of boards, or None for an empty string. A key given instead is never shown."""
+    """Parse the path of the board key file; None for an empty string. A key passed by mistake is never shown."""
     if BOARD_KEY.fullmatch(text):
         raise Unreadable("the path of the file, not a key: this key is now exposed, so create a new one", "***")
     return optional_path(text)
 
 
 def optional_address(text: str) -> Address | None:
-    """Return an address, or None for "off"."""
+    """Parse an address; None for "off"."""
     if text.lower() == OFF:
         return None
     try:
@@ -132,12 +133,12 @@ def optional_address(text: str) -> Address | None:
 
 
 def optional_reachable(text: str) -> str | None:
-    """Return an address that this member can send to, as text, or None for "off"."""
+    """Validate a destination address and return it as a string; None for "off"."""
     return None if optional_address(text) is None else reachable(text)
 
 
 def optional_collector(text: str) -> str | None:
-    """Return the URL of a collector of traces, or None for "off". Credentials are rejected: settings are not secret."""
+    """Parse a trace collector's URL; None for "off". Credentials are rejected, because settings are not secret."""
     if text.lower() == OFF:
         return None
     found = _COLLECTOR.fullmatch(text)
@@ -151,26 +152,26 @@ def optional_collector(text: str) -> str | None:
 
 
 def reachable(text: str) -> str:
-    """Return an address that others can connect to, as text; empty for an empty string."""
+    """Validate an address that others can connect to, and return it as a string. An empty string is allowed."""
     if text and (address(text).port == 0 or address(text).host in ("0.0.0.0", "::")):
         raise Unreadable("an address that others can connect to, with a host and a port of 1 to 65535", text)
     return text
 
 
 def member_address(text: str) -> str:
-    """Return an address at which others can reach a member, which may be a board, as text."""
+    """Validate the peer address of a member, which may be a board, and return it as a string."""
     if is_board(text) and len(text) <= MAX_ADDRESS_LENGTH:
         return text if reachable(text.removeprefix(BOARD)) else ""
     return reachable(text)
 
 
 def members(text: str) -> dict[str, str]:
-    """Return the addresses of members, of which some may be boards: `n1=host:port,b1=udp://host:port`."""
+    """Parse the addresses of members, which may include boards: `n1=host:port,b1=udp://host:port`."""
     return peers(text, member_address)
 
 
 def peers(text: str, read: Callable[[str], str] = reachable) -> dict[str, str]:
-    """Return the addresses of members by id, from `n1=host:port,n2=host:port`; empty for an empty string."""
+    """Parse `n1=host:port,n2=host:port` into addresses by member id. An empty string is allowed."""
     found: dict[str, str] = {}
     for part in parts(text):
         id, equals, where = map(str.strip, part.partition("="))
@@ -189,12 +190,12 @@ def peers(text: str, read: Callable[[str], str] = reachable) -> dict[str, str]:
 
 
 def ids(text: str) -> tuple[str, ...]:
-    """Return ids of members from a comma-separated list, sorted; empty for an empty string."""
+    """Parse a comma-separated list of member ids, and sort it. An empty string is allowed."""
     return tuple(sorted({member_id(part) for part in parts(text)}))
 
 
 def hosts(text: str) -> tuple[str, ...]:
-    """Return host names from a comma-separated list, or "*" for any; empty for an empty string."""
+    """Parse a comma-separated list of host names, or "*" for any. An empty string is allowed."""
     names = tuple(parts(text))
     if all(name == ANY or _HOST.fullmatch(name) for name in names):
         return names
@@ -225,7 +226,7 @@ def metrics(text: str) -> str:
 
 
 def class_name(text: str) -> str:
-    """Return the name of a class in the form `package.module:Class`."""
+    """Validate a class name of the form `package.module:Class`."""
     module, colon, name = text.partition(":")
     if colon and name.isidentifier() and all(part.isidentifier() for part in module.split(".")):
         return text
@@ -463,7 +464,7 @@ OPTIONS = (
     ),
     Option(
         "reply-bytes",
-        integer(64 * 1024, MAXIMUM),  # with only a few bytes per session, each command would search all sessions
+        integer(64 * 1024, MAXIMUM),  # with a tiny limit, every command would scan all sessions
         str(64 * 1024 * 1024),
         "BYTES",
         "Maximum size of the replies kept for all sessions, in bytes; at the limit, the largest sessions' are evicted.",

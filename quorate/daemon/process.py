@@ -7,7 +7,7 @@ import gc
 import sys
 
 SWITCH_S = 0.0005  # the disk thread waits at most this long for the loop to yield
-YOUNG_OBJECTS = 50_000  # a batch creates thousands of objects, and nearly all of them die without a collection
+YOUNG_OBJECTS = 50_000  # a batch allocates thousands of objects, and reference counting frees nearly all of them
 OLD_COLLECTIONS = 50
 
 
@@ -17,7 +17,7 @@ def settle() -> None:
     The log and the state machine hold no garbage, and scanning them repeatedly would cost more than everything
     else that a busy member does.
     """
-    faulthandler.enable()  # a crash of the interpreter or a library leaves the stacks of all threads on stderr
+    faulthandler.enable()  # dump all thread stacks to stderr if the interpreter or a library crashes
     sys.setswitchinterval(SWITCH_S)
     gc.collect()
     gc.freeze()

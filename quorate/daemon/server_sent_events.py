@@ -1,7 +1,7 @@
 """Server-sent events for live pages: each change is pushed, and nothing is computed while no page watches.
 
-Nothing is queued for a page. It receives the current status as soon as it has read the previous one, so a slow reader
-misses states in between, but costs no memory.
+Nothing is queued for a page. A page receives the current status as soon as it has read the previous status, so a slow
+reader misses intermediate states but costs no memory.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from transport_zmq.sockets.alarm import Alarm
 
 from .event_history import EventHistory
 
-MAX_STREAMS = 16  # leaves the other connections to plain requests
+MAX_STREAMS = 16  # leaves the remaining connections for ordinary requests
 PUSH_S = 0.2  # changes within this time are pushed together
-BEAT_S = 5.0  # something is sent at least this often, so that a page notices when its node hangs
+BEAT_S = 5.0  # maximum interval between messages, so that a page notices when its node hangs
 SEND_S = 10.0  # a page that has not read within this time is disconnected
 BUFFER_BYTES = 64 * 1024  # kernel send buffer per stream
 RETRY_MS = 1000
 MAX_DIGITS = 16  # of an event number
 
-# These change all the time. They are sent with other changes, but do not count as a change.
+# These fields change constantly. They are sent along with other changes, but do not trigger a push.
 _FLEETING = ("uptime_s", "staleness_ms", "disk_bytes", "transport")
 
 _READ = 1
@@ -44,7 +44,7 @@ class Connection(Protocol):
 
 
 class Streams:
-    """Sends the status of a node and its events to live pages.
+    """Sends a node's status and events to live pages.
 
     Args:
         tell: returns the status of the node as a JSON object; must not block or raise.

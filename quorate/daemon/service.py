@@ -27,7 +27,7 @@ from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SE
 from .member import Member
 from .settings import Settings
 
-MAX_FILES = 65_536  # more are never needed
+MAX_FILES = 65_536  # the daemon never needs more open files
 LOOK_S = 0.05  # readiness polling interval
 DISK_S = 5.0  # timeout for the final flush
 
@@ -111,7 +111,7 @@ class Service:
         return member
 
     def _report_when_ready(self, member: Member) -> None:
-        """Report to systemd and the log once the member can serve, or, if it joins, can be added."""
+        """Notify systemd and log a line once the member is ready to serve or, if it is joining, ready to be added."""
         reported = ""
         while (why_not := member.state.why_not_ready()) and not member.state.waits_to_be_added:
             if why_not != reported:
@@ -126,9 +126,9 @@ class Service:
 
     def _went_down(self, error: BaseException | None) -> None:
         self._failure = error
-        self._over.set()  # first, so that the daemon exits even if there is no memory for a dump
+        self._over.set()  # set first, so that the daemon exits even if there is no memory for a dump
         if error is not None and self._member is not None:
-            self._crash = self._member.dump()  # now, before its state is torn down
+            self._crash = self._member.dump()  # dump now, before the member is torn down
 
     def _ask_to_end(self, name: str) -> None:
         self._signal = name
@@ -184,7 +184,7 @@ def _allow_many_files() -> None:
     allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = MAX_FILES if most == resource.RLIM_INFINITY else min(most, MAX_FILES)
     if allowed != resource.RLIM_INFINITY and allowed < wanted:
-        with suppress(ValueError, OSError):  # macOS allows fewer than it says
+        with suppress(ValueError, OSError):  # macOS allows fewer open files than its hard limit says
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))
 
 

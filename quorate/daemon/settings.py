@@ -49,7 +49,7 @@ class Given(NamedTuple):
 
 @dataclass(frozen=True)
 class Settings:
-    """All options of a daemon, read and checked; `options.OPTIONS` describes them."""
+    """All daemon options, parsed and validated; `options.OPTIONS` describes them."""
 
     name: str
     data_dir: Path
@@ -94,7 +94,7 @@ class Settings:
     trace_sampling: float
     config: Config
     machine_source: str
-    files: frozenset[Path]  # named by the settings; they may be in the data directory
+    files: frozenset[Path]  # files named in the settings, which are allowed in the data directory
 
     @property
     def session_limits(self) -> SessionLimits:
@@ -126,7 +126,7 @@ def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str
 
 
 def settle(given: Mapping[str, Given]) -> Settings:
-    """Return the settings, read and checked.
+    """Parse and validate the settings.
 
     Raises:
         SettingsError: a setting is missing or invalid.
@@ -190,7 +190,7 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
 
 
 def _check_boards(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
-    """Check that boards can be reached if there are any, and that this member is not one."""
+    """Check that any configured boards are reachable, and that this member is not itself a board."""
     boards = [id for id, address in values["peers"].items() if is_board(address)]
     if values["name"] in boards:
         raise InvalidSetting(

@@ -12,11 +12,11 @@ from actors.text_files import NotText, decoded
 from .errors import InvalidSetting, SettingsFileError, UnknownSetting
 from .options import BY_NAME, Unreadable
 
-IN_FILE = "file "  # prefix of the source of a value in a file
+IN_FILE = "file "  # prefix of `source` for a value that came from a file
 MAX_FILE_BYTES = 64 * 1024
 MAX_NESTED = 4  # no option needs a table in an array
-MAX_DOTS = 8  # in a name; the parser's time and memory are quadratic in their number
-MAX_LETTERS = 300  # in a name or a number; Python refuses to print numbers that are much longer
+MAX_DOTS = 8  # per key; the parser's time and memory are quadratic in the number of dots
+MAX_LETTERS = 300  # per key or number; Python refuses to print much longer numbers
 LISTS = ("peers", "witnesses", "client-peers", "http-peers", "http-hosts")  # may be tables or arrays in a file
 
 # Strings and comments. An unclosed string extends to the end, as it does for the parser.
@@ -59,7 +59,7 @@ def read(file: Path) -> dict[str, str]:
 
 
 def _check_is_flat(file: Path, text: str) -> None:
-    """Check that the parser will finish soon, without running out of stack."""
+    """Reject input that would make the TOML parser run too long or overflow the stack."""
     bare = _TEXTS.sub("x", text)
     depth = 0
     for bracket in re.findall(r"[\[{\]}]", bare):
@@ -93,7 +93,7 @@ def _as_text(key: str, value: Any, file: Path) -> str:
 
 
 def _is_rather_a_setting(id: str, value: Any) -> bool:
-    """Return whether a table entry looks like a misplaced setting: its name and its value both fit one."""
+    """Return whether a table entry looks like a misplaced setting: it has an option's name and a valid value."""
     option = BY_NAME.get(id.lower().replace("_", "-"))
     if option is None:
         return False

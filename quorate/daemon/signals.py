@@ -13,7 +13,7 @@ from types import FrameType
 from gevent import get_hub
 
 ENDING = (signal.SIGTERM, signal.SIGINT)
-TWICE_S = 0.1  # `timeout` and some supervisors send one signal to the process and to its group
+TWICE_S = 0.1  # `timeout` and some supervisors signal both the process and its group, so it arrives twice
 INSTRUCTION = b"quorate: exiting immediately on a second signal; nothing that was acknowledged is lost\n"
 
 
@@ -62,6 +62,6 @@ def listen(on_end: Callable[[str], object], on_reload: Callable[[], object]) -> 
 
 
 def ignore() -> None:
-    """Ignore signals: the work is done, and only the exit remains."""
+    """Ignore signals from now on, because the daemon is about to exit."""
     for number in (*ENDING, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)

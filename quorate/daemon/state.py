@@ -58,11 +58,11 @@ class State:
 
     @property
     def is_alive(self) -> bool:
-        """Whether the node is running. Being called at all shows that the event loop is."""
+        """Whether the node is running. The call itself shows that the event loop is responsive."""
         return self._supervisor is not None and (self._supervisor.running or bool(self.ending))
 
     def why_not_ready(self) -> str:
-        """Return why clients should not be sent here, in a few words; empty if they should."""
+        """Return a short reason why this member is not ready for clients; empty if it is ready."""
         if self.ending:
             return self.ending
         if self._actor is None or self._supervisor is None or not self._supervisor.running:
@@ -82,7 +82,7 @@ class State:
             missing = self._missing()
             return f"no leader is known: {missing}" if missing else "no leader is known"
         if self._is_witness:
-            return ""  # it serves only other members
+            return ""  # a witness serves only other members
         staleness_ms = self._actor.staleness_ms()
         if staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms:
             return f"it has not caught up with {status.leader}"
@@ -90,7 +90,7 @@ class State:
 
     @property
     def waits_to_be_added(self) -> bool:
-        """Whether the node is not a member of a cluster, or was removed."""
+        """Whether the node has not been added to a cluster yet, or was removed."""
         if self._actor is None:
             return False
         status = self._actor.status()
@@ -103,7 +103,7 @@ class State:
         return is_refused or self.waits_to_be_added
 
     def facts(self) -> dict[str, Any]:
-        """Return the daemon's own fields of the status, as a JSON object."""
+        """Return the daemon-specific status fields, as a JSON object."""
         refused = None if self._supervisor is None else self._supervisor.status().refused
         statistics = self._statistics
         why_not = self.why_not_ready()
@@ -154,7 +154,7 @@ class State:
 
 
 def _bytes_in(directory: Path) -> int | None:
-    """Return the disk space of the files in a directory; None if that is unknown."""
+    """Return the disk space used by a directory's files, or None if it cannot be determined."""
     try:
         return sum(entry.stat().st_blocks * BLOCK_BYTES for entry in os.scandir(directory))
     except OSError:  # the directory does not exist yet, or a file was deleted meanwhile

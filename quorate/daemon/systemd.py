@@ -1,4 +1,4 @@
-"""Notifications to systemd: a datagram to the socket that it names (sd_notify); nothing without systemd."""
+"""systemd notifications (sd_notify): datagrams sent to `NOTIFY_SOCKET`. A no-op without systemd."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ STOPPING = "STOPPING=1"
 
 
 def notify(status: str, *news: str) -> None:
-    """Report the status of the daemon to systemd. A failure is logged, and changes nothing.
+    """Report the status of the daemon to systemd. A failure is logged and otherwise ignored.
 
     Args:
         status: human-readable. systemd reads each line as an instruction, so this is always sent as a single line.

@@ -64,8 +64,8 @@ class Barrier:
 class AsyncBarrier:
     """A `Barrier` for an `AsyncClient`, with the same arguments and errors."""
 
-    # Each party has a leased key, and starts watching the other keys before it writes its own. It therefore sees the
-    # moment when all were present, even if some have left since.
+    # Each party has a leased key, and starts watching the other keys before it writes its own. It therefore observes
+    # the revision at which all parties were present, even if some have left since.
 
     def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
         if type(parties) is not int or not 1 <= parties <= MAX_PARTIES:
@@ -117,7 +117,8 @@ class AsyncBarrier:
             self._taken = False
             await self._end(seconds_of(deadline))
         async with await PrefixCache(self._client, self._prefix, _is_party).open(deadline) as cache:
-            # A party enters again only after all had left, so its new key has a higher revision than this departure.
+            # A party re-enters only after all parties have left, so its new key has a higher revision than this
+            # departure.
             while any(revision < left for revision in cache.revisions.values()):
                 if not await cache.next(deadline):
                     return False

@@ -20,8 +20,8 @@ class Leader:
     """The winner of an `Election`.
 
     Attributes:
-        value: what it passed to `campaign`.
-        token: its fencing token; every later leader has a greater one.
+        value: the value that the leader passed to `campaign`.
+        token: its fencing token; every later leader has a higher token.
     """
 
     value: bytes
@@ -57,7 +57,10 @@ class Election(QueueHolder):
         return self._client.run_here(self._queue.wait(as_bytes("value", value), timeout))
 
     def resign(self, timeout: float = 5.0) -> None:
-        """Give up leadership, or raise `NotHeld`. If the cluster does not respond in time, the ttl ends it."""
+        """Give up leadership, or raise `NotHeld`.
+
+        If the cluster does not respond in time, leadership ends when the ttl expires.
+        """
         self._client.run_here(self._queue.leave(timeout))
 
     @property
@@ -65,7 +68,7 @@ class Election(QueueHolder):
         """Whether this candidate is certain to be the leader."""
         return self._queue.is_held
 
-    # For everybody
+    # For candidates and observers
 
     def leader(self, timeout: float = 5.0) -> Leader | None:
         """Return the current leader, or None. Raises `Unavailable` if the cluster does not respond in time."""
@@ -148,7 +151,7 @@ def _first(cache: PrefixCache) -> Leader | None:
 
 
 async def _next(leaders: AsyncGenerator[Leader | None, None]) -> tuple[Leader | None] | None:
-    """Return the next leader in a tuple, or None at the end."""
+    """Return the next leader wrapped in a tuple, or None when the iterator is exhausted."""
     async for leader in leaders:
         return (leader,)
     return None

@@ -1,7 +1,7 @@
 """One watch for each queue, shared by all of a client's waiters.
 
-The queue is first come, first served, so only a client's earliest waiter watches the store; the others wait for it, and
-inherit what it has read.
+The queue is first come, first served, so only a client's earliest waiter watches the store; the other waiters wait for
+that one, and inherit its snapshot of the queue.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class Seen:
     revision: int
 
     def ahead_of(self, place: int) -> list[bytes]:
-        """Return the keys before a position, in order."""
+        """Return the keys ahead of a queue position, in order."""
         return [key for _, key in sorted((other, key) for key, other in self.places.items() if other < place)]
 
     def without(self, gone: set[bytes]) -> Seen:

@@ -1,4 +1,4 @@
-"""What locks, semaphores and elections have in common: each is held by the front of a `WaitQueue`."""
+"""The base classes of locks, semaphores and elections, whose holders are the first entries in a `WaitQueue`."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ class Holder:
 
     @property
     def lost(self) -> bool:
-        """Whether the lease may have expired, so that another client may be the holder. If so, stop and release."""
+        """Whether the lease may have expired, so another client may be the holder. If true, stop work and release."""
         return self._queue.is_lost
 
     @property
     def token(self) -> int:
-        """The fencing token, which increases with each new holder. Raises `NotHeld` unless this is the holder.
+        """The fencing token, which increases with each new holder. Raises `NotHeld` unless this object is the holder.
 
         Send it with every request to the protected resource, and have the resource reject tokens lower than the highest
         it has seen. A holder that stalled and was replaced can then do no harm.
@@ -48,12 +48,12 @@ class QueueHolder(Holder):
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Wait until `lost` becomes true; return False on timeout. Raises `NotHeld` if not acquired.
 
-        Call this in a separate greenlet to interrupt the work.
+        Call this in a separate greenlet to interrupt your work when the lease is lost.
         """
         return self._client.run_here(self._queue.keepalive.wait_lost(timeout))
 
     def txn(self) -> Transaction:
-        """Return a transaction that succeeds only while this is the holder. Raises `NotHeld` if not acquired.
+        """Return a transaction that succeeds only while this object is the holder. Raises `NotHeld` if not acquired.
 
         Example:
             outcome = lock.txn().put("report", text).commit()
@@ -75,5 +75,5 @@ class AsyncQueueHolder(Holder):
         return await self._queue.keepalive.wait_lost(timeout)
 
     def txn(self) -> AsyncTransaction:
-        """Return a transaction that succeeds only while this is the holder."""
+        """Return a transaction that succeeds only while this object is the holder."""
         return self._client.txn().if_revision(self._queue.key, self._queue.token)

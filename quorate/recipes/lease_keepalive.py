@@ -20,8 +20,8 @@ from raft.errors import OutcomeUnknown, RaftError
 from .clients import coroutines_of
 
 RETRY_S = 0.05  # the pause after a failed renewal
-CERTAIN_PART = 0.95  # of the TTL: the local clock and the leader's may drift by a percent or two
-SHORT_S = 3.0  # new connections may take longer than the last third of a shorter lease
+CERTAIN_PART = 0.95  # fraction of the TTL: the local and leader clocks may drift apart by a percent or two
+SHORT_S = 3.0  # below this TTL, opening new connections may take longer than the lease's last third
 
 _CLOCK = MonotonicClock()
 
@@ -30,11 +30,12 @@ class LeaseKeepalive:
     """Renews a lease until `stop`, even if its holder's thread is blocked.
 
     A task in the holder's thread renews the lease after a third of its ttl. If that thread is blocked, the background
-    thread renews it in the last third, on separate connections, which most clients therefore never open. With a short
+    thread renews it in the last third, over separate connections that most clients never need to open. With a short
     ttl, the background thread does all renewals.
 
-    The ttl is counted on the local clock from just before each request, and log time runs hardly faster. So `lost`
-    becomes true shortly before the lease can expire, and may be true while the cluster still has it.
+    The ttl is counted on the local clock from just before each request, and the cluster's log time runs at most
+    slightly faster. So `lost` becomes true shortly before the lease can expire, and may be true while the cluster still
+    has the lease.
 
     `asked_s` is when the lease was requested, by `now_s`.
     """
@@ -44,7 +45,8 @@ class LeaseKeepalive:
         self._calls = calls
         self._until_s = asked_s + CERTAIN_PART * lease.ttl
         self._is_lost = False
-        self._waiting: list[Callable[[], object]] = []  # wake the callers of `wait_lost`, in their threads
+        # Callbacks that wake each caller of `wait_lost` in its own thread.
+        self._waiting: list[Callable[[], object]] = []
         self._process = this_process()
         self._stops: list[Stop] = []
         connect = calls.in_background()
@@ -72,14 +74,15 @@ class LeaseKeepalive:
     def lost(self) -> bool:
         """Whether the lease may have expired. Once true, this stays true.
 
-        A forked process has lost it: otherwise two processes would believe that they hold the same lock.
+        In a forked child the lease always counts as lost: otherwise two processes would believe that they hold the same
+        lock.
         """
         if now_s() >= self._until_s or self._is_forked:
-            self._is_lost = True  # a renewal in another thread may succeed at this very moment
+            self._is_lost = True  # latch it: a renewal in another thread may succeed concurrently
         return self._is_lost
 
     async def wait_lost(self, timeout: float | None) -> bool:
-        """Wait until the lease is lost, for at most `timeout` seconds; return whether it is."""
+        """Wait up to `timeout` seconds for the lease to be lost; return whether it was lost."""
         deadline = None if timeout is None else Deadline(timeout)
         loop = self._calls.loop
         ended = loop.event()
@@ -94,9 +97,12 @@ class LeaseKeepalive:
         return self.lost
 
     async def stop(self, timeout: float) -> None:
-        """Stop renewing the lease, and revoke it; if that takes longer than `timeout`, it expires by itself."""
+        """Stop renewing the lease and revoke it.
+
+        If revoking takes longer than `timeout`, the lease is left to expire.
+        """
         if self._is_forked:
-            return  # the lease is the parent's
+            return  # the lease belongs to the parent process
         self.stop_renewing()
         self._end()
         with suppress(RaftError):
@@ -114,7 +120,7 @@ class LeaseKeepalive:
     async def _keep(
         self, loop: Loop, connect: Callable[[], AsyncKeyValueCalls], first_part: float, part: float
     ) -> None:
-        """Renew the lease whenever less than `part` of its ttl remains; the first time, `first_part`."""
+        """Renew the lease whenever less than the fraction `part` of its ttl remains (`first_part` the first time)."""
         too_little_s = first_part * self.lease.ttl
         while not self.lost:
             asked_s = now_s()
@@ -134,5 +140,5 @@ class LeaseKeepalive:
 
 
 def now_s() -> float:
-    """Return the time in seconds. The clock includes suspended time, like that of the leaders."""
+    """Return the time in seconds. Like the leader's clock, this clock keeps running during system suspend."""
     return _CLOCK.now_ms() / 1000

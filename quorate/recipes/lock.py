@@ -37,7 +37,10 @@ class _Held(QueueHolder):
         return self._client.run_here(self._queue.wait(self._owner, timeout))
 
     def release(self, timeout: float = 5.0) -> None:
-        """Release, or raise `NotHeld`. If the cluster does not respond in time, the ttl releases it instead."""
+        """Release, or raise `NotHeld`.
+
+        If the cluster does not respond in time, the release happens when the ttl expires.
+        """
         self._client.run_here(self._queue.leave(timeout))
 
     @property

@@ -47,7 +47,7 @@ class PrefixCache:
     async def next(self, deadline: Deadline | None) -> bool:
         """Wait for the next change and apply it; return False if none came in time.
 
-        If the cluster has already compacted the changes since the last one, all keys are read again. That may take
+        If the cluster has already compacted the next change, all keys are read again. That may take
         longer than the deadline.
         """
         try:
@@ -67,7 +67,7 @@ class PrefixCache:
         return True
 
     async def confirm(self, deadline: Deadline | None) -> None:
-        """Drop the keys that are not the recipe's. A key that is already deleted counts as the recipe's.
+        """Drop the keys that do not belong to the recipe. A key that was already deleted is assumed to belong to it.
 
         Without a deadline this waits indefinitely, even while the cluster is unavailable.
         """

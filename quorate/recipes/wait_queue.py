@@ -22,9 +22,9 @@ from .lease_keepalive import LeaseKeepalive, now_s
 from .prefix_cache import items_under, seconds_of
 
 TTL_S = 10.0  # the default time to live of a lease
-NEAR = 16  # how many preceding lease ids `_read_nearby` covers
+NEAR = 16  # number of preceding lease ids that `_read_nearby` covers
 NEWCOMER_S = 5.0  # a client that has waited longer stays in the queue even if no member accepts its watch
-CROWDED_S = 1.0  # its polling interval in that case
+CROWDED_S = 1.0  # the polling interval of a client whose watch was refused
 
 
 class WaitQueue:
@@ -40,7 +40,7 @@ class WaitQueue:
         self._is_holder = False
         self._token = 0
         self._taken = False  # whether this object is waiting or holding
-        self._begun_s = 0.0  # when it began to wait
+        self._begun_s = 0.0  # when this client began waiting
 
     @property
     def is_held(self) -> bool:
@@ -54,14 +54,14 @@ class WaitQueue:
 
     @property
     def keepalive(self) -> LeaseKeepalive:
-        """Renews the entry's lease. Raises `NotHeld` outside the queue."""
+        """The keepalive of the entry's lease. Raises `NotHeld` if this client is not in the queue."""
         if self._keepalive is None:
             raise NotHeld(self.name)
         return self._keepalive
 
     @property
     def key(self) -> bytes:
-        """The entry's key. Raises `NotHeld` outside the queue."""
+        """The entry's key. Raises `NotHeld` if this client is not in the queue."""
         return place_of(self.prefix, self.keepalive.lease.id)
 
     @property
@@ -88,7 +88,7 @@ class WaitQueue:
                     await self._give_up()  # and rejoin at the back of the queue
                 except (Unavailable, OutcomeUnknown):
                     if deadline is not None and self._keepalive is None:
-                        raise  # it never joined the queue
+                        raise  # this client never joined the queue
                 if deadline is not None and not self._is_holder and not deadline.left_s:
                     return False
         finally:
@@ -98,7 +98,7 @@ class WaitQueue:
         return True
 
     async def leave(self, timeout: float) -> None:
-        """Stop holding, or raise `NotHeld`. If the cluster does not respond in time, the lease expires instead."""
+        """Give up the entry, or raise `NotHeld`. If the cluster does not respond in time, the lease expires instead."""
         if not self._is_holder:
             raise NotHeld(self.name)
         keepalive, self._keepalive = self.keepalive, None
@@ -202,7 +202,7 @@ class WaitQueue:
         """
         wanted = {"key": ahead[-1]} if self._permits == 1 else {"prefix": self.prefix}
         enough = 1 if self._permits == 1 else len(ahead) - self._permits + 1
-        changed: dict[bytes, bool] = {}  # whether each is gone
+        changed: dict[bytes, bool] = {}  # for each changed key, whether it was deleted
         async with await self._calls.watch(**wanted, from_revision=revision + 1, timeout=seconds_of(deadline)) as watch:
             while len(changed) < enough:
                 event = await watch.next(None if deadline is None else deadline.left_s)

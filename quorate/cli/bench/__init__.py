@@ -1,1 +1,1 @@
-"""The benchmark of a whole cluster: daemons as users start them, and clients in other processes."""
+"""The end-to-end benchmark: real daemons, with clients in separate processes."""

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from math import ceil, exp, log
 
 PRECISION = 0.01  # maximum relative error of a percentile
-SHORTEST_S = 1e-6  # shorter durations count as this
+SHORTEST_S = 1e-6  # shorter durations are rounded up to this
 
 _WIDTH = log(1 + 2 * PRECISION)
 

@@ -26,8 +26,8 @@ from .histogram import Histogram
 
 KEYS = 100_000  # per client; they are reused, so that the stored data does not grow over time
 READ_KEYS = 1000  # written before the measurement
-TIMEOUT_S = 10.0  # timeout of a request
-WARM_UP_PART = 0.2  # duration of the warm-up, relative to the measurement
+TIMEOUT_S = 10.0  # per request
+WARM_UP_PART = 0.2  # warm-up duration, as a fraction of the measurement
 SLICE_S = 0.05  # unused, but programs may import it
 
 
@@ -51,7 +51,7 @@ class Settings:
 
 
 class _Load:
-    """The closed loop: each answer starts the next request."""
+    """The closed loop: each response triggers the next request."""
 
     def __init__(self, client: Client, settings: Settings) -> None:
         self.durations_s: list[float] = []
@@ -68,7 +68,7 @@ class _Load:
         self._ended = Event()
 
     def fill(self) -> None:
-        """Store the values to read."""
+        """Write the keys that the read benchmark uses."""
         with self._pipeline:
             stored = [self._pipeline.put(self._key(number), self._value, TIMEOUT_S) for number in range(self._keys)]
         for future in stored:

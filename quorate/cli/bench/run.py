@@ -1,4 +1,4 @@
-"""The benchmark: three daemons on this machine, client processes, and one measurement after another."""
+"""The benchmark driver: starts three local daemons and the client processes, then runs each measurement in turn."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from raft.errors import RaftError
 from .histogram import Histogram
 from .load import TIMEOUT_S, WARM_UP_PART, Settings
 
-START_S = 30.0  # timeout for the start of daemons and client processes
+START_S = 30.0  # startup timeout for daemons and client processes
 SHOWN_EVERY_S = 0.25
 
 
@@ -51,13 +51,13 @@ class Measured:
 
 @contextmanager
 def cluster(folder: Path | None) -> Iterator[str]:
-    """Run three daemons until the context ends; yields their endpoints, separated by commas.
+    """Run three daemons for the duration of the context, and yield their comma-separated endpoints.
 
     Args:
         folder: parent of the data directories, which are deleted at the end; None for the temporary directory.
 
     Raises:
-        BenchmarkFailed: they do not start.
+        BenchmarkFailed: the daemons did not start.
     """
     home = Path(tempfile.mkdtemp(prefix="quorate-bench-", dir=folder))
     daemons = three(home)
@@ -97,7 +97,7 @@ def measure(
         progress: called with the completed fraction, 0 to 1.
 
     Raises:
-        BenchmarkFailed: a client process failed, or there were no answers.
+        BenchmarkFailed: a client process failed, or no request was answered.
     """
     shares = [outstanding // clients + (i < outstanding % clients) for i in range(clients)]
     processes = [

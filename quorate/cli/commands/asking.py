@@ -1,4 +1,4 @@
-"""The common parts of all commands that talk to a cluster: options, the client, output and errors."""
+"""Shared code for the commands that talk to a cluster: options, the client, output and errors."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from transport_zmq.errors import BackupCutOff, TransportError
 from transport_zmq.security.keys import KeyPair
 from transport_zmq.sockets.address import Resolve, look_up
 
-NO = 1  # the command worked, and its answer is no
+NO = 1  # the request succeeded, but the result is negative
 USAGE = 2  # the command line is wrong; click uses the same code
 UNAVAILABLE = 3  # no node served the request in time; it had no effect
 UNKNOWN = 4  # the request may have taken effect, or may still do so
@@ -43,7 +43,7 @@ ALIKE = 0.8  # minimum similarity for a name to count as a misspelling
 
 
 def asks(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the options of a client to a command, which is then called with `client`, `timeout` and `as_json` too."""
+    """Add the client options to a command, and pass it `client`, `timeout` and `as_json`."""
 
     @wraps(function)
     def run(
@@ -56,7 +56,7 @@ def asks(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def with_client_options(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the options of a client to a command."""
+    """Add the client options to a command."""
     for option in reversed(_OPTIONS):
         function = option(function)
     return function
@@ -81,10 +81,10 @@ def connected(
 
 
 def misspelt(known: Iterable[str]) -> Iterator[str]:
-    """Yield a warning for each environment variable that looks like a misspelling of one of ours.
+    """Yield a warning for each environment variable that looks like a misspelling of a Quorate variable.
 
-    Only similar names count: the rest may belong to another program, or to Kubernetes, which sets QUORATE_* variables
-    for a service of that name.
+    Only similar names count: other variables may belong to another program, or to Kubernetes, which sets QUORATE_*
+    variables for a service of that name.
     """
     known = set(known)
     for name in sorted(os.environ):
@@ -145,7 +145,7 @@ def complain(problem: object) -> None:
 
 
 def tell(as_json: bool, answer: dict[str, Any], text: str) -> None:
-    """Print an answer, as a JSON object or as a line of text."""
+    """Print a result, as a JSON object or as a line of text."""
     click.echo(json.dumps({"ok": True, **answer}) if as_json else one_line(text))
 
 
@@ -157,7 +157,7 @@ def as_cell(text: object) -> str:
 
 
 def as_value(value: bytes | None) -> dict[str, Any]:
-    """Return a value for JSON: "value" if it is text, else "base64"."""
+    """Return the JSON field for a value: "value" if it is text, otherwise "base64"."""
     if value is None:
         return {"value": None}
     try:
@@ -167,7 +167,7 @@ def as_value(value: bytes | None) -> dict[str, Any]:
 
 
 def as_key(key: bytes, name: str = "key") -> dict[str, Any]:
-    """Return a key for JSON: "key" if it is text, else "key_base64"."""
+    """Return the JSON field for a key: "key" if it is text, otherwise "key_base64"."""
     try:
         return {name: key.decode()}
     except UnicodeDecodeError:
@@ -175,7 +175,7 @@ def as_key(key: bytes, name: str = "key") -> dict[str, Any]:
 
 
 def as_line(data: bytes) -> str:
-    """Return a key or a value for a line of text, with unprintable characters escaped."""
+    """Format a key or value for text output, escaping unprintable characters."""
     return one_line(data.decode("utf-8", "backslashreplace"))
 
 

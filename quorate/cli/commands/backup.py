@@ -1,4 +1,4 @@
-"""`quorate backup`: writes the data of a running cluster, or of one member's directory, to a file."""
+"""`quorate backup`: write the data of a running cluster, or of one member's directory, to a file."""
 
 from __future__ import annotations
 

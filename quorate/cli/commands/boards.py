@@ -1,4 +1,4 @@
-"""`quorate boards`: create the files with which MicroPython boards form a cluster."""
+"""`quorate boards`: create the files that MicroPython boards need to form a cluster."""
 
 from __future__ import annotations
 
@@ -128,7 +128,7 @@ def _explain_servers(boards: dict[str, NewMember], found: bool) -> None:
 
 
 def _member(text: str, is_server: bool, witnesses: tuple[str, ...]) -> tuple[str, NewMember]:
-    """Return the id and the member in `id=host`, `id=host:port` or `id=udp://host:port`."""
+    """Parse `id=host`, `id=host:port` or `id=udp://host:port` into an id and a member."""
     id, _, where = text.partition("=")
     where = where.removeprefix(BOARD)
     has_port = where.rpartition(":")[2].isdigit() and not where.endswith("]")
@@ -144,7 +144,7 @@ def _member(text: str, is_server: bool, witnesses: tuple[str, ...]) -> tuple[str
 
 
 def _by_radio(text: str, channel: int, witnesses: tuple[str, ...]) -> tuple[str, NewMember]:
-    """Return the id and the member in `id=a4:cf:12:0b:5e:01`."""
+    """Parse `id=a4:cf:12:0b:5e:01` into an id and a member."""
     id, _, where = text.partition("=")
     try:
         address = RADIO + address_of(RADIO + where.removeprefix(RADIO)).hex(":")

@@ -1,4 +1,4 @@
-"""`quorate cas`: store a value if the key holds an expected one."""
+"""`quorate cas`: store a value if the key holds the expected value."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate config`: show the settings of a daemon before it runs."""
+"""`quorate config`: show a daemon's effective settings without starting it."""
 
 from __future__ import annotations
 

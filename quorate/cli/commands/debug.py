@@ -1,4 +1,4 @@
-"""`quorate debug`: look into running daemons, and change how much they log."""
+"""`quorate debug`: inspect running daemons and change their log level."""
 
 from __future__ import annotations
 

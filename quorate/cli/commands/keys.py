@@ -1,4 +1,4 @@
-"""`quorate keys`: create keys, and manage the list of allowed ones."""
+"""`quorate keys`: create keys and manage the allow-list."""
 
 from __future__ import annotations
 
@@ -184,7 +184,7 @@ def revoke(allowed: Path, who: str) -> None:
 
 @contextmanager
 def _errors_in_one_line() -> Iterator[None]:
-    """Turn an error of keys into one line on stderr, and exit."""
+    """Report a key file error as one line on stderr, and exit."""
     try:
         yield
     except TransportError as error:

@@ -17,7 +17,7 @@ from . import tables
 from .asking import as_cell, asks, tell
 
 _AT_NEW_NODE = "check that it is running with this --client-listen and, if keys are used, that --node-key is its key"
-LOOK_S = 2.0  # for finding the leader before a member is added or removed
+LOOK_S = 2.0  # timeout for listing the members before adding or removing one
 
 
 @click.group("member")
@@ -149,7 +149,7 @@ def remove(client: Client, timeout: float, as_json: bool, id: str) -> None:
     members = _members(client, min(timeout, LOOK_S))
     if members is not None and id not in members:
         id = next((member for member in members if one_line(member) == id), id)
-    client.cluster.remove_member(id, timeout)  # even if unlisted: the list may be stale, and this is idempotent
+    client.cluster.remove_member(id, timeout)  # even if unlisted: the list may be stale; removal is idempotent
     if members is None or id in members:
         tell(as_json, {"member": id, "was_member": None if members is None else True}, f"{id} is removed")
     else:
@@ -176,7 +176,7 @@ def demote(client: Client, timeout: float, as_json: bool, id: str) -> None:
 
 
 def _members(client: Client, timeout: float) -> list[str] | None:
-    """Return the ids of the members, as the leader knows them; None when it does not answer in time."""
+    """Return the member ids according to the leader, or None if the leader does not answer in time."""
     try:
         return _ids(_leader(client, timeout)["configuration"])
     except Unavailable:

@@ -1,4 +1,4 @@
-"""The common part of the commands on data directories: options, the handling of errors, and output."""
+"""Shared code for the commands that work on data directories: options, error handling and output."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ HELP_ON_MACHINES = "as in --machine actors:KeyValue, or --machine my_module:MyMa
 
 
 def _machine(context: click.Context, option: click.Parameter, name: str | None) -> Callable[[], Any] | None:
-    """Return the class or function that the option `--machine` names."""
+    """Return the class or function named by `--machine`."""
     if name is None:
         return None
     try:
@@ -58,7 +58,7 @@ def _machine(context: click.Context, option: click.Parameter, name: str | None) 
 
 
 def machine_option(note: str) -> Callable[[Command], Command]:
-    """Return the option `--machine`; the note says when it is needed."""
+    """Return the `--machine` option; `note` says when the option is needed."""
     return click.option(
         "--machine",
         metavar="MODULE:NAME",
@@ -68,7 +68,7 @@ def machine_option(note: str) -> Callable[[Command], Command]:
 
 
 def _members(context: click.Context, option: click.Parameter, text: str | None) -> dict[str, str] | None:
-    """Return the address of each member by its id; "" for a member without one."""
+    """Return each member's address by id; "" for a member that has no address."""
     if text is None:
         return None
     members: dict[str, str] = {}
@@ -102,7 +102,7 @@ def opened(directory: Path) -> Iterator[ReadableDirectory]:
 
 @contextmanager
 def ended_by_reading(directory: Path) -> Iterator[None]:
-    """Exit if a data directory cannot be read: with exit code 1 if it is damaged, else with 2."""
+    """Exit if a data directory cannot be read: with code 1 if it is damaged, otherwise with code 2."""
     try:
         yield
     except DamagedStorage as error:
@@ -114,14 +114,14 @@ def ended_by_reading(directory: Path) -> Iterator[None]:
     except (NoDataDirectory, FileNotFoundError, NotADirectoryError) as error:
         end(UNUSABLE, _no_data_directory(directory, error))
     except BrokenPipeError:
-        raise  # from stdout, not from the directory
+        raise  # the error is from stdout, not from the directory
     except OSError as error:
         end(UNUSABLE, f"{error.filename or directory}: {error.strerror or error}")
 
 
 @contextmanager
 def ended_by_errors(source: Path, target: Path) -> Iterator[None]:
-    """Exit on any error: with exit code 1 if something is damaged, else with 2."""
+    """Exit on any error: with code 1 if data is damaged, otherwise with code 2."""
     try:
         yield
     except DamagedBackup as error:
@@ -132,14 +132,14 @@ def ended_by_errors(source: Path, target: Path) -> Iterator[None]:
         end(UNUSABLE, _newer(source if source.name == error.file else source / error.file, error))
     except ProgramTooOld as error:
         end(UNUSABLE, f"{source}: {error}")
-    except FatalError as error:  # the stored data contradicts itself
+    except FatalError as error:  # the stored data is inconsistent
         end(DAMAGED, f"{source}: {error}")
     except NoDataDirectory as error:
         end(UNUSABLE, _no_data_directory(source, error))
     except (StorageError, InvalidConfig, DirectoryInUse) as error:
         end(UNUSABLE, str(error))
     except OSError as error:
-        # The error names a file that could not be opened, but not one that could not be written.
+        # `error.filename` is set when opening a file fails, but not when writing fails.
         place = Path(error.filename or target)
         end(UNUSABLE, f"{place.parent if place.name.endswith(PART) else place}: {error.strerror or error}")
 
@@ -149,7 +149,7 @@ def _newer(file: Path, error: NewerFormat) -> str:
 
 
 def _no_data_directory(directory: Path, error: Exception) -> str:
-    """Explain that this is not a data directory, and suggest one of its children if they are."""
+    """Explain that the path is not a data directory, and suggest a subdirectory that is one, if any."""
     members = sorted(file.parent for file in directory.glob(f"*/{IDENTITY}")) if directory.is_dir() else []
     if members:
         return f"{directory} is not a data directory, but contains some; choose one, such as {members[0]}"
@@ -161,7 +161,7 @@ def _no_data_directory(directory: Path, error: Exception) -> str:
 
 
 def end(code: int, problem: str) -> NoReturn:
-    """Print a problem and exit."""
+    """Print an error and exit."""
     say(f"quorate: {problem}")
     sys.exit(code)
 
@@ -187,7 +187,7 @@ def say_cluster(directory: Path, snapshot: Snapshot, as_json: bool) -> None:
 @contextmanager
 def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
     """Yield a callback taking (bytes done, bytes total), which draws a progress bar on a terminal."""
-    from rich.console import Console  # only if needed, since this import is slow
+    from rich.console import Console  # imported lazily: it is slow to load
     from rich.progress import Progress
 
     console = Console(stderr=True)

@@ -40,7 +40,7 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, value: st
         client.put(key, data, timeout)
         tell(as_json, as_key(key), "ok")
     else:
-        kv_commands.put(key, data)  # raises if one is invalid, before there is a lease
+        kv_commands.put(key, data)  # validates the key and value before a lease is granted
         deadline = Deadline(timeout)
         lease = client.grant(ttl, deadline.left_s)
         client.put(key, data, deadline.left_s, lease=lease)

@@ -1,4 +1,4 @@
-"""`quorate recover`: makes a new cluster from one member after a majority is lost for good."""
+"""`quorate recover`: create a new cluster from one member after a majority is permanently lost."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def _ask(directory: Path) -> None:
 
 
 def _say_next_steps(directory: Path, snapshot: Snapshot) -> None:
-    """Print the commands that come next."""
+    """Print the commands that the operator should run next."""
     starts = [
         one_line(f"  quorate serve --name {quote(node)} --data-dir {quote(str(directory / node))} …")
         for node in snapshot.configuration.members

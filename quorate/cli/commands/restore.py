@@ -1,4 +1,4 @@
-"""`quorate restore`: makes a new cluster from a backup."""
+"""`quorate restore`: create a new cluster from a backup."""
 
 from __future__ import annotations
 

@@ -65,7 +65,7 @@ def command(maelstrom: bool, **flags: Any) -> None:
         service = MaelstromService(given) if maelstrom else Service(settle(given))
     except SettingsError as error:
         for problem in misspelt_variables():
-            complain(problem)  # perhaps the reason
+            complain(problem)  # a misspelt variable may have caused the error
         refuse(error)
     settings = service.settings
     log = logs.set_up(settings.name, settings.log_level, settings.log_format)

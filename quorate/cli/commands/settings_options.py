@@ -22,7 +22,7 @@ _WORDS = {"log-level": LOG_LEVELS, "log-format": LOG_FORMATS, "sync": ("always",
 
 
 def with_options(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Give a command all options of a daemon. It receives the given ones as keyword arguments."""
+    """Add all daemon options to a command, which receives the ones that were set as keyword arguments."""
     for option in reversed(OPTIONS):
         function = _option(option)(function)
     file = click.option(
@@ -67,7 +67,7 @@ def _option(option: Option) -> Callable[[Callable[..., Any]], Callable[..., Any]
 
 
 def _completion(option: Option) -> Callable[[click.Context, click.Parameter, str], list[CompletionItem]]:
-    """Return the function that completes a value of the option in a shell."""
+    """Return the shell completion function for an option's value."""
 
     def complete(context: click.Context, parameter: click.Parameter, begun: str) -> list[CompletionItem]:
         if option.metavar in _PATHS:

@@ -1,4 +1,4 @@
-"""`quorate snapshot`: lists, checks, exports and imports the snapshots of a data directory."""
+"""`quorate snapshot`: list, check, export and import the snapshots in a data directory."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from .offline import (
 )
 
 _FIELDS = ("file", "index", "term", "bytes", "members")
-_COLUMNS = "{:<46}  {:>10}  {:>10}  {:>12}  {}"  # names are never cut, so that they can be copied
+_COLUMNS = "{:<46}  {:>10}  {:>10}  {:>12}  {}"  # file names are never truncated, so that they can be copied
 
 
 @click.group("snapshot", short_help="Inspect, export and import snapshots.")
@@ -185,7 +185,7 @@ def _described(directory: Path, damage: DamagedStorage) -> str:
 
 
 def _end(directory: Path, damage: list[DamagedStorage]) -> None:
-    """Print the damage and exit. A node may start in spite of it, so the message does not say otherwise."""
+    """Print the damage and exit. The damage may not prevent startup, so the message does not call it fatal."""
     for error in damage:
         say(f"quorate: {_described(directory, error)}")
     if damage:

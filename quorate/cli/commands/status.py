@@ -1,4 +1,4 @@
-"""`quorate status`: show each node's role and log, and what is wrong."""
+"""`quorate status`: show each node's role and log position, and any problems."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
 
 
 def _ask(client: Client, timeout: float, cluster: bool) -> list[EndpointStatus]:
-    """Return the status of the given endpoints, or of all members in the order of their ids."""
+    """Return the status of the given endpoints, or of all members sorted by id."""
     found = client.status(timeout, cluster=cluster)
     if cluster:
         found.sort(key=lambda each: (each.node is None, each.endpoint if each.node is None else each.node["id"]))
@@ -106,7 +106,7 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
     """Return a table with a row for each endpoint, and a line for each problem.
 
     Args:
-        cluster: whether to add the members that could not be asked.
+        cluster: whether to include members that could not be queried.
     """
     nodes = [each.node for each in found if each.node is not None]
     leading = max((node for node in nodes if node["role"] == "leader"), key=lambda node: node["term"], default=None)
@@ -152,7 +152,7 @@ def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
 
 
 def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster: bool) -> Iterator[list[str]]:
-    """Yield a row for each member that cannot be queried, from the leader's view of it.
+    """Yield a row for each member that cannot be queried, based on the leader's view of that member.
 
     These are boards, and members that have just started and whose client address is not yet known.
     """

@@ -1,4 +1,4 @@
-"""Tables that are never cut off: a terminal folds long cells, and a pipe gets lines of any length."""
+"""Tables that are never truncated: long cells wrap on a terminal, and piped output has no width limit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate wal`: checks and prints the write-ahead log of a data directory, and skips a command in it."""
+"""`quorate wal`: check or print a data directory's write-ahead log, or skip a command in the log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate watch`: print each change of a key or a prefix."""
+"""`quorate watch`: print each change to a key, or to the keys under a prefix."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ REFUSED = "Refused: "  # see `micro.board.Refused`
 
 
 class Refused(Exception):
-    """The board has refused, and nothing has changed."""
+    """The board refused the request; nothing was changed."""
 
 
 class NoResult(Exception):
@@ -65,7 +65,7 @@ class BoardProcess:
         """Have the board evaluate an expression, and return the value.
 
         Raises:
-            Refused, NoResult: it gave no value.
+            Refused, NoResult: the board returned no value.
         """
         async with self._turn_to_ask:
             process = self._process
@@ -95,7 +95,7 @@ class BoardProcess:
 
 
 def mesh(ids: str, folder: Path, interpreter: str, **settings: object) -> list[BoardProcess]:
-    """Return the boards of one cluster, on free ports, not started; the settings go into the `board.json` of each."""
+    """Return a cluster of boards on free ports, not yet started; the settings go into each board's `board.json`."""
     links = [f"{BOARD}{LOCALHOST}:{port}" for port in _free_ports(len(ids))]
     Mesh(folder).add({id: NewMember(link, link) for id, link in zip(ids, links, strict=True)})
     for id in ids:

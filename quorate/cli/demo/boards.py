@@ -1,4 +1,4 @@
-"""`quorate demo --boards`: five MicroPython processes, of which two are killed while all take writes."""
+"""`quorate demo --boards`: five MicroPython processes accept writes while two of them are killed."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ from .report import Report
 
 IDS = "abcde"
 MAP_BYTES = 64 * 1024  # enough for every write in the demo
-WRITES = 60  # before the kill, while two boards are down, and after their return
-REST_S = 0.05  # between two writes to the same board
+WRITES = 60  # per phase: before the kill, while two boards are down, and after they restart
+REST_S = 0.05  # pause between writes to the same board
 LOOK_S = 0.05
-TIMEOUT_S = 30.0  # after this time a step counts as failed
+TIMEOUT_S = 30.0  # a step that takes longer has failed
 BY_SIGNAL = 128  # shells report a signal as 128 plus its number
 
 T = TypeVar("T")
 
 
 def run(console: Console, interpreter: str, *, pace_s: float = 1.2) -> dict[str, Any]:
-    """Show five boards: an election, writes, SIGKILL for the leader and another one, and their return.
+    """Demonstrate five boards: elect a leader, write, SIGKILL the leader and a follower, and restart both.
 
     Args:
         interpreter: the path of MicroPython, see `micropython.find`.
@@ -87,7 +87,7 @@ class _Failed(Exception):
 
 
 class _Play:
-    """The demonstration: `found` is part of the result of `run`; `writers` are the tasks that write."""
+    """The demo's steps. `found` collects results for `run`; `writers` are the writing tasks."""
 
     def __init__(self, report: Report, boards: list[BoardProcess], pace_s: float) -> None:
         self.found: dict[str, Any] = {}
@@ -99,7 +99,7 @@ class _Play:
         self._writes_on = True
         self._acknowledged: dict[str, str] = {}
         self._unknown: dict[str, str] = {}
-        self._last = 0.0  # when a write was acknowledged
+        self._last = 0.0  # time of the last acknowledged write
         self._longest_gap_s = 0.0
 
     async def play(self) -> None:
@@ -209,7 +209,7 @@ class _Play:
         await self._wait("Writing", are_written, f"{WRITES} more writes are acknowledged")
 
     async def _read(self, keys: list[str]) -> dict[str, str | None]:
-        """Read values, from all boards at the same time."""
+        """Read values from all boards concurrently."""
         found: dict[str, str | None] = {}
 
         async def read_some(board: BoardProcess, first: int) -> None:
@@ -238,7 +238,7 @@ class _Play:
         return result
 
     async def _nodes(self) -> dict[str, dict[str, Any] | None]:
-        """Return the status of each board, None for one that is down."""
+        """Return each board's status; None for a board that is down."""
 
         async def status(board: BoardProcess) -> dict[str, Any] | None:
             try:
@@ -250,7 +250,7 @@ class _Play:
         return dict(zip(IDS, await asyncio.gather(*map(status, self._boards)), strict=True))
 
     async def _leader(self) -> BoardProcess | None:
-        """Return the board that leads in the latest term."""
+        """Return the leader with the highest term."""
         leading = [
             (node["term"], id) for id, node in (await self._nodes()).items() if node and node["role"] == "leader"
         ]

@@ -18,12 +18,12 @@ from raft.machines.kv import KeyValue
 
 NODES = 3
 WRITES = 100  # before the crash, and again after it
-CAUGHT = 5  # writes in flight during the crash; as many again start right after it
+CAUGHT = 5  # writes in flight during the crash; the same number start right after it
 TIMEOUT_S = 10.0  # a step that takes longer has failed
 
 
 def run(console: Console, *, machine: Callable[[], KeyValue] = KeyValue, pace_s: float = 1.2) -> bool:
-    """Show a cluster of three: an election, writes, a crash of the leader, and its return.
+    """Demonstrate a three-member cluster: elect a leader, write, crash the leader, and restart it.
 
     Args:
         machine: the state machine factory.
@@ -155,7 +155,7 @@ class _Demo:
         self._acknowledged[key] = value
 
     def _put_aside(self, key: str) -> None:
-        # It runs in a greenlet of its own, where nothing else would catch the error.
+        # This method runs in its own greenlet, where nothing else would catch the error.
         try:
             self._put(key)
         except RaftError as error:
@@ -164,7 +164,7 @@ class _Demo:
     def _crash_amid_writes(self, leader: str) -> None:
         self._writers += [gevent.spawn(self._put_aside, f"caught {number}") for number in range(CAUGHT)]
         gevent.sleep(0)  # the writes go into the leader's mailbox
-        gevent.sleep(0)  # and into its log
+        gevent.sleep(0)  # and then into its log
         self._cluster.kill(leader)
         self._writers += [gevent.spawn(self._put_aside, f"waiting {number}") for number in range(CAUGHT)]
         gevent.sleep(0)

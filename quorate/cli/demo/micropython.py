@@ -1,4 +1,4 @@
-"""Finds the MicroPython that runs the boards of the demonstration."""
+"""Finds a MicroPython interpreter for the board demo."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from raft.errors import PortableError
 
-PACKAGES = Path(__file__).resolve().parents[3]  # the folder that has `micro` and `raft`
+PACKAGES = Path(__file__).resolve().parents[3]  # the directory that contains `micro` and `raft`
 FETCHED = PACKAGES / ".micropython"  # where `tests/micropython/fetch` installs it
 OLDEST = (1, 25)
 ASK_VERSION = "import sys; print(sys.implementation.name, *sys.implementation.version[:2])"
@@ -17,18 +17,18 @@ ANSWERS_WITHIN_S = 20.0
 
 
 class NoMicroPython(PortableError):
-    """There is no MicroPython that can run boards; the message says how to get one."""
+    """No suitable MicroPython interpreter was found; the message says how to install one."""
 
 
 def find(given: str | None = None, fetched: Path = FETCHED) -> str:
     """Return the absolute path of an interpreter.
 
     Args:
-        given: its path, or its name on PATH; None to look for one.
+        given: the interpreter's path, or its name on PATH; None to search for one.
         fetched: the checkout's own copy, used if there is none on PATH.
 
     Raises:
-        NoMicroPython: it is missing, or cannot run boards.
+        NoMicroPython: the interpreter is missing, or cannot run boards.
     """
     found = shutil.which(given or "micropython")
     if found is None and given is None:

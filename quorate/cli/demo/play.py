@@ -1,4 +1,4 @@
-"""The steps of the demonstration, and what it checks."""
+"""The steps and checks of `quorate demo --processes`."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from raft.errors import RaftError
 
 from .report import Report
 
-WRITES = 200  # before the crash, and again after the killed member has returned
+WRITES = 200  # before the crash, and again after the killed member has restarted
 READERS = 32  # concurrent reads at the end
-TIMEOUT_S = 30.0  # after this time a step counts as failed
+TIMEOUT_S = 30.0  # a step that takes longer has failed
 STATUS_S = 1.0
 TERMINATED = SIGNALLED + signal.SIGTERM  # the exit code after SIGTERM
 
 
 @signals_as_exceptions()
 def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
-    """Show three daemons: an election, writes, SIGKILL for the leader, its return, and a clean shutdown.
+    """Demonstrate three daemons: elect a leader, write, SIGKILL the leader, restart it, and shut down cleanly.
 
     Args:
         pace_s: seconds to pause between the steps, so that people can read; 0 or more.
@@ -58,7 +58,7 @@ def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
 
 
 class _Play:
-    """The demonstration: `found` is part of the result of `run`; `writer` is the writing greenlet."""
+    """The demo's steps. `found` collects results for `run`; `writer` is the writing greenlet."""
 
     def __init__(self, report: Report, daemons: list[DaemonProcess], client: Client, pace_s: float) -> None:
         self.found: dict[str, Any] = {}
@@ -187,14 +187,14 @@ class _Play:
             self._wait(lambda: len(self._acknowledged) >= wanted or self.writer.dead)
 
     def _wait(self, condition: Callable[[], Any]) -> Any:
-        """Wait until a condition is true, or the time is up; return its last result."""
+        """Wait until a condition is true or the timeout expires; return the condition's last result."""
         deadline = time.monotonic() + TIMEOUT_S
         while not (result := condition()) and time.monotonic() < deadline:
             gevent.sleep(0.02)
         return result
 
     def _nodes(self) -> dict[str, dict[str, Any] | None]:
-        """Return the status of each member, None for one that does not answer."""
+        """Return each member's status; None for a member that does not answer."""
         found: dict[str, dict[str, Any] | None] = {daemon.id: None for daemon in self._daemons}
         for answer in self._client.status(timeout=STATUS_S):
             if answer.node is not None:
@@ -202,7 +202,7 @@ class _Play:
         return found
 
     def _leader(self, later_than: int = 0) -> DaemonProcess | None:
-        """Return the leader, if its term is later than the given one."""
+        """Return the leader, if its term is higher than the given term."""
         terms = {id: node["term"] for id, node in self._nodes().items() if node and node["role"] == "leader"}
         led = [(term, id) for id, term in terms.items() if term > later_than]
         return next((daemon for daemon in self._daemons if led and daemon.id == max(led)[1]), None)

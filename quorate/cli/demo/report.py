@@ -1,4 +1,4 @@
-"""What a demonstration with processes prints: its steps, its checks, and tables of the members."""
+"""Output of the multi-process demos: steps, checks and member tables."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ NUMBERS = {"term": "term", "last entry": "last_index", "committed": "commit_inde
 
 
 class Report:
-    """Prints to a console, and remembers whether the claims were true.
+    """Prints to a console, and records the result of each check.
 
     Attributes:
         passed: whether all checks succeeded so far.
-        checks: each of them, with `claim` and `held`.
+        checks: every check so far, with the fields `claim` and `held`.
     """
 
     def __init__(self, console: Console) -> None:
@@ -39,7 +39,7 @@ class Report:
         self.console.print(f"  {mark} {claim}", highlight=False)
 
     def table(self, processes: Mapping[str, int | None], nodes: Mapping[str, Mapping[str, Any] | None]) -> None:
-        """Print the id of each member's process, if it runs, and its status, if it has answered."""
+        """Print each member's pid, if it is running, and its status, if it has answered."""
         table = Table()
         table.add_column("node")
         table.add_column("process", justify="right")
@@ -57,7 +57,7 @@ class Report:
         self.console.print(table)
 
     def end(self, folder: Path) -> None:
-        """Print the verdict; the folder has the logs."""
+        """Print the verdict; `folder` is the directory that holds the logs."""
         if self.passed:
             self.console.print("\n[bold green]All checks passed: no acknowledged write was lost.[/]")
         else:

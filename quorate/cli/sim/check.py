@@ -23,7 +23,7 @@ MODELS = ("register", "kv", "list", "counter")
 VIOLATED = 1
 UNDECIDED = 3
 SHOWN_OPERATIONS = 20
-SHOWN_CHARACTERS = 48  # of a value, in tables
+SHOWN_CHARACTERS = 48  # values in tables are truncated to this length
 
 
 @click.command("check")

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 VIOLATED = 1
 UNUSABLE = 2
-INTERRUPTED = 130  # by Ctrl-C, as in shells
-TERMINATED = 143  # by SIGTERM, as in shells
+INTERRUPTED = 130  # the shell's exit code for Ctrl-C
+TERMINATED = 143  # the shell's exit code for SIGTERM
 
 
 @click.command("explore")

@@ -12,7 +12,7 @@ UNUSABLE = 2
 
 def refuse(command: str, problem: object) -> NoReturn:
     """Print the problem in one line on stderr and exit with code 2; control characters in it are escaped."""
-    from actors.text import one_line  # imported late: it is slow to load
+    from actors.text import one_line  # imported lazily: it is slow to load
 
     click.echo(f"quorate sim {command}: {one_line(problem)}", err=True)
     sys.exit(UNUSABLE)

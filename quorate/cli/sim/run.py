@@ -22,7 +22,7 @@ from .refusal import refuse
 from .storage import storage_option
 from .summary import as_object, print_summary
 
-TERMINATED = 143  # the exit code after SIGTERM, as in shells
+TERMINATED = 143  # the shell's exit code for SIGTERM
 WIDE_ENOUGH = 100  # minimum terminal width for totals in the progress bar
 
 

@@ -1,4 +1,4 @@
-"""`quorate sim shrink`: find the smallest run that still breaks the promise."""
+"""`quorate sim shrink`: find the smallest run that still shows the same violation."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def command(trace: Path, output: Path, seconds: float, jobs: int | None, as_json
         with opened(trace) as reading:
             recipe = Recipe.of(reading.header, str(trace))
             for _ in reading.events():
-                pass  # reads to the end: the header of a truncated trace may not match its run
+                pass  # read to the end: the header of a truncated trace may not match its run
         check_writable(output)
         with _progress(console) as progress:
             task = progress.add_task("running once", total=None)

@@ -129,7 +129,7 @@ def command(
 
 @contextmanager
 def _ended_by_supervisors() -> Iterator[None]:
-    """Let SIGTERM end the soak like Ctrl-C: the results so far are saved."""
+    """Make SIGTERM stop the soak like Ctrl-C, so that the results so far are saved."""
     before = signal.signal(signal.SIGTERM, lambda *_: sys.exit(TERMINATED))
     try:
         yield
@@ -138,7 +138,7 @@ def _ended_by_supervisors() -> Iterator[None]:
 
 
 class _Display:
-    """The output of a soak: a live table on a terminal, and every failure in any case."""
+    """The output of a soak: prints every failure, and shows a live table on a terminal."""
 
     def __init__(self, console: Console, state: Path) -> None:
         self.progress: Progress | None = None
@@ -158,7 +158,7 @@ class _Display:
             yield
 
     def show(self, progress: Progress) -> None:
-        """Update the progress; print each new failure, and at first the number of earlier ones."""
+        """Update the progress and print new failures. The first call also prints the number of earlier failures."""
         told = 0 if self.progress is None else len(self.progress.failures)
         if self._first is None:
             self._first = progress

@@ -15,7 +15,7 @@ SHOWN_VIOLATIONS = 10
 
 
 def print_summary(summary: Summary, plan: Plan, replays: list[str]) -> None:
-    """Print the totals of all runs on stderr, for people.
+    """Print a human-readable summary of all runs on stderr.
 
     Args:
         replays: for each violation, the command that reproduces it.
@@ -60,7 +60,7 @@ def _print_cost(summary: Summary, console: Console) -> None:
 
 
 def _costs(summary: Summary) -> dict[str, dict[str, float]]:
-    """Return CPU seconds and share of each measured part, the most expensive first."""
+    """Return the CPU seconds and share of each measured component, most expensive first."""
     whole = summary.cost.get(WHOLE, 0.0)
     parts = sorted(summary.cost.items(), key=lambda item: -item[1])
     shares = {part: seconds / whole for part, seconds in parts}
@@ -71,7 +71,7 @@ def _costs(summary: Summary) -> dict[str, dict[str, float]]:
 
 
 def as_object(summary: Summary, replays: list[str]) -> dict[str, object]:
-    """Return the totals as a JSON object, for programs."""
+    """Return the totals as a JSON object."""
     return {
         "runs": summary.runs,
         "violations": [

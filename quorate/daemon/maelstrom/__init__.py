@@ -1,4 +1,4 @@
-"""A member that uses the network of Maelstrom (`quorate serve --maelstrom`): lines of JSON on stdin and stdout.
+"""A member that runs on Maelstrom's network (`quorate serve --maelstrom`): JSON lines on stdin and stdout.
 
 Start reading at `service.py`; `docs/maelstrom.md` explains the purpose.
 """

@@ -1,4 +1,4 @@
-"""Messages of Maelstrom: one JSON object per line, with a sender, a receiver and a body."""
+"""Maelstrom messages: one JSON object per line, with a sender, a receiver and a body."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from raft.errors import PortableError
 
-# Error codes of Maelstrom's protocol. A *definite* one means that the request has had no effect, and will have none.
+# Maelstrom's error codes. A *definite* error means that the request has had no effect, and never will.
 TIMEOUT = 0  # indefinite
 NOT_SUPPORTED = 10
 TEMPORARILY_UNAVAILABLE = 11
@@ -19,10 +19,10 @@ PRECONDITION_FAILED = 22
 
 
 class Failure(PortableError):
-    """A request is answered with an error.
+    """Raised to answer a request with a Maelstrom error.
 
     Args:
-        code: one of the codes above; a definite one only if the request certainly has no effect.
+        code: one of the codes above; use a definite code only if the request certainly has no effect.
     """
 
     def __init__(self, code: int, text: str) -> None:
@@ -36,11 +36,11 @@ class Failure(PortableError):
 
 
 class NoEnvelope(Exception):
-    """A line is not a message of Maelstrom; the message says why."""
+    """A line is not a valid Maelstrom message."""
 
 
 class Envelope(NamedTuple):
-    """One message of Maelstrom's network.
+    """One Maelstrom message.
 
     Attributes:
         source: the sender: a node, n1, n2, …, or a client, c1, c2, ….
@@ -61,7 +61,7 @@ class Envelope(NamedTuple):
 
 
 def decode(line: bytes) -> Envelope:
-    """Return the message in a line.
+    """Parse a line into a message.
 
     Raises:
         NoEnvelope: the line is malformed. No other error is ever raised, whatever the bytes.

@@ -1,4 +1,4 @@
-"""The workload `lin-kv`: a linearizable store of JSON values by JSON keys, in the key-value store."""
+"""The `lin-kv` workload: a linearizable map from JSON keys to JSON values, backed by the key-value store."""
 
 from __future__ import annotations
 
@@ -39,10 +39,10 @@ def command_in(body: dict[str, Any]) -> bytes:
 
 
 def answer(body: dict[str, Any], result: Result) -> dict[str, Any]:
-    """Return the answer to a request, after the store has carried it out.
+    """Return the response to a request that the store has executed.
 
     Raises:
-        Failure: the key does not exist, or has another value than expected; nothing has changed.
+        Failure: the key does not exist, or does not hold the expected value; nothing has changed.
     """
     kind = body["type"]
     if result.outcome == INVALID:
@@ -63,5 +63,5 @@ def _absent(body: dict[str, Any]) -> Failure:
 
 
 def _encoded(value: Any) -> bytes:
-    """Return a JSON value as bytes, the same for equal values."""
+    """Encode a JSON value canonically, so that equal values produce equal bytes."""
     return json.dumps(value, sort_keys=True, separators=(",", ":")).encode()

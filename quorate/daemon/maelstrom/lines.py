@@ -20,7 +20,7 @@ class Lines:
 
     Args:
         longest_bytes: maximum length of a line that is read; longer ones are dropped, with rate-limited logging.
-        waiting_bytes: maximum size of the lines that wait to be written; beyond it lines are dropped, as in a network.
+        waiting_bytes: maximum size of the write queue; further lines are dropped, as a network would drop them.
 
     Attributes:
         dropped: number of dropped lines, in both directions.
@@ -95,5 +95,5 @@ class Lines:
 
     def _drop(self, what: str) -> None:
         self.dropped += 1
-        if self.dropped & (self.dropped - 1) == 0:  # the first, second, fourth, eighth, …
+        if self.dropped & (self.dropped - 1) == 0:  # log only at powers of two
             logger.warning("dropped {} ({} lines so far)", what, self.dropped)

@@ -1,4 +1,4 @@
-"""The parts of a member on Maelstrom's network: one node, its storage, and the handler of requests."""
+"""The components of a Maelstrom member: one node, its storage, and the request handler."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Handles requests of clients: this node answers if it can, else the leader does. Each request gets one answer.
+"""Handles client requests: locally if this node can serve them, otherwise by forwarding them to the leader.
 
 A command is sent to a leader again only after a refusal, which means that it certainly did not enter the log. So it
 takes effect at most once, without a session. If a leader has accepted it and then falls silent, the outcome is unknown,
@@ -33,7 +33,7 @@ FORWARD = "forward"
 FORWARDED = "forward_ok"
 ERROR = "error"
 TIMEOUT_S = 4.0  # Maelstrom's clients give up after 5 s, and need a definite answer before that
-MAXIMUM = 4096  # requests that are handled at the same time
+MAXIMUM = 4096  # maximum number of concurrent requests
 
 Body = dict[str, Any]
 
@@ -47,10 +47,10 @@ class _NoBytes(Exception):
 
 
 class RequestHandler:
-    """Handles requests of clients, and those that other nodes forward.
+    """Handles client requests, including those forwarded by other nodes.
 
     Args:
-        machine: its state machine, for the encoding of results.
+        machine: the node's state machine, used to encode results.
         send: called with (receiver, body) to send a message through Maelstrom.
     """
 
@@ -59,11 +59,11 @@ class RequestHandler:
         self._machine = machine
         self._send = send
         self._pool = Pool(MAXIMUM)
-        self._forwarded: dict[tuple[str, object], GeventFuture[Body]] = {}  # pending, by (leader, number)
-        self._last = 0  # number of the last forwarded request
+        self._forwarded: dict[tuple[str, object], GeventFuture[Body]] = {}  # pending, by (leader, request id)
+        self._last = 0  # id of the last forwarded request
 
     def take(self, envelope: Envelope) -> None:
-        """Start to handle a message that is not a frame."""
+        """Start handling a message other than a Raft frame."""
         if envelope.type in (FORWARDED, ERROR):
             number = envelope.body.get("in_reply_to")
             future = self._forwarded.pop((envelope.source, number), None) if isinstance(number, int) else None
@@ -75,7 +75,7 @@ class RequestHandler:
             self._pool.spawn(self._deal_with, envelope)
 
     def close(self) -> None:
-        """Stop handling requests. Clients without an answer do not know the outcome."""
+        """Stop handling requests. The outcome of any unanswered request is unknown to its client."""
         self._pool.kill()
 
     def _deal_with(self, envelope: Envelope) -> None:
@@ -89,10 +89,10 @@ class RequestHandler:
         self._send(envelope.source, {**body, "in_reply_to": envelope.body.get("msg_id")})
 
     def _done(self, body: Body) -> Body:
-        """Carry out a request, and return the answer.
+        """Execute a request, and return the response.
 
         Raises:
-            Failure: the answer is this error.
+            Failure: the error to send as the response.
         """
         deadline = Deadline(TIMEOUT_S)
         if body["type"] == FORWARD:
@@ -153,7 +153,7 @@ class RequestHandler:
         except Timeout:
             raise Failure(TIMEOUT, "it is in the log, but not known to be committed") from None
         assert reply.outcome == APPLIED, reply
-        result: Result = reply.value  # type: ignore[assignment]  # without a session it is the object itself
+        result: Result = reply.value  # type: ignore[assignment]  # without a session this is the result object
         return result
 
     def _forward(self, leader: str, command: bytes, deadline: Deadline) -> Result:

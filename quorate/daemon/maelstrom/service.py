@@ -32,7 +32,7 @@ INIT = "init"
 TOPOLOGY = "topology"
 UNNAMED = "unnamed"  # until Maelstrom assigns an id
 WAITING_BYTES = 64 * 1024 * 1024
-GROWTH = 2  # maximum growth of a frame in base64 and JSON, or of a value that JSON escapes
+GROWTH = 2  # maximum expansion factor of a base64 frame in JSON, or of a JSON-escaped value
 
 
 class MaelstromService:
@@ -44,7 +44,7 @@ class MaelstromService:
 
     def __init__(self, given: Mapping[str, Given]) -> None:
         self._given = given
-        self.settings = settled_for(given, UNNAMED)  # to report wrong settings before the init message
+        self.settings = settled_for(given, UNNAMED)  # report invalid settings before the init message arrives
         self._member: MaelstromMember | None = None
         self._id = ""
         self._log: ProcessLog | None = None
@@ -63,7 +63,7 @@ class MaelstromService:
         """
         self._log = log
         outgoing = os.dup(1)
-        os.dup2(2, 1)  # so that nothing printed by mistake looks like a message
+        os.dup2(2, 1)  # so that stray output is never mistaken for a message
         longest_bytes = GROWTH * Limits.of(self.settings.config).frame_bytes
         self._lines = Lines(0, outgoing, longest_bytes, WAITING_BYTES)
         signals.listen(lambda name: self._over.set(), lambda: None)
@@ -115,7 +115,7 @@ class MaelstromService:
             self._reply(envelope, Failure(TEMPORARILY_UNAVAILABLE, "this node has not received init yet").body)
 
     def _begun(self, body: dict[str, Any]) -> dict[str, Any]:
-        """Start the member that an init message names; return the answer."""
+        """Start the member named in an init message, and return the response."""
         id, ids = body.get("node_id"), body.get("node_ids")
         if not (isinstance(id, str) and isinstance(ids, list) and id in ids and _are_ids(ids)):
             needed = f"node_ids, 1 to {MAX_MEMBERS} strings of at most {MAX_ID_LENGTH} characters"

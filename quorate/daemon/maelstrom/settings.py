@@ -1,4 +1,4 @@
-"""The settings of a member on Maelstrom's network: those of a daemon without addresses, keys and members."""
+"""The settings of a Maelstrom member: the daemon's settings, minus addresses, keys and the member list."""
 
 from __future__ import annotations
 
@@ -48,5 +48,5 @@ def settled_for(given: Mapping[str, Given], member: str) -> Settings:
 
 
 def is_durable(given: Mapping[str, Given]) -> bool:
-    """Return whether members store everything on disk; otherwise it is lost when they exit."""
+    """Return whether members persist their state; otherwise the state is lost when they exit."""
     return given["data-dir"].text is not None

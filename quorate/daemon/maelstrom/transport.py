@@ -1,6 +1,6 @@
-"""The transport from one member to the others over Maelstrom's network; a `Transport` of `actors.ports`.
+"""The peer transport over Maelstrom's network; implements `actors.ports.Transport`.
 
-Each message of Maelstrom carries one frame in base64, with the same bytes as over ZeroMQ.
+Each Maelstrom message carries one frame in base64, with the same bytes as over ZeroMQ.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from transport_zmq.wire.frame import PEER, split
 from transport_zmq.wire.framing import Framer
 from transport_zmq.wire.limits import Limits
 
-FRAME = "raft"  # type of a body with a frame
+FRAME = "raft"  # the body type that carries a frame
 
 
 class MaelstromTransport:
@@ -56,7 +56,7 @@ class MaelstromTransport:
         self._framer.forget()
 
     def receive(self, sender: str, body: dict[str, Any]) -> None:
-        """Handle a body from another member; refuse and count an invalid one."""
+        """Handle a message body from another member; reject and count it if it is invalid."""
         mailbox = self._mailbox
         if mailbox is None:
             self.statistics.dropped[NODE_DOWN] += 1

@@ -1,4 +1,4 @@
-"""The live page of a cluster: its files as a browser requests them, and its security policy.
+"""The cluster's live page: its static files and its content security policy.
 
 `index.html` loads `main.js`. There is no build step, and nothing is loaded from elsewhere.
 """
@@ -19,12 +19,12 @@ _KINDS = {
 
 
 def part(path: str) -> tuple[str, str] | None:
-    """Return the content type and the text of a file by the path of a request; None if there is none."""
+    """Return the content type and text of the file at a request path, or None if there is no such file."""
     return _parts().get(path)
 
 
 def origin(address: str) -> str:
-    """Return the origin that browsers give to pages from `host:port`."""
+    """Return the browser origin of a page served from `host:port`."""
     return f"http://{address.lower()}".removesuffix(":80")
 
 

@@ -1,4 +1,4 @@
-// How far each member's log reaches. All bars show the same part of the log's end, long enough for the slowest member.
+// Each member's log position. All bars cover the same tail of the log, long enough to include the slowest member.
 
 import { byId, element, printable, say } from "./dom.js";
 import { number } from "./words.js";

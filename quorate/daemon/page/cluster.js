@@ -1,10 +1,10 @@
-// The state of the cluster, from what its members report: each reports on itself, and the leader on those that are silent.
+// The cluster's state, merged from member reports. Each member reports on itself, and the leader covers silent members.
 
 import { CONNECTING, LIVE } from "./source.js";
 
 const NO_STATUS = { configuration: { voters: [], outgoing: [], learners: [], witnesses: [] }, followers: [], transport: { connected: {} } };
 
-/** Returns what is known now. `sources` are by member id; `own` is the id of the member that served this page. */
+/** Returns the current view of the cluster. `sources` is keyed by member id; `own` is the id of the member that served this page. */
 export function assemble(sources, own) {
   const reporting = [...sources.values()].filter(({ status }) => status && status.role !== "down");
   const live = reporting.filter((source) => source.live).map(({ status }) => status);
@@ -28,7 +28,7 @@ export function assemble(sources, own) {
   return cluster;
 }
 
-/** Returns whether a member is known to work: this page or the leader hears it. */
+/** Returns whether a member is known to be up: this page or the leader hears from it. */
 export function isWell({ standing }) {
   return standing === "speaks" || standing === "heard";
 }
@@ -70,7 +70,7 @@ function member(id, basis, cluster, sources) {
   };
 }
 
-/** Returns how far a log reaches: the leader's knowledge counts, and for a silent member also its own last report. */
+/** Returns a member's log position, from the leader's view and, for a silent member, also from its own last report. */
 function reach(match, last, speaks) {
   return (speaks ? match || last : Math.max(match, last)) || null;
 }
@@ -86,13 +86,13 @@ function role(id, node, { leader }) {
   return node?.role ?? (id === leader ? "leader" : "follower");
 }
 
-/** What is known of a member: this page hears it ("speaks"), others do ("heard"), nobody does ("missed"), or "unknown". */
+/** Who hears from a member: this page ("speaks"), only other members ("heard"), nobody ("missed"), or "unknown". */
 function standing(id, node, follower, source, basis, stale) {
   if (node) return "speaks";
   if (stale) return "missed";
   if (follower?.heard) return "heard";
   if (follower && follower.silent_ms > basis.election_timeout_ms) return "missed";
-  if (basis.leader === id) return "heard"; // its followers will report when they lose it
+  if (basis.leader === id) return "heard"; // its followers will report it if they lose contact
   if (isLost(source)) return "missed";
   return basis.transport?.connected?.[id] === false ? "missed" : "unknown";
 }

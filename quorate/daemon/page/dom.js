@@ -17,7 +17,7 @@ export function byId(id) {
   return document.getElementById(id);
 }
 
-/** Escapes what cannot be printed: ids may contain newlines and bidirectional control characters. */
+/** Escapes unprintable characters: ids may contain newlines and bidirectional control characters. */
 export function printable(text) {
   return text.replace(/(?! )[\p{C}\p{Z}]/gu, (letter) => {
     const code = letter.codePointAt(0).toString(16);

@@ -1,4 +1,4 @@
-// The page: which members it asks, and what it draws when one reports something.
+// The entry point: connects to the members, and redraws the page when a member reports a change.
 
 import { assemble } from "./cluster.js";
 import { byId, element, link, printable, say } from "./dom.js";
@@ -11,11 +11,11 @@ import { Ticker } from "./ticker.js";
 import { verdict } from "./verdict.js";
 import { number, row } from "./words.js";
 
-const FLOW_MS = 1500; // for this time after a commit, the replication animation plays
+const FLOW_MS = 1500; // how long the replication animation plays after a commit
 const SIGNS = { well: "✓", care: "▲", grave: "✕" };
 
 const home = new Source("", changed);
-const sources = new Map(); // by id, once it is known
+const sources = new Map(); // by member id, once the id is known
 const ticker = new Ticker();
 const rate = new Rate();
 let [due, flowedAt, commit] = [false, -Infinity, null];
@@ -83,7 +83,7 @@ function figures({ leading }) {
   say(byId("applied-by"), applied ? ` by ${applied.id}` : "");
 }
 
-/** Says what this page lacks: its own member, or the other members. */
+/** Shows a notice if this page cannot reach its own member, or the other members. */
 function notice() {
   const box = byId("notice");
   const parts = home.state === LIVE || !home.status ? elsewhere() : lost();
@@ -122,4 +122,4 @@ function footer() {
 }
 
 changed();
-setInterval(changed, 1000); // the displayed ages grow
+setInterval(changed, 1000); // keep the displayed ages current

@@ -1,4 +1,4 @@
-// The rate of committed entries: a figure, and a line for the last minute.
+// The rate of committed entries: a number, and a sparkline of the last minute.
 
 import { byId, drawn, say } from "./dom.js";
 import { number } from "./words.js";
@@ -13,7 +13,7 @@ export class Rate {
   note(nowMs, commit) {
     const second = Math.floor(nowMs / 1000);
     const last = this.#samples.at(-1);
-    if (last && commit < last[1]) this.#samples = []; // another cluster
+    if (last && commit < last[1]) this.#samples = []; // the commit index went back, so this is a different cluster
     if (this.#samples.at(-1)?.[0] === second) this.#samples.at(-1)[1] = commit;
     else this.#samples.push([second, commit]);
     while (this.#samples.length > 1 && this.#samples[1][0] < second - SECONDS) this.#samples.shift();
@@ -32,7 +32,7 @@ export class Rate {
     return counts;
   }
 
-  /** Draws the figure and the line. */
+  /** Draws the number and the sparkline. */
   draw(nowMs) {
     const counts = this.counts(nowMs);
     const recent = counts.slice(-3);

@@ -1,4 +1,4 @@
-// The ring of members: who leads, and who does not respond.
+// The ring of members: shows the leader and any unresponsive members.
 
 import { byId, drawn, say } from "./dom.js";
 import { isWell } from "./cluster.js";
@@ -6,7 +6,7 @@ import { roleInWords, sign } from "./words.js";
 
 const CENTER = { x: 232, y: 226 };
 const ORBIT = 146;
-const LETTER = 13; // about the width of one, with some space
+const LETTER = 13; // approximate width of a letter, including spacing
 const MAX_LETTERS = 14;
 
 /** Draws the ring. `flowing` says whether entries are being committed. */

@@ -1,4 +1,4 @@
-// One member as it reports itself: its stream of events, which is reopened whenever it ends.
+// One member's event stream, which is reopened whenever it ends.
 
 const SILENT_MS = 12_000; // a node sends something every five seconds, even if nothing happens
 const RETRY_MS = 2_000; // for cases in which the browser does not retry
@@ -13,7 +13,7 @@ export const ENDED = "ended";
 export const LOST = "lost";
 
 export class Source {
-  /** `base` is the address of its page, without the slash; `changed` is called when there is something new. */
+  /** `base` is the URL of the member's page, without the trailing slash; `changed` is called when there is something new. */
   constructor(base, changed) {
     this.base = base;
     this.status = null;

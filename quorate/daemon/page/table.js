@@ -25,7 +25,7 @@ function values(member, { leading, leader, own }) {
   return [name, role, ...numbers, lagInWords(member, leader === id), heard(member, leading), disk];
 }
 
-/** Returns when the leader, or else this page, last heard a member. */
+/** Returns when the leader, or else this page, last heard from a member. */
 function heard({ id, node, source, silentMs }, leading) {
   if (leading && id !== leading.id && silentMs !== null) return ago(silentMs);
   if (node) return "now";

@@ -9,10 +9,10 @@ const SIGNS = { election: "◆", leader: "★", snapshot: "▣", members: "◎",
 
 export class Ticker {
   #noticed = [];
-  #well = new Map(); // by id, whether the member worked at the last look
+  #well = new Map(); // by member id, whether the member was up at the last check
   #shown = "";
 
-  /** Notices members that stop or start to respond. */
+  /** Detects members that stop or resume responding. */
   notice(cluster) {
     for (const member of cluster.members) {
       if (member.standing === "unknown") continue;

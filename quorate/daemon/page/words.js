@@ -1,4 +1,4 @@
-// Events and states in words.
+// Human-readable text for events and states.
 
 /** Returns the role of a member in a few words. */
 export function roleInWords({ role, part, standing }) {
@@ -18,7 +18,7 @@ export function sign({ role, part, standing }) {
   return part === "witness" ? "□" : "●";
 }
 
-/** Returns an age in one unit. */
+/** Formats an age, using a single unit. */
 export function ago(ms) {
   if (ms < 950) return "now";
   if (ms < 90_000) return `${Math.round(ms / 1000)} s ago`;
@@ -26,19 +26,19 @@ export function ago(ms) {
   return `${Math.round(ms / 3_600_000)} h ago`;
 }
 
-/** Returns a number of bytes in a fitting unit. */
+/** Formats a byte count in a suitable unit. */
 export function size(bytes) {
   let unit = 0;
   for (; bytes >= 1024 && unit < 4; unit += 1) bytes /= 1024;
   return `${bytes.toFixed(unit && bytes < 100 ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][unit]}`;
 }
 
-/** Returns an integer with separators. */
+/** Formats an integer with thousands separators. */
 export function number(value) {
   return value === null || value === undefined ? "–" : value.toLocaleString("en");
 }
 
-/** Returns ids as a list in words. */
+/** Formats ids as an English list. */
 export function row(ids) {
   return ids.length < 2 ? ids.join("") : `${ids.slice(0, -1).join(", ")} and ${ids.at(-1)}`;
 }
@@ -49,7 +49,7 @@ const CAMPAIGNS = {
   transfer: (id, { term }) => `${id} was asked to take over, and stands for election in term ${term}`,
 };
 
-// [family, sentence] by event; null if another event says the same better.
+// [family, sentence] by event; null if another event conveys the same information better.
 const EVENTS = {
   Started: (id) => ["life", `${id} has started`],
   Ending: (id) => ["life", `${id} is shutting down`],
