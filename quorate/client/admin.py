@@ -48,9 +48,9 @@ class ClusterAdmin:
         Raises the same errors as `change_members`.
 
         Args:
-            member: its id, 1 to 64 characters.
-            address: the address at which its peers reach it. A `LocalCluster` needs none.
-            incarnation: identifies its storage; `Client.status_of` reports it. A `LocalCluster` needs none.
+            member: the member's id, 1 to 64 characters.
+            address: the member's peer address. A `LocalCluster` needs none.
+            incarnation: identifies the member's storage; `Client.status_of` reports it. A `LocalCluster` needs none.
             learner: keep it a learner, which receives the log but does not vote.
             witness: make it a witness, which votes but has no state machine. This cannot be changed later.
             priority: 0 to 1000; the cluster prefers a leader with a higher priority.
@@ -77,7 +77,7 @@ class ClusterAdmin:
     def change_members(self, *changes: Change, timeout: float = 10.0) -> None:
         """Change several members atomically, by joint consensus.
 
-            client.cluster.change_members(Change("n3", REMOVED), Change("n4", VOTER))  # n4 is a learner so far
+            client.cluster.change_members(Change("n3", REMOVED), Change("n4", VOTER))  # n4 is currently a learner
 
         Args:
             changes: one for each member. Over the network, a new member needs its address and incarnation.
@@ -134,7 +134,9 @@ class ClusterAdmin:
     def log_level(
         self, level: str | None = None, timeout: float = 5.0, *, all_members: bool = False
     ) -> list[EndpointAnswer]:
-        """Set the daemons' log level until they restart, and return each one's level. A `LocalCluster` has no daemons.
+        """Set the daemons' log level until they restart, and return each daemon's level.
+
+        A `LocalCluster` has no daemons.
 
         Args:
             level: "error", "warning", "info", "debug" or "trace"; None only reads the level.

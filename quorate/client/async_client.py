@@ -54,7 +54,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         self._blocking: Client | None = None  # created and closed only in the background thread, so it needs no lock
         self._uses_background = False
 
-    @cached_property  # unlike a property, it lets a subclass have an attribute of this name
+    @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
     def cluster(self) -> AsyncClusterAdmin:
         """Administration: membership, leadership and backups."""
         return self._admin
@@ -71,7 +71,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
 
     async def close(self) -> None:
         """Close all connections. Writes in flight raise `OutcomeUnknown`. Calling it again does nothing."""
-        self._dispatcher.here()  # raises `WrongLoop`
+        self._dispatcher.here()  # raises `WrongLoop` if called from another loop
         if not self._core.closed:
             self._core.leave()
             if self._uses_background:
@@ -90,7 +90,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
             return (await other.status(timeout))[0]
 
     def in_background(self) -> Callable[[], Client]:
-        """Return a function that gives the background thread a client, to renew leases while this loop is blocked."""
+        """Return a factory for the background thread's client, which renews leases while this loop is blocked."""
         self._uses_background = True
         return self._get_blocking
 

@@ -1,4 +1,4 @@
-"""The event loop of asyncio, with the interface of `actors.runtime.loop`."""
+"""Adapts the asyncio event loop to the interface of `actors.runtime.loop`."""
 
 # ruff: noqa: D102
 from __future__ import annotations
@@ -23,7 +23,7 @@ class AsyncioFuture:
         self.answered = answered
 
     def answer(self, error: Exception | None, value: Any) -> None:
-        """Set the error, or without one the value."""
+        """Resolve the future with the error, or with the value if there is no error."""
         if not self.answered.done():
             self.answered.set_result((error, value))
 
@@ -103,7 +103,7 @@ class AsyncioLoop(Loop):
 
 
 async def _within(timeout: float | None, wait: Callable[[], Coroutine[Any, Any, Any]]) -> bool:
-    """Wait for at most `timeout` seconds, and return whether the wait ended in time."""
+    """Wait for at most `timeout` seconds; return False on timeout."""
     try:
         async with asyncio.timeout(timeout):
             await wait()

@@ -45,11 +45,11 @@ async def back_up(
 
 
 class _BackupRequest:
-    """Builds the backup request. A refusal that another member might not share becomes a retryable `ReadFailed`."""
+    """Builds the backup request. A refusal becomes a retryable `ReadFailed` if another member might accept."""
 
     def __init__(self, links: ClusterConnections) -> None:
         self._links = links
-        self._older: set[str] = set()  # the refusals of members that run an older version
+        self._older: set[str] = set()  # refusals from members that run an older version
 
     def __call__(self, reply: Reply) -> Backup:
         return Backup(lambda error, result: reply(self._classify(error), result))

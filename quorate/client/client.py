@@ -30,9 +30,10 @@ class Client(KeyValueCalls, DeprecatedAdmin):
             client.put("greeting", "hello")
             client.get("greeting")  # b"hello"
 
-    The client connects in the background, finds the leader and reconnects by itself. It retries a write while its
-    outcome is unknown, and the cluster applies it exactly once. Keys and values are bytes; a str is encoded as UTF-8.
-    Timeouts are in seconds; an invalid one raises `InvalidConfig`. After `close`, calls raise `ClientClosed`.
+    The client connects in the background, finds the leader and reconnects by itself. It retries a write while the
+    write's outcome is unknown, and the cluster applies the write exactly once. Keys and values are bytes; a str is
+    encoded as UTF-8. Timeouts are in seconds; an invalid one raises `InvalidConfig`. After `close`, calls raise
+    `ClientClosed`.
 
     Threads and greenlets can share a client. The thread that created it has its own connections, which are the fastest;
     all other threads share a second set. After a fork, the child opens new connections.
@@ -67,7 +68,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         super().__init__(self._dispatcher)
         self._admin = ClusterAdmin(self._dispatcher)
 
-    @cached_property  # unlike a property, it lets a subclass have an attribute of this name
+    @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
     def cluster(self) -> ClusterAdmin:
         """Administration: membership, leadership and backups."""
         return self._admin
@@ -96,7 +97,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
                 for key, value in pairs:
                     pipeline.put(key, value)
 
-        Each call of the pipeline returns a future with its result.
+        Each pipeline call returns a future.
         """
         from .pipeline import Pipeline  # imports gevent
 

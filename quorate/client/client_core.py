@@ -40,7 +40,7 @@ from .dispatch import DaemonRequest
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
 
-TARGET_S = 2.0  # time in which a new leader may not know yet which voters could take over
+TARGET_S = 2.0  # how long a new leader may need to learn which voters could take over
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class EndpointAnswer:
 
     Attributes:
         endpoint: the daemon's client address.
-        value: its response; None if it was unreachable or refused the request.
+        value: the response; None if the daemon was unreachable or refused the request.
         problem: why there is no response; None on success.
     """
 
@@ -105,7 +105,7 @@ class ClientCore:
         self.links = ClusterConnections(self._network, ways)
         self._client = Requester(self.links.members, self.links.submit, self.links)
         self._session: SessionClient | None = None
-        self._is_checked = False  # whether the cluster is known to have the client's state machine
+        self._is_checked = False  # whether the cluster is known to run the client's state machine
 
     def __str__(self) -> str:
         return ", ".join(self.links.members()) + (", closed" if self.closed else "")
@@ -189,13 +189,13 @@ class ClientCore:
         return self.new_waiter()
 
     def new_waiter(self) -> Waiter:
-        """Return a sender of blocking queries."""
+        """Return a waiter, which sends blocking queries."""
         return Waiter(self.links.members, self.links.submit, self.links, self.decode)
 
-    # For pipelines: these calls need no waiting coroutine unless something goes wrong
+    # For pipelines: these calls need no coroutine per request unless something goes wrong
 
     def start_proposals(self, commands: Sequence[Startable]) -> None:
-        """Send commands in the session without waiting; each one's `done` receives its outcome.
+        """Send commands in the session without waiting; each command's `done` callback receives its outcome.
 
         Their timeouts must be at least `ANSWER_S`, because no timer runs before a member has had that long to respond.
         """
@@ -223,7 +223,7 @@ class ClientCore:
     def _retry(
         self, ask: Callable[[bytes, Deadline], Coroutine[Any, Any, bytes]], each: Startable, started_s: float
     ) -> None:
-        """Retry, in a task of its own, a request that could not be sent or was not served."""
+        """Retry a request that could not be sent or was not served, in a separate task."""
         if self.closed:
             each.done(ClientClosed(), None)
             return
@@ -238,7 +238,7 @@ class ClientCore:
 
         self._loop.spawn(retry)
 
-    # The cluster itself
+    # Administration
 
     async def status(self, deadline: Deadline, all_members: bool) -> list[EndpointStatus]:
         """Return the status of each endpoint, or of every member."""
@@ -250,7 +250,7 @@ class ClientCore:
     ) -> list[EndpointAnswer]:
         """Send a request to each endpoint, or to every member."""
         if all_members:
-            with suppress(RaftError):  # then the status of each endpoint shows the reason
+            with suppress(RaftError):  # on failure, each endpoint's status shows the reason
                 await self.links.find_others(Deadline(deadline.left_s / 2))
         await self.links.wait_connected(deadline)
         found = []
@@ -266,7 +266,7 @@ class ClientCore:
 
     async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
         """Download a backup from an up-to-date member."""
-        from .backup import back_up  # few clients need it
+        from .backup import back_up  # imported lazily: few clients need it
 
         return await back_up(file, deadline, self._client, self.links, self._loop, force=force)
 
@@ -289,7 +289,7 @@ class ClientCore:
                     leader: str = await self._client.ask(partial(TransferLeadership, target), deadline)
                 return leader
             except TransferRefused:
-                # A new leader may choose only a voter from which it has heard since its election.
+                # A new leader can only pick a voter that it has heard from since its election.
                 if target is not None or not soon.left_s:
                     raise
             await self._loop.sleep(moment.take_s())

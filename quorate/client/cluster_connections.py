@@ -1,4 +1,4 @@
-"""The connections of a client to the nodes of a cluster, and the client's knowledge of the leader."""
+"""A client's connections to the cluster's nodes, and its view of which node is the leader."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ from .node_connection import About, NodeConnection
 if TYPE_CHECKING:
     from actors.supervision.supervisor import Request
 
-CONNECT_GRACE_S = 0.5  # time to reach a node that is up on the same continent
-REPLACED_S = 30.0  # time without any node of the cluster after which a node of another one counts as its replacement
-PROBE_S = 0.025  # interval of requests to all nodes while a caller waits for a leader
-MAX_PROBE_S = 1.0  # the interval grows up to this, because thousands of clients may wait for the same busy nodes,
+CONNECT_GRACE_S = 0.5  # enough time to connect to a live node on the same continent
+REPLACED_S = 30.0  # if the cluster is unreachable this long, a node of another cluster counts as its replacement
+PROBE_S = 0.025  # initial interval for polling all nodes while a caller waits for a leader
+MAX_PROBE_S = 1.0  # the interval backs off to this, because thousands of clients may poll the same busy nodes
 PROBE_SHARE = 8  # the interval is 1/8 of the time waited so far, which bounds the delay in finding a new leader
 
 
 class ClusterConnections(LeaderTracker):
     """The connections to all nodes that a client knows.
 
-    A refused request is worth repeating when a node is connected or lost, or reports that it leads.
+    A refused request is worth retrying when a node connects, disconnects, or reports that it is the leader.
 
     Args:
         network: the client's network.
@@ -46,15 +46,15 @@ class ClusterConnections(LeaderTracker):
         self._network = network
         self._cluster = 0
         self._leader: str | None = None
-        self._leader_node: NodeConnection | None = None  # the same, as last looked up
-        self._names: tuple[str, ...] | None = None  # the result of `members`; None after a change
+        self._leader_node: NodeConnection | None = None  # the leader's connection, as last looked up
+        self._names: tuple[str, ...] | None = None  # cached result of `members`; None after a change
         self._waiting = 0
-        self._waited_s = self._search_s = -math.inf  # when a caller last waited, and when the present search began
+        self._waited_s = self._search_s = -math.inf  # when a caller last waited, and when the current search began
         self._closed = False
         self._is_doubted = False  # whether a node may refuse this client, or belong to another cluster
         self._probe_alarm = Alarm(PROBE_S, self._probe, network.loop)
-        self._ready: dict[NodeConnection, str | None] = {}  # those that can be asked, and the leader that each reported
-        self._lost_s = time.monotonic()  # when one of them was last lost
+        self._ready: dict[NodeConnection, str | None] = {}  # the ready nodes, and the leader that each reported
+        self._lost_s = time.monotonic()  # when a ready node was last lost
         self._nodes: list[NodeConnection] = []
         self._endpoints = len(endpoints)
         for address, keys in endpoints:
@@ -96,10 +96,9 @@ class ClusterConnections(LeaderTracker):
         return future
 
     def start(self, messages: Sequence[Any]) -> bool:
-        """Send messages to the leader, see `NodeConnection.start`; return False if none is known that can be asked.
+        """Send messages to the leader, as `NodeConnection.start` does; return False if no leader is known and ready.
 
-        The answers go to the `reply` of each message unchanged. They update no knowledge of the leader, and nothing is
-        retried.
+        Responses go straight to each message's `reply`. They do not update the known leader, and nothing is retried.
         """
         node = self._find_leader()
         return node is not None and node.start(messages)
@@ -117,7 +116,7 @@ class ClusterConnections(LeaderTracker):
         return node
 
     def ask_each(self, kind: int, argument: str | None, cluster: bool) -> list[tuple[NodeConnection, PendingResult]]:
-        """Ask the nodes behind the endpoints, or all nodes that are known, as `NodeConnection.ask_itself` does."""
+        """Call `NodeConnection.ask_itself` on each endpoint, or on every known node if `cluster` is true."""
         asked: list[tuple[NodeConnection, PendingResult]] = []
         for node in self._nodes if cluster else self._nodes[: self._endpoints]:
             future = self.loop.future()
@@ -126,7 +125,7 @@ class ClusterConnections(LeaderTracker):
         return asked
 
     async def find_others(self, deadline: Deadline) -> None:
-        """Ask a node for the addresses of the members, and connect to those that are not known yet."""
+        """Ask a node for the members' addresses, and connect to any new members."""
         about = await self.about(deadline)
         known = {node.member for node in self._nodes} | {node.endpoint for node in self._nodes}
         for member, address in sorted(about.addresses.items()):
@@ -134,9 +133,9 @@ class ClusterConnections(LeaderTracker):
                 self._connect(address, about.keys.get(member, []))
 
     async def wait_connected(self, deadline: Deadline) -> None:
-        """Wait until all nodes can be asked.
+        """Wait until all nodes are ready.
 
-        For the first node this takes up to half of the time that is left, for the others only a moment more.
+        The first node gets up to half of the remaining time; the others get only a short grace period.
         """
         latest = Deadline(deadline.left_s / 2)  # leave some time for the requests
         soon = Deadline(min(CONNECT_GRACE_S, latest.left_s))
@@ -147,11 +146,11 @@ class ClusterConnections(LeaderTracker):
             await self.wait(self.version, left_s)
 
     async def about(self, deadline: Deadline) -> About:
-        """Wait until a node can be asked, and return what it reports about itself.
+        """Wait until a node is ready, and return what it reports about itself.
 
         Raises:
-            NotAdmitted: every node refuses this client; or, when the time is up, every node that was reached.
-            AnotherCluster: the cluster that the client has used was restored.
+            NotAdmitted: every node refuses this client; or, on timeout, every node that was reached.
+            AnotherCluster: the client's cluster was replaced by a restored cluster.
             Unavailable: no node was reached in time.
             ClientClosed: the client was closed meanwhile.
         """
@@ -178,7 +177,7 @@ class ClusterConnections(LeaderTracker):
         return self._leader
 
     async def wait(self, seen: int, timeout: float) -> bool:
-        """Wait for a change. Meanwhile all nodes are asked again and again which one leads."""
+        """Wait for a change, while polling all nodes for the leader."""
         if self.version == seen:
             if not self._waiting and time.monotonic() - self._waited_s > MAX_PROBE_S:
                 self._search_s = time.monotonic()
@@ -201,7 +200,7 @@ class ClusterConnections(LeaderTracker):
         self._probe_alarm.cancel()
 
     def _objection(self) -> RaftError | None:
-        """Return the error if no node should be asked, or None."""
+        """Return the error that rules out sending to any node, or None."""
         self._is_doubted = any(node.refusal is not None or node.is_elsewhere for node in self._nodes)
         if self._is_shut_out:
             return self._refusal
@@ -209,7 +208,7 @@ class ClusterConnections(LeaderTracker):
 
     @property
     def _refusal(self) -> NotAdmitted | None:
-        """The error of a node that refuses this client, or None."""
+        """The error from a node that refuses this client, or None."""
         return next((node.refusal for node in self._nodes if node.refusal is not None), None)
 
     @property
@@ -219,10 +218,10 @@ class ClusterConnections(LeaderTracker):
 
     @property
     def _is_replaced(self) -> bool:
-        """Whether the cluster that the client has used was restored, so that its nodes belong to another cluster.
+        """Whether the client's cluster was restored from a backup, so that its nodes now have another cluster id.
 
-        This needs reports from most nodes, or from one node while no other was reached for a long time. A wrong
-        endpoint must not stop a client whose cluster is about to return.
+        This needs reports from most nodes, or from one node if no other node has been reachable for `REPLACED_S`. A
+        wrong endpoint must not stop a client whose cluster is about to return.
         """
         elsewhere = sum(node.is_elsewhere for node in self._nodes)
         is_alone = not self._ready and time.monotonic() - self._lost_s > REPLACED_S
@@ -234,7 +233,7 @@ class ClusterConnections(LeaderTracker):
         self._names = None
 
     def _node(self, member: str) -> NodeConnection | None:
-        """Return the connection to a node, given by id or address; of several, one that can be asked."""
+        """Return the connection to a node, given by id or address. If several match, prefer one that is ready."""
         nodes = [node for node in self._nodes if member in (node.member, node.endpoint)]
         return next((node for node in nodes if node.problem is None), nodes[0] if nodes else None)
 
@@ -259,13 +258,13 @@ class ClusterConnections(LeaderTracker):
         try:
             self._add(Address.parse(address), keys)
         except InvalidAddress:
-            return  # one node may have a wrong address in its configuration; the others may be right
+            return  # this node may be misconfigured with a wrong address; other nodes may report the right one
 
     def _check_cluster(self, cluster: int, serves: bool = False) -> int:
-        """Check the cluster that a node names, and return the one that the client uses; 0 if it uses none yet.
+        """Check the cluster id that a node reports, and return the client's cluster id; 0 if it has none yet.
 
-        A node that was left behind when its cluster was restored still answers. It follows no leader, so it must not
-        decide for a new client which cluster is the right one.
+        A node left over from before a restore still responds. It follows no leader, so a new client must not adopt its
+        cluster id.
         """
         if cluster and self._cluster and cluster != self._cluster:
             raise AnotherCluster
@@ -290,7 +289,7 @@ class ClusterConnections(LeaderTracker):
                 self._wake()
             return
         leader = about.leader
-        # Each report of a node that it leads is worth a retry; a report about another leader only if it is new.
+        # Retry whenever a node reports itself as the leader. A report of another leader counts only if it is new.
         is_news = node not in self._ready or leader == about.member or leader not in (None, self._ready[node])
         self._ready[node] = leader
         if leader == about.member:
@@ -302,13 +301,13 @@ class ClusterConnections(LeaderTracker):
             self._wake()
 
     def _share_keys(self, about: About) -> None:
-        """Pass the public keys that a node reports to all connections: keys may be replaced while this client runs."""
+        """Pass the public keys that a node reports to all connections: keys may be rotated while this client runs."""
         for node in self._nodes:
             if node.member is not None and node.member != about.member:
                 node.take_keys(about.keys.get(node.member, []))
 
     def _greet_others(self, lost: NodeConnection) -> None:
-        """Ask the other nodes for news: they may know the new keys of a node that was lost."""
+        """Send a hello to the other nodes: they may know the new keys of the disconnected node."""
         for node in self._ready:
             if node is not lost:
                 node.greet()

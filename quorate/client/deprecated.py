@@ -1,4 +1,4 @@
-"""The administration methods of 0.1, which have moved to `client.cluster`. Type checkers warn; nothing else does."""
+"""The 0.1 administration methods, which have moved to `client.cluster`. Only type checkers warn about them."""
 
 # ruff: noqa: D102
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Takes each call to a core, in the thread that owns the core's sockets and event loop.
+"""Routes each call to a core, in the thread that owns the core's sockets and event loop.
 
-This module must not import gevent, which would slow down the command line. `thread_dispatch` has the parts that do.
+This module must not import gevent, which would slow down the command line. `thread_dispatch` has the parts that need
+gevent.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ DaemonRequest = Literal["status", "log_level", "dump"]
 
 
 class Core(Protocol):
-    """The requests on which every call is built. Its coroutines must run in the core's own thread."""
+    """The primitive requests that every call is built on. These coroutines must run in the core's own thread."""
 
     def check_open(self) -> None:
         """Raise an error if the core is closed."""
@@ -49,7 +50,7 @@ class Core(Protocol):
         """Check the cluster's state machine, then return `new_waiter()`."""
 
     def new_waiter(self) -> Waiter:
-        """Return a sender of blocking queries."""
+        """Return a waiter, which sends blocking queries."""
 
     def member_id(self, member: str) -> str:
         """Return the id of a member that the caller expects to exist."""
@@ -74,7 +75,7 @@ T = TypeVar("T")
 
 
 class Runner(Generic[C]):
-    """Runs the calls of a core directly, in the calling thread."""
+    """Runs a core's calls directly, in the calling thread."""
 
     is_direct = True
 
@@ -84,10 +85,10 @@ class Runner(Generic[C]):
     def call(
         self, coroutine: Coroutine[Any, Any, T], deadline: Deadline | None = None, is_read: bool = False
     ) -> Coroutine[Any, Any, T]:
-        """Return a coroutine that runs the given one in the core's thread.
+        """Return a coroutine that runs `coroutine` in the core's thread.
 
         Args:
-            coroutine: a call of the core.
+            coroutine: a call to one of the core's methods.
             deadline: when the call times out by itself; None if it may take arbitrarily long.
             is_read: whether the call is free of side effects, so that its outcome is never unknown.
         """
@@ -103,7 +104,7 @@ class Runner(Generic[C]):
 
 
 class Dispatcher(Generic[C]):
-    """Chooses the runner for a call. This base class has only one."""
+    """Chooses the runner for a call. This base class has a single runner."""
 
     def __init__(self, runner: Runner[C]) -> None:
         self._runner = runner

@@ -1,6 +1,7 @@
 """The data calls of every client: the key-value store, and commands and queries for any state machine.
 
-`AsyncKeyValueCalls` implements them. `KeyValueCalls` runs the same coroutines to completion, and has the full docs.
+`AsyncKeyValueCalls` implements them. `KeyValueCalls` is the blocking wrapper around those coroutines, and has the full
+docs.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class KeyValueCalls:
             value: up to 1 MiB.
             timeout: in seconds.
             lease: attach the key to this lease, so that it is deleted when the lease ends. A `put` without a lease
-                detaches the key from its previous one.
+                detaches the key from its previous lease.
             ttl: delete the key after this many seconds, 0.1 to 31,536,000 (a year). This grants a lease for the key
                 alone; to renew or share a lease, call `grant` instead.
 
@@ -67,7 +68,7 @@ class KeyValueCalls:
             OutOfBounds: the key, value or ttl is invalid, or both `lease` and `ttl` were given. Nothing was sent.
             LeaseExpired: the lease has expired or never existed. Nothing was stored.
             TooManyLeases: `ttl` was given and the store already has 100,000 leases. Nothing was stored.
-            NotKeyValue: the cluster runs another state machine.
+            NotKeyValue: the cluster runs a different state machine.
         """
         run(self._async.put(key, value, timeout, lease=lease, ttl=ttl))
 
@@ -138,7 +139,7 @@ class KeyValueCalls:
         timeout: float = 5.0,
         consistency: str = LINEARIZABLE,
     ) -> Page:
-        """Return a page of the keys from `start` (inclusive) to `end` (exclusive; by default, all the rest).
+        """Return a page of the keys from `start` (inclusive) to `end` (exclusive; unbounded by default).
 
         A page has at most `limit` items, 1 to 1000, and ends early once it reaches 1 MiB. To read all pages:
 
@@ -240,7 +241,7 @@ class KeyValueCalls:
             InvalidCommand: the command is not bytes.
             EntryTooLarge: the command exceeds `Config.max_entry_bytes`, less 25 bytes for the session.
             Unauthorized: the client's key does not permit writes.
-            WrongMachine: the cluster runs another state machine than the client expects.
+            WrongMachine: the cluster runs a different state machine than the client expects.
         """
         return run(self._async.propose(command, timeout, session=session))
 
@@ -250,7 +251,7 @@ class KeyValueCalls:
         """Return the state machine's answer to a query, without writing to the log.
 
         The answer reflects every command acknowledged before the call, whichever member serves it. A failed read is
-        retried, at other members too, until the timeout.
+        retried, on other members too, until the timeout.
 
         Args:
             query: passed to the state machine's `read`. Over the network, `raft.machines.result_codec` encodes it.
@@ -266,7 +267,7 @@ class KeyValueCalls:
             NotAnswerable: the state machine raised an exception. A `LocalCluster` raises that exception itself.
             NotReadable: the state machine of a `LocalCluster` has no `read`.
             UnsupportedResult: the query cannot be encoded.
-            WrongMachine: the cluster runs another state machine than the client expects.
+            WrongMachine: the cluster runs a different state machine than the client expects.
         """
         return run(self._async.read(query, timeout, consistency=consistency, node=node))
 
@@ -278,12 +279,12 @@ class KeyValueCalls:
         return run(self._async.read_stale(query, timeout, node=node))
 
     def waiter(self, timeout: float = 5.0) -> Waiter:
-        """Return a sender of blocking queries, for a machine that implements `WatchableMachine`.
+        """Return a waiter, which sends blocking queries. The state machine must implement `WatchableMachine`.
 
         Raises:
             Unavailable: no member was reached in time.
             NotWatchable: the state machine of a `LocalCluster` has no `watcher`.
-            WrongMachine: the cluster runs another state machine than the client expects.
+            WrongMachine: the cluster runs a different state machine than the client expects.
         """
         return run(self._async.waiter(timeout))
 
@@ -299,7 +300,7 @@ class KeyValueCalls:
         return run(runner.call(coroutine))
 
     def in_background(self) -> Callable[[], KeyValueCalls] | None:
-        """Return a function that gives the background thread a client; None if this one is not thread-safe."""
+        """Return a factory for the background thread's client; None if this client is not thread-safe."""
         return (lambda: self) if self._async._dispatcher.is_thread_safe else None
 
 
@@ -384,7 +385,7 @@ class AsyncKeyValueCalls:
         timeout: float = 5.0,
         consistency: str = LINEARIZABLE,
     ) -> Page:
-        """Return a page of the keys from `start` (inclusive) to `end` (exclusive; by default, all the rest)."""
+        """Return a page of the keys from `start` (inclusive) to `end` (exclusive; unbounded by default)."""
         query = kv_ranges.between(as_bytes("key", start), None if end is None else as_bytes("key", end), limit)
         if consistency not in _CONSISTENT:
             raise _invalid_consistency(consistency)
@@ -473,14 +474,14 @@ class AsyncKeyValueCalls:
         )
 
     async def waiter(self, timeout: float = 5.0) -> Waiter:
-        """Return a sender of blocking queries, for a machine that implements `WatchableMachine`."""
+        """Return a waiter, which sends blocking queries. The state machine must implement `WatchableMachine`."""
         first = await self._dispatcher.call(lambda core, deadline: core.waiter(deadline), timeout, is_read=True)
         return DispatchedWaiter(self._dispatcher, first)
 
     # For recipes
 
     def in_background(self) -> Callable[[], KeyValueCalls] | None:
-        """Return a function that gives the background thread a client; None if this one is not thread-safe."""
+        """Return a factory for the background thread's client; None if this client is not thread-safe."""
         return KeyValueCalls(self._dispatcher).in_background()
 
     # Internals. `_command` and `_query` are the hot path, so they inline `Dispatcher.call`, as `propose` and `read` do.
@@ -514,7 +515,7 @@ class AsyncKeyValueCalls:
         kv_history.changes(watched, is_prefix, 1 if start is None else start)  # validates before anything is sent
         deadline = Deadline(timeout)
         current = await self._revision(deadline.left_s)
-        if not current:  # the store counts no revisions yet; any transaction makes it start
+        if not current:  # the store is not counting revisions yet; any transaction starts the count
             _, current, _ = (await self._command(kv_transactions.encode([], [], []), deadline.left_s)).value
         start = current + 1 if start is None else start
         detector = RestoreDetector(start, current, self._revision)

@@ -65,7 +65,7 @@ class Lease(BaseLease):
         self._calls = calls
 
     def keep_alive(self, timeout: float = 5.0) -> None:
-        """Renew the lease for its full time to live. Raises `LeaseExpired` if it is too late."""
+        """Renew the lease for its full time to live. Raises `LeaseExpired` if it has already expired."""
         self._calls.keep_alive(self.id, timeout)
 
     def revoke(self, timeout: float = 5.0) -> bool:
@@ -81,7 +81,7 @@ class AsyncLease(BaseLease):
         self._calls = calls
 
     async def keep_alive(self, timeout: float = 5.0) -> None:
-        """Renew the lease for its full time to live. Raises `LeaseExpired` if it is too late."""
+        """Renew the lease for its full time to live. Raises `LeaseExpired` if it has already expired."""
         await self._calls.keep_alive(self.id, timeout)
 
     async def revoke(self, timeout: float = 5.0) -> bool:

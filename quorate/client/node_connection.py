@@ -1,4 +1,4 @@
-"""The connection of a client to one node."""
+"""A client's connection to one node."""
 
 from __future__ import annotations
 
@@ -52,40 +52,40 @@ from transport_zmq.wire.client_codec import (
 )
 from transport_zmq.wire.rows import BATCH_ITEMS, FULL_BYTES, OVERHEAD_BYTES
 
-ANSWER_S = 3.0  # time for an answer that needs no waiting; after that, the client avoids the node for a while
-LONG_S = 3600.0  # time for requests that may take long
-BACKUP_S = 60.0  # time to copy a large state, and for each piece of it on a slow connection
-WAIT_S = 60.0  # time of a blocking query; if there is no change by then, the node says so, and the client asks again
-SLACK_S = 10.0  # extra time for that answer to arrive
-LINGER_MS = 100  # time for the last message to leave after `close`
-AVOID_S = 1.0  # time for which a node is avoided, unless it sends something
-CHECK_INTERVAL_S = 0.25  # interval of checks for late answers
+ANSWER_S = 3.0  # timeout for quick requests; when it expires, the client avoids the node for a while
+LONG_S = 3600.0  # timeout for requests that may take a long time
+BACKUP_S = 60.0  # timeout for copying a large state, and for each chunk on a slow connection
+WAIT_S = 60.0  # duration of a blocking query; if nothing changes by then, the node responds and the client asks again
+SLACK_S = 10.0  # extra time for that response to arrive
+LINGER_MS = 100  # time allowed for sending the last message after `close`
+AVOID_S = 1.0  # how long an unresponsive node is avoided, unless it sends something
+CHECK_INTERVAL_S = 0.25  # interval between checks for overdue responses
 
 Reply = Callable[[Exception | None, Any], None]
 Argument = bytes | str | None
 
 _KINDS = {LINEARIZABLE: READ, LEASE: READ_LEASE, STALE: READ_STALE}
 _READS = (READ, READ_LEASE, READ_STALE, WATCH)
-_OF_NODE = (HELLO, STATUS, LOG_LEVEL, DUMP)  # an answer does not show that the node serves its cluster
+_OF_NODE = (HELLO, STATUS, LOG_LEVEL, DUMP)  # a response to these does not prove that the node serves its cluster
 _DATA, _REPLY = attrgetter("data"), attrgetter("reply")
-_PLAIN = plain(b"")  # first byte of a command without a session; it is sent only once, so its answer may take long
+_PLAIN = plain(b"")  # first byte of a sessionless command, which is never resent and so gets a long timeout
 
 
 @dataclass(frozen=True)
 class About:
-    """The facts that a node reports when a client connects.
+    """What a node reports about itself when a client connects.
 
     Attributes:
-        member: its id.
+        member: the node's id.
         machine: the class name of its state machine; None if it has none, or is down.
-        window, timeout_ms: those of `SessionLimits`.
+        window, timeout_ms: as in `SessionLimits`.
         frame_bytes: the size of the largest frame that it accepts.
         leader: the id of the leader, as far as it knows, or None.
         addresses: the client addresses of members, by id, as far as it knows.
         keys: the public keys that each member may have, by id; empty without CURVE.
-        feature_level: the feature level of the cluster, as far as it knows. Old nodes do not report it; theirs is the
-            first.
-        traces: whether it wants to know to which trace a command belongs.
+        feature_level: the feature level of the cluster, as far as it knows. Old nodes do not report it, and count as
+            level 1.
+        traces: whether the node wants each command's trace context.
         machine_name: the name that all versions of its state machine share; empty if there is none.
     """
 
@@ -116,24 +116,24 @@ _Pending = tuple[int, Reply, float]
 
 
 class NodeConnection:
-    """Keeps a connection to one node, sends requests and receives the answers.
+    """Maintains the connection to one node, sends requests and receives responses.
 
-    Requests from the same iteration of the loop travel in one frame, unless they are large or many. But after an
-    answer that came alone, the next request leaves at once: its caller probably waits for each.
+    Requests from the same loop iteration share a frame, up to a size and count limit. After a frame with a single
+    response, though, the next request is sent immediately, since the caller is probably making one call at a time.
 
     Args:
         network: the client's network.
         address: the node's client address.
         server_keys: the public keys that the node may have; empty without CURVE.
-        cluster: called with the cluster that a node names, 0 for none, and whether this node has served the client or
-            follows a leader. Returns the cluster that the client uses; raises `AnotherCluster` if they differ.
-        on_change: called when the node can be asked, or was lost.
+        cluster: called with the cluster id that the node reports (0 for none), and whether this node has served the
+            client or follows a leader. Returns the client's cluster id; raises `AnotherCluster` if they differ.
+        on_change: called when the node becomes ready, or disconnects.
 
     Attributes:
         address: the node's client address.
         endpoint: the address as text.
-        about: the facts that the node has reported; None while it cannot be asked.
-        member: its id; None while that is not known.
+        about: what the node has reported about itself; None until it is ready.
+        member: the node's id; None while unknown.
         refusal: the error if the node refuses this client; None otherwise, or if that is not known.
         is_elsewhere: whether the node has reported, on the current connection, that it belongs to another cluster.
     """
@@ -158,13 +158,13 @@ class NodeConnection:
         self._packer = RowPacker()
         self._reader = RowReader(ANSWER_BYTES)
         self._pending: dict[int, _Pending] = {}
-        self._last = 0  # number of the last request
-        self._pieces: list[bytes] = []  # encoded requests that were not sent yet
+        self._last = 0  # id of the last request
+        self._pieces: list[bytes] = []  # encoded requests that have not been sent yet
         self._pieces_bytes = 0
         self._flush_soon: Stop | None = None
-        self._is_alone = False  # whether the last frame had only one answer, as for a caller who waits for each
+        self._is_alone = False  # whether the last frame held a single response, which suggests a sequential caller
         self._greeted = False  # whether a hello is pending
-        self._candidate = 0  # the cluster that the node names, while the client has not chosen one
+        self._candidate = 0  # the node's cluster id, until the client has adopted one
         self._linger_ms = 0
         self._problem = "no connection"
         self._avoid_until_s = 0.0
@@ -181,14 +181,14 @@ class NodeConnection:
 
     @property
     def problem(self) -> str | None:
-        """The reason why the node cannot be asked at present; None if it can."""
+        """Why the node is not ready for requests; None if it is ready."""
         if self.about is None:
             return unknown_names(self._channel.unresolved) or self._problem
         until_s = self._avoid_until_s
         return "it does not answer" if until_s and time.monotonic() < until_s else None
 
     def ask(self, message: Any) -> None:
-        """Send a message of `raft.driver.requests` to the node. Its `reply` gets the error or result, once.
+        """Send a `raft.driver.requests` message to the node. Its `reply` is called once, with the error or result.
 
         The result of a read is bytes.
         """
@@ -201,12 +201,12 @@ class NodeConnection:
             message.reply(NotConnected(self.name, self.problem or "the connection was just lost"), None)
 
     def start(self, messages: Sequence[Any]) -> bool:
-        """Send messages if the node can be asked, and return True; otherwise do nothing, and return False.
+        """Send messages if the node is ready, and return True; otherwise do nothing, and return False.
 
-        Several messages leave at once, and a single one if no others are likely to join it.
+        Multiple messages are flushed immediately; so is a single message, unless more are likely to follow.
 
         Args:
-            messages: of `raft.driver.requests`, at least one: either commands in a session, or reads of the same
+            messages: one or more `raft.driver.requests` messages: either commands in a session, or reads of the same
                 consistency.
         """
         if not self._can_be_asked:
@@ -219,7 +219,7 @@ class NodeConnection:
         return True
 
     def ask_itself(self, kind: int, argument: str | None, reply: Reply) -> None:
-        """Ask the node for something that concerns only itself: `STATUS`, `LOG_LEVEL` or `DUMP`."""
+        """Send a node-local request: `STATUS`, `LOG_LEVEL` or `DUMP`."""
         problem = self.problem
         if problem is not None:
             reply(NotConnected(self.name, problem), None)
@@ -228,20 +228,20 @@ class NodeConnection:
             self._flush_later()
 
     def greet(self) -> None:
-        """Ask the node to report its facts again. When they arrive, `about` is updated and `on_change` is called."""
+        """Send another hello. When the response arrives, `about` is updated and `on_change` is called."""
         if self._channel.connected and not self._greeted:
             self._greeted = True
             self._ask(HELLO, [None], ANSWER_S, [self._on_hello])
             self._flush_later()
 
     def take_keys(self, keys: list[str]) -> None:
-        """Replace the public keys that the node may have, as another node reports them."""
+        """Replace this node's accepted public keys with those reported by another node."""
         if keys and keys != self._keys and self._keys != [None]:
             self._keys = [*keys]
             self._channel.reconsider()
 
     def leave(self, session: int) -> None:
-        """Tell the node, if it understands this, that a session will not be used again. Only `close` may follow."""
+        """Tell the node that a session has ended, if its version supports that. Only `close` may follow."""
         if self.about is not None and self.about.feature_level >= CLOSING_LEVEL:
             self._add([self._pack(LEAVE, ANSWER_S, session)])
             self._send_pieces()
@@ -279,7 +279,7 @@ class NodeConnection:
     def _ask(self, kind: int, arguments: Sequence[Argument], timeout_s: float, replies: Iterable[Reply]) -> None:
         until_s = time.monotonic() + timeout_s
         if kind == WATCH:
-            until_s += SLACK_S  # the node itself ends the wait when the time is up
+            until_s += SLACK_S  # the node itself times out the wait
             self._late_alarm.set()
         else:
             self._alarm.set()
@@ -289,17 +289,17 @@ class NodeConnection:
         rows = zip(repeat(kind), numbers, repeat(int(timeout_s * 1000)), arguments)
         pieces = list(map(self._packer.pack, rows))
         if kind == PROPOSE and (context := CURRENT.get()) is not None and self.about is not None and self.about.traces:
-            # Use a fresh number: an older node rejects this kind, and nothing is waiting for that response.
+            # Use a fresh request id: an older node rejects this request kind, and nothing waits for that response.
             pieces[0] = self._pack(CONTEXT, 0.001, context.encode()) + pieces[0]
         self._add(pieces)
 
     def _pack(self, kind: int, timeout_s: float, argument: bytes | int) -> bytes:
-        """Encode a request to which no answer is expected."""
+        """Encode a request that expects no response."""
         self._last += 1
         return self._packer.pack((kind, self._last, int(timeout_s * 1000), argument))
 
     def _stop_waiting(self, stop: StopWaiting) -> None:
-        """Tell the node, if it has the blocking query, that no one waits for the answer."""
+        """Cancel a blocking query, if it is pending on this node."""
         for number, (_, reply, _) in list(self._pending.items()):
             if reply == stop.wait.reply:
                 del self._pending[number]
@@ -308,7 +308,7 @@ class NodeConnection:
         stop.reply(None, None)
 
     def _add(self, pieces: list[bytes]) -> None:
-        """Put encoded requests into the next frame; send it first if it is full."""
+        """Append encoded requests to the next frame, flushing the frame first if it is full."""
         size = sum(map(len, pieces))
         if len(pieces) > 1 and (len(pieces) > BATCH_ITEMS or size > FULL_BYTES):
             middle = len(pieces) // 2
@@ -321,7 +321,7 @@ class NodeConnection:
         self._pieces_bytes += size
 
     def _flush_later(self) -> None:
-        """Send the next frame in the next iteration of the loop, with all that is added until then."""
+        """Send the frame in the next loop iteration, with every request added until then."""
         if self._flush_soon is None:
             self._flush_soon = self._network.loop.call_soon(self._flush)
 
@@ -334,7 +334,7 @@ class NodeConnection:
         if pieces:
             self._channel.send(frame_of(REQUESTS, self._cluster(0, False), pieces))
 
-    # Answers
+    # Responses
 
     def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
         def changed() -> None:
@@ -411,7 +411,7 @@ class NodeConnection:
     # Timeouts and lost connections
 
     def _check_pending(self) -> None:
-        """Give up requests that were not answered in time, and avoid the node for a while.
+        """Fail the requests that have timed out, and avoid the node for a while.
 
         While large frames are in transit, requests and responses queue behind them, so the timeouts pause.
         """
@@ -429,7 +429,7 @@ class NodeConnection:
         if any(kind != WATCH for kind, _, _ in self._pending.values()):
             self._alarm.set()
         elif self._pending:
-            self._late_alarm.set()  # only blocking queries are pending, so it is enough to check rarely
+            self._late_alarm.set()  # only blocking queries are pending, so infrequent checks are enough
 
     def _lose_because(self, error: Exception) -> None:
         is_news = not self.is_elsewhere
@@ -439,7 +439,7 @@ class NodeConnection:
             self._on_change()
 
     def _lose(self, why: str) -> None:
-        """Give up all pending requests, because they will not be answered."""
+        """Fail all pending requests, because they will never be answered."""
         self._problem = why
         self._pieces, self._pieces_bytes = [], 0
         asked, self._pending = self._pending, {}
@@ -457,7 +457,7 @@ def _doubt(kind: int, reason: str) -> RaftError:
 
 
 def _requests(messages: Sequence[Any]) -> tuple[int, Sequence[Argument], float]:
-    """Return the kind and the arguments of requests, and the seconds that an answer may take."""
+    """Return the requests' kind, their arguments, and the response timeout in seconds."""
     message = messages[0]
     if isinstance(message, Propose):
         timeout_s = LONG_S if message.data[:1] == _PLAIN else ANSWER_S

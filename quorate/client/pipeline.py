@@ -32,7 +32,7 @@ from .node_connection import ANSWER_S
 if TYPE_CHECKING:
     from .client import Client
 
-MAX_IN_FLIGHT = 1024  # the default window of a session
+MAX_IN_FLIGHT = 1024  # the default session window
 
 Convert = Callable[[Any], Any]
 
@@ -46,7 +46,7 @@ class Pipeline:
             future.get()
 
     Requests may take effect in any order. Leaving the `with` block waits for all of them but raises none of their
-    errors; each future's `get` does. A call blocks only while 1024 requests are in flight.
+    errors; each future's `get` raises its own error. A call blocks only while 1024 requests are in flight.
 
     In the thread that created the client and the pipeline, a request needs no greenlet unless it must be retried, which
     is much cheaper than calling the client from your own greenlets. In other threads each call costs more.
@@ -58,11 +58,12 @@ class Pipeline:
         self._runner = dispatcher.here()
         self._core = self._runner.core
         self._process = this_process()
-        self._hub: Any = get_hub() if self._runner.is_direct else self  # only where it runs may calls be direct
+        # Direct calls are allowed only in this hub's thread.
+        self._hub: Any = get_hub() if self._runner.is_direct else self
         self._commands = _Batch(client.propose, self._core.start_proposals)
         self._queries = _Batch(client.read, self._core.start_reads)
         self._in_flight = 0  # the number of pending commands and queries without a greenlet
-        self._one_ended: Event | None = None  # set when one of them ends; None if nobody waits for that
+        self._one_ended: Event | None = None  # set when such a request completes; None if nobody is waiting
         self._pool = Pool(MAX_IN_FLIGHT)
         self._shared_pool: Pool | None = None  # lives in the background thread
 
@@ -149,7 +150,7 @@ class Pipeline:
         return self._start(self._commands, command, timeout, _as_it_is)
 
     def wait(self) -> None:
-        """Wait for all requests. In another thread than the client's, wait only for requests from such threads."""
+        """Wait for all requests. Outside the client's own thread, wait only for requests made outside that thread."""
         if self._is_direct():
             while self._in_flight or len(self._pool):
                 self._wait_for_one()
@@ -160,7 +161,10 @@ class Pipeline:
     # Internals
 
     def _is_direct(self) -> bool:
-        """Whether the caller's thread owns the core. Raises `WrongThread` in a fork, where no response would come."""
+        """Whether the caller's thread owns the core.
+
+        Raises `WrongThread` in a forked child, which gets no responses.
+        """
         if self._process is not this_process():
             raise WrongThread(None, "pipeline")
         return self._runner.is_direct and self._dispatcher.here() is self._runner
@@ -191,7 +195,7 @@ class Pipeline:
             if getcurrent() is self._hub:
                 batch.send()
             else:
-                sleep(0)  # the loop sends them, where Ctrl-C cannot leave that half done
+                sleep(0)  # let the event loop send them, so that Ctrl-C cannot interrupt the send
         return call
 
     def _wait_for_one(self) -> None:

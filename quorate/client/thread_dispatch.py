@@ -92,7 +92,7 @@ class ThreadDispatcher(Dispatcher["ClientCore"]):
         if self._shared is None:
             self._check_open()
             self._shared = BackgroundRunner(self._connect())
-            if self._is_closed:  # meanwhile, by a thread that may not have seen the new core
+            if self._is_closed:  # closed meanwhile, by a thread that may not have seen the new core
                 self._shared.close()
                 raise ClientClosed
         return self._shared
@@ -104,7 +104,7 @@ class ThreadDispatcher(Dispatcher["ClientCore"]):
     def _start_in_child(self) -> None:
         with _fork_lock:
             if self._process is this_process():
-                return  # another thread was first
+                return  # another thread has already done this
             self._check_open()
             _abandoned.append((self._own, self._shared))
             self._start()
@@ -127,7 +127,7 @@ class _OwnRunner(Runner["ClientCore"]):
 
     def close(self) -> None:
         if not self.core.closed:
-            self.core.closed = True  # at once for all threads; the sockets close when the owner next runs its loop
+            self.core.closed = True  # visible to all threads now; the sockets close when the owner next runs its loop
             if self._home.thread.dead:
                 self.core.end()  # the loop of a dead thread must not be touched
                 self._home.leave()
@@ -143,7 +143,7 @@ class _OwnRunner(Runner["ClientCore"]):
 
 
 class BackgroundRunner(Runner[C]):
-    """Runs the calls of any thread on a core that lives in the background thread."""
+    """Runs calls from any thread on a core that lives in the background thread."""
 
     is_direct = False
 
@@ -175,7 +175,7 @@ class BackgroundRunner(Runner[C]):
 
 
 _fork_lock = new_lock()
-_abandoned: list[Any] = []  # the cores of parent processes, which must not be garbage-collected
+_abandoned: list[Any] = []  # cores inherited from parent processes, which must not be garbage-collected
 
 
 def _after_fork() -> None:

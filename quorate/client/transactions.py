@@ -25,7 +25,7 @@ class Outcome:
 
     Attributes:
         succeeded: whether all conditions held. If not, the operations after `otherwise` ran.
-        revision: the store's revision after the transaction, which is that of its last write, if it made any.
+        revision: the store's revision after the transaction, which is the revision of its last write, if any.
         results: one for each operation that ran: the revision for a put, an `Item` or None for a get, and whether the
             key existed for a delete.
     """
@@ -36,7 +36,10 @@ class Outcome:
 
 
 class BaseTransaction:
-    """Builds a transaction. Methods return `self`, for chaining. Without conditions, the operations always run."""
+    """Builds a transaction.
+
+    Methods return `self`, for chaining. If there are no conditions, the operations always run.
+    """
 
     def __init__(self, send: Callable[[bytes, float], Coroutine[Any, Any, Result]]) -> None:
         self._send = send
@@ -82,7 +85,7 @@ class BaseTransaction:
         return self
 
     def otherwise(self) -> Self:
-        """Start the operations that run if any condition fails."""
+        """Start the else branch: the operations that follow run if any condition fails."""
         self._operations = self._otherwise
         return self
 
@@ -91,7 +94,7 @@ class BaseTransaction:
 
         Raises:
             OutOfBounds: there are more than 128 conditions, or more than 128 operations before or after `otherwise`;
-                all together exceed 2 MiB; or a key, value or revision is invalid.
+                the transaction exceeds 2 MiB; or a key, value or revision is invalid.
         """
         return kv_transactions.encode(self._conditions, self._then, self._otherwise)
 

@@ -46,7 +46,8 @@ CHECK_S = 5.0
 class RestoreDetector:
     """Detects a watch that waits for revisions lost when the cluster was restored from a backup (contract M14).
 
-    A member cannot tell, because it may just be lagging, so the watch checks the revision with a linearizable read.
+    A member cannot detect this, because it may just be lagging, so the watch checks the revision with a linearizable
+    read.
 
     Args:
         begin: the first revision that the watch wants.
@@ -106,7 +107,7 @@ class BaseWatch:
 
     @property
     def revision(self) -> int:
-        """The `from_revision` with which a new watch can resume: all earlier events have been returned."""
+        """The `from_revision` at which a new watch can resume: all earlier events have been returned."""
         return self._events[0].revision if self._events else self._revision
 
     async def take(self, timeout: float | None) -> Event | None:
@@ -149,7 +150,7 @@ class Watch(BaseWatch):
     """An iterator over the changes to a key or prefix, which ends when the watch is closed. Create one with `watch`.
 
     It reports each committed change once and in order, across reconnects, leader changes and restarts. Only one caller
-    may wait for events at a time; any may call `close`.
+    may wait for events at a time; any caller may call `close`.
     """
 
     def next(self, timeout: float | None = None) -> Event | None:

@@ -1,4 +1,4 @@
-"""A whole cluster in one process: real members in real time, with mailboxes for a network."""
+"""A whole cluster in one process: real members running in real time, connected by in-memory mailboxes."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from raft.membership import Configuration
 from .local_core import LocalCore
 from .local_nodes import MAX_NODES, LocalNodes
 
-# Mailboxes in one process answer within microseconds, so a dead leader can be noticed soon.
+# In-process messages arrive within microseconds, so short timeouts are enough to detect a dead leader.
 LOCAL_CONFIG = Config(election_timeout_ms=300, heartbeat_interval_ms=50)
 
 P = ParamSpec("P")
@@ -45,7 +45,7 @@ T = TypeVar("T")
 
 
 def _in_cluster_thread(method: Callable[Concatenate[LocalCluster, P], T]) -> Callable[Concatenate[LocalCluster, P], T]:
-    """Run a method in the thread in which the members live, or raise `WrongThread`."""
+    """Run a method in the members' thread, or raise `WrongThread`."""
 
     @wraps(method)
     def call(self: LocalCluster, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -75,7 +75,8 @@ class LocalCluster(KeyValueCalls):
 
     Args:
         nodes: the initial number of members, 1 to 9.
-        witnesses: how many of them, the last ones, vote but have no state machine. At most half.
+        witnesses: how many of the members are witnesses, which vote but have no state machine. They are the last
+            members, and at most half of the total.
         machine: creates a state machine each time a member starts; usually a class.
         config: the members' timeouts and limits. The default elects a leader in about half a second.
         limits: limits on client sessions. They may change when a cluster restarts from its directory, except at the
@@ -163,7 +164,7 @@ class LocalCluster(KeyValueCalls):
         super().__init__(self._dispatcher)
         self._admin = ClusterAdmin(self._dispatcher)
 
-    @cached_property  # unlike a property, it lets a subclass have an attribute of this name
+    @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
     def cluster(self) -> ClusterAdmin:
         """Administration: membership, leadership and backups."""
         return self._admin
@@ -205,7 +206,7 @@ class LocalCluster(KeyValueCalls):
     def machine(self, node: str | int) -> Any:
         """Return a member's state machine, which you must not modify.
 
-        For a member that is down, this is the machine of its last run. For a witness it is None.
+        For a member that is down, this is the state machine from its last run. For a witness it is None.
         """
         return self._nodes[self._nodes.named(node)].machine
 
@@ -303,7 +304,7 @@ class LocalCluster(KeyValueCalls):
         self._core.check_open()
         self._nodes.network.heal()
 
-    # The administration methods of 0.1, which accept `Client`'s keyword `member` as well as their own `node`.
+    # The 0.1 administration methods, which accept `Client`'s keyword `member` as well as their own `node`.
 
     @deprecated("use cluster.add_member")
     def add(  # noqa: D102

@@ -54,7 +54,7 @@ from .local_nodes import LocalNodes
 if TYPE_CHECKING:
     from quorate.client.client_core import EndpointAnswer
 
-FLUSH_S = 1.0  # `close` starts no sync later than this; a healthy disk needs a fraction of it
+FLUSH_S = 1.0  # `close` starts no new sync after this long; a healthy disk needs far less
 
 
 class LocalCore:
@@ -101,7 +101,7 @@ class LocalCore:
         if self._metrics is not None:
             self._metrics.end()
             self._metrics = None
-        self.nodes.join(0.0 if skips_flush else FLUSH_S)  # last, since waiting is where an interrupt may come
+        self.nodes.join(0.0 if skips_flush else FLUSH_S)  # last, because an interrupt is most likely during this wait
         self._home.leave()
 
     def check_thread(self) -> None:
@@ -155,7 +155,7 @@ class LocalCore:
         return self.new_waiter()
 
     def new_waiter(self) -> Waiter:
-        """Return a sender of blocking queries."""
+        """Return a waiter, which sends blocking queries."""
         return Waiter(lambda: self.nodes.ids, self._submit, self.nodes.leadership, lambda answer: answer)
 
     # Administration
@@ -201,7 +201,7 @@ class LocalCore:
             gevent.sleep(moment.take_s())
 
     async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
-        """Write a backup of an up-to-date member."""
+        """Write a backup from an up-to-date member."""
         machine = self.nodes.machine
         if not callable(getattr(machine, "snapshot", None)):
             raise TakesNoSnapshots(type(machine).__name__)
@@ -258,7 +258,7 @@ class LocalCore:
             raise InvalidChange(id, "a witness never becomes a full member, nor the other way round; remove it first")
 
     def _prepared(self, change: Change, new: list[str]) -> Change:
-        """Start the member if it is new, noting it in `new`, and complete the change with its incarnation."""
+        """If the member is new, start it and record it in `new`. Return the change with its incarnation filled in."""
         id = change.member
         if change.part == REMOVED:
             return change
@@ -266,7 +266,7 @@ class LocalCore:
             self.nodes.create(id, witness=bool(change.witness), configuration=None)
             new.append(id)
             self.nodes.start(id)
-            gevent.sleep(0)  # let it open its mailbox, so that the first message arrives
+            gevent.sleep(0)  # let the node open its mailbox, so that the first message is not lost
         node = self.nodes[id]
         return Change(id, change.part, change.address, node.storage.incarnation, node.witness, change.priority)
 

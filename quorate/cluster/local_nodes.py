@@ -30,19 +30,19 @@ from raft.membership import Configuration
 
 from .local_transport import LocalNetwork, LocalTransport
 
-MAX_NODES = 9  # more would not make a cluster safer, only slower
+MAX_NODES = 9  # more nodes would make a cluster slower, not safer
 
 
 class LocalNode:
     """One node, running or down.
 
     Attributes:
-        id: its id.
+        id: the node's id.
         witness: whether it votes without a state machine (contract M8).
-        configuration: the members of a new cluster; None if others add the node later, or its storage was erased.
+        configuration: the bootstrap configuration; None if the node joins later, or its storage was erased.
         storage: survives crashes of the node.
-        config: its own settings; None for those of the cluster.
-        machine: the state machine of its last run; None for a witness.
+        config: per-node settings; None to use the cluster's settings.
+        machine: the state machine from its last run; None for a witness.
         supervisor: starts and stops it.
         has_run: whether this cluster has started it before.
     """
@@ -62,18 +62,18 @@ class LocalNodes:
     """All nodes of a cluster, and what they share: network, clock and settings.
 
     Args:
-        make_machine: makes a fresh state machine.
+        make_machine: creates a fresh state machine.
         config: timeouts and limits.
-        limits: limits of client sessions that apply until the log sets others.
-        wanted_limits: limits of client sessions that a leader writes to the log.
-        seed: decides in which order election timeouts expire; random when None.
+        limits: the client session limits that apply until the log sets others.
+        wanted_limits: the client session limits that a leader writes to the log.
+        seed: determines the order in which election timeouts expire; random when None.
         watch: called with every event of every node except messages, or None.
-        factory: makes the nodes' storages.
-        metrics: what to measure; nothing when None.
+        factory: creates each node's storage.
+        metrics: collects metrics; None to collect none.
 
     Attributes:
         network: delivers their messages.
-        leadership: knows the leader.
+        leadership: tracks the current leader.
         clock: their common clock.
     """
 
@@ -101,10 +101,10 @@ class LocalNodes:
         self._metrics = metrics
         self._next_seed = secrets.randbits(30) if seed is None else seed
         self._nodes: dict[str, LocalNode] = {}
-        self._may_flush = False  # whether `join` may still begin to sync their storages
-        self._last_number = 0  # the number in the last id that was chosen here
+        self._may_flush = False  # whether `join` may still start syncing node storage
+        self._last_number = 0  # numeric suffix of the last generated id
 
-    # Which nodes there are
+    # Creating and removing nodes
 
     @property
     def ids(self) -> tuple[str, ...]:
@@ -118,7 +118,7 @@ class LocalNodes:
         return id in self._nodes
 
     def named(self, node: object) -> str:
-        """Return the id of a node that is given by id or by position.
+        """Return the id of a node given by id or index.
 
         Raises:
             UnknownNode: there is no such node.
@@ -131,7 +131,7 @@ class LocalNodes:
         raise UnknownNode(node, ids)
 
     def new_id(self) -> str:
-        """Return a free id that was not returned before."""
+        """Return an unused id that has never been returned before."""
         while True:
             self._last_number += 1
             id = f"n{self._last_number}"
@@ -139,10 +139,10 @@ class LocalNodes:
                 return id
 
     def create(self, id: str, *, witness: bool, configuration: Configuration | None) -> None:
-        """Create a node with its storage, which may hold data of an earlier run. The node is not started.
+        """Create a node with its storage, which may hold data from an earlier run. The node is not started.
 
         Raises:
-            NoMoreNodes: there are `MAX_NODES` already.
+            NoMoreNodes: there are already `MAX_NODES` nodes.
         """
         if len(self._nodes) >= MAX_NODES:
             raise NoMoreNodes(MAX_NODES)
@@ -156,18 +156,18 @@ class LocalNodes:
         self._nodes[id] = node
 
     def drop(self, id: str) -> None:
-        """Stop a node if it runs, and delete it with its stored data."""
+        """Stop a node if it is running, and delete it with its stored data."""
         self._factory.discard(id, self._take_out(id).storage)
 
     def undo_create(self, id: str) -> None:
-        """Stop and delete a node that did not become a member; data that `create` found in its storage stays."""
+        """Stop and delete a node that failed to join, keeping any data that was in its storage before `create`."""
         self._factory.undo_make(id, self._take_out(id).storage)
 
     def erase(self, id: str) -> None:
-        """Give a node that is down an empty storage.
+        """Replace a stopped node's storage with an empty one.
 
         Raises:
-            AlreadyRunning: the node runs.
+            AlreadyRunning: the node is running.
         """
         node = self._nodes[id]
         if node.supervisor.running:
@@ -177,11 +177,11 @@ class LocalNodes:
         node.configuration = None
 
     def configure(self, id: str, config: Config) -> None:
-        """Give a node that is down settings of its own.
+        """Override the cluster's settings for a stopped node.
 
         Raises:
             InvalidConfig: `config` is not a `Config`.
-            AlreadyRunning: the node runs.
+            AlreadyRunning: the node is running.
         """
         if not isinstance(config, Config):
             raise InvalidConfig("config", config, "a Config or None")
@@ -189,12 +189,12 @@ class LocalNodes:
             raise AlreadyRunning(id)
         self._nodes[id].config = config
 
-    # What the nodes do
+    # Running nodes
 
     def start(self, id: str) -> None:
-        """Start a node from its storage; raises like `Supervisor.start`.
+        """Start a node from its storage; raises the same errors as `Supervisor.start`.
 
-        If nothing is ever synced, the storage is empty after the node's first run, and the node waits to be added
+        With the sync policy "never", the storage is empty after the node's first run, and the node waits to be added
         again (contract D6).
         """
         node = self._nodes[id]
@@ -218,7 +218,7 @@ class LocalNodes:
 
     @property
     def machine(self) -> StateMachine:
-        """The state machine of some node; at least one node always has one."""
+        """The state machine of an arbitrary node; at least one node always has a state machine."""
         return next(node.machine for node in self._nodes.values() if node.machine is not None)
 
     def close(self) -> None:
@@ -230,13 +230,13 @@ class LocalNodes:
                 supervisor.crash()
 
     def join(self, flush_s: float) -> None:
-        """Wait until the greenlets of all stopped nodes have ended, and release their storages.
+        """Wait until the greenlets of all stopped nodes have exited, and release their storage.
 
         Args:
-            flush_s: for how many seconds this may begin to sync stored data, so that the next start need not write
-                the end of each log again; 0 to sync nothing.
+            flush_s: seconds during which new syncs may start; 0 to sync nothing. Syncing saves the next start from
+                rewriting the tail of each log.
         """
-        self._may_flush = flush_s > 0  # also limits syncs that an earlier call has begun
+        self._may_flush = flush_s > 0  # also applies to syncs started by an earlier call
         alarm = gevent.spawn_later(flush_s, self._stop_flushing)
         try:
             nodes = list(self._nodes.values())
@@ -252,7 +252,7 @@ class LocalNodes:
     # Internals
 
     def _take_out(self, id: str) -> LocalNode:
-        """Stop a node if it runs, and remove it from the nodes."""
+        """Stop a node if it is running, and remove it from the node table."""
         supervisor = self._nodes[id].supervisor
         if supervisor.running:
             supervisor.crash()
@@ -263,7 +263,7 @@ class LocalNodes:
         return node
 
     def _cluster_ids(self) -> set[int]:
-        """Return the cluster ids that the running nodes know: several until they have agreed on one."""
+        """Return the running nodes' cluster ids. There may be several until the nodes have agreed on one."""
         return {status.raft.configuration.cluster for status in self.statuses() if status.raft is not None} - {0}
 
     def _stop_flushing(self) -> None:
@@ -299,7 +299,7 @@ class LocalNodes:
 
 
 class Watcher:
-    """Passes the events of one node to everything that observes it; the port `Observer` of `actors.ports`."""
+    """Forwards one node's events to all of its observers; implements `actors.ports.Observer`."""
 
     def __init__(
         self,
@@ -315,7 +315,6 @@ class Watcher:
         self.level = DEBUG if watch is not None else ESSENTIAL if metrics is None else metrics.level
 
     def observe(self, event: object) -> None:
-        """Pass an event on."""
         self._supervisor.observe(event)
         self._leadership.observe(event)
         if self._metrics is not None:

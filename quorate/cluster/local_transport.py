@@ -11,7 +11,7 @@ from raft.messages import Message
 
 
 class LocalNetwork:
-    """Delivers messages at once and in order. It drops them if the link is cut or the receiver is down.
+    """Delivers messages immediately and in order, but drops them if the link is cut or the receiver is down.
 
     Attributes:
         dropped: how many messages were not delivered.
@@ -27,7 +27,7 @@ class LocalNetwork:
         self._mailboxes[member] = mailbox
 
     def leave(self, member: str) -> None:
-        """Drop everything that is sent to `member` from now on."""
+        """Drop all messages to `member` from now on."""
         self._mailboxes.pop(member, None)
 
     def send(self, sender: str, messages: Iterable[tuple[str, Message]]) -> None:
@@ -40,11 +40,11 @@ class LocalNetwork:
                 mailbox.tell(message)
 
     def cut(self, sender: str, receiver: str) -> None:
-        """Drop what `sender` sends to `receiver`; the opposite direction is not affected."""
+        """Drop messages from `sender` to `receiver`; the opposite direction is not affected."""
         self._cuts.add((sender, receiver))
 
     def partition(self, groups: Iterable[Iterable[str]]) -> None:
-        """Cut every link between different groups and restore all others, so that each group hears only itself."""
+        """Cut every link between different groups, and restore all links within each group."""
         parts = [tuple(group) for group in groups]
         self._cuts = {
             (sender, receiver)
@@ -61,14 +61,14 @@ class LocalNetwork:
 
 
 class LocalTransport:
-    """One member's access to a `LocalNetwork`; implements `actors.ports.Transport`."""
+    """One member's endpoint on a `LocalNetwork`; implements `actors.ports.Transport`."""
 
     def __init__(self, network: LocalNetwork, member: str) -> None:
         self._network = network
         self._member = member
 
     def open(self, mailbox: ActorRef[Any]) -> None:
-        """Begin to deliver messages for this member."""
+        """Start delivering messages to this member."""
         self._network.join(self._member, mailbox)
 
     def send(self, messages: list[tuple[str, Message]]) -> None:
@@ -76,5 +76,5 @@ class LocalTransport:
         self._network.send(self._member, messages)
 
     def close(self) -> None:
-        """Stop delivering messages; may be called when not open."""
+        """Stop delivering messages; safe to call when not open."""
         self._network.leave(self._member)

@@ -22,7 +22,7 @@ HANDLER = "quorate.handler"
 
 
 class Room:
-    """The open connections. At the limit, a new connection evicts the one that has been idle longest.
+    """The open connections. At the limit, a new connection evicts the oldest one, preferring an idle one.
 
     Args:
         statistics: counts dropped connections.

@@ -1,8 +1,8 @@
 """Handles client requests: locally if this node can serve them, otherwise by forwarding them to the leader.
 
-A command is sent to a leader again only after a refusal, which means that it certainly did not enter the log. So it
-takes effect at most once, without a session. If a leader has accepted it and then falls silent, the outcome is unknown,
-and the client gets an indefinite error.
+Each request gets one response. A command is resent only after a refusal, which guarantees that it did not enter the
+log, so it takes effect at most once without needing a session. If a leader accepts a command and then stops responding,
+the outcome is unknown, and the client gets an indefinite error.
 """
 
 from __future__ import annotations
