@@ -495,9 +495,9 @@ class Checker:
         if self._votes.setdefault((host.id, message.term), candidate) != candidate:
             raise InvariantError("E1", f"{host.id} votes twice in term {message.term}")
 
-    def _check_stickiness(self, host: Host, state: CheckerState, product_client: str) -> None:
+    def _check_stickiness(self, host: Host, state: CheckerState, candidate: str) -> None:
         if host.node.term == state.term and self._hears_leader(host, state):
-            raise InvariantError("E6", f"{host.id} grants {product_client} a pre-vote although it hears its leader")
+            raise InvariantError("E6", f"{host.id} grants {candidate} a pre-vote although it hears its leader")
 
     def _check_reported(self, host: Host, state: CheckerState) -> None:
         for commit, held in state.reported:

@@ -26,8 +26,8 @@ LATE_US = 3_000_000  # long enough for several elections
 
 _WEIGHTS = {"partition": 3, "one-way": 3, "crash": 3, "pause": 2, "bit-rot": 2}  # relative frequency; 1 for others
 _STOPS = ("rolling-restart", "disk-error", "disk-full")  # stop machines even if no majority remains
-_IS_JOINT = 3  # minimum number of members for a bridge
-_HAS_STRANGERS = 4  # minimum number of members for a ring
+_MIN_BRIDGE_MEMBERS = 3
+_MIN_RING_MEMBERS = 4
 
 
 class Injector:
@@ -76,7 +76,7 @@ class Injector:
             "disk-error": self._break_disk,
             "disk-full": self._fill_disk,
         }
-        most = {"bridge": _IS_JOINT, "ring": _HAS_STRANGERS}
+        most = {"bridge": _MIN_BRIDGE_MEMBERS, "ring": _MIN_RING_MEMBERS}
         self._actions = [
             actions[kind]
             for kind in profile.struck
