@@ -36,7 +36,7 @@ _EXPORTS = {
     "quorate.client.admin": "AsyncClusterAdmin ClusterAdmin",
     "quorate.client.async_client": "AsyncClient",
     "quorate.client.client": "Client",
-    "quorate.client.client_core": "EndpointStatus",
+    "quorate.client.client_core": "EndpointAnswer EndpointStatus",
     "quorate.client.kv_types": "Item Lease Page",
     "quorate.client.pipeline": "Pipeline",
     "quorate.client.transactions": "Batch Outcome Transaction",
@@ -69,6 +69,7 @@ _EXPORTS = {
     "transport_zmq.wire.limits": "ClientLimits Limits",
 }
 _MODULE_OF = {name: module for module, names in [*_EXPORTS.items(), *errors._EXPORTS.items()] for name in names.split()}
+_SUBMODULES = ("errors", "events", "recipes", "testing", "typed")
 
 __all__ = sorted(_MODULE_OF)
 
@@ -76,7 +77,7 @@ __all__ = sorted(_MODULE_OF)
 def __getattr__(name: str) -> object:
     if name == "main":  # the entry point of 0.1 installations
         return _import_module("quorate.__main__").main
-    if name in ("events", "recipes", "testing", "typed"):
+    if name in _SUBMODULES:
         return _import_module(f"quorate.{name}")
     if name not in _MODULE_OF:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
@@ -88,4 +89,4 @@ def __getattr__(name: str) -> object:
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
+    return sorted({*globals(), *__all__, *_SUBMODULES})

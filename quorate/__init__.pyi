@@ -16,6 +16,7 @@ from quorate.client.admin import AsyncClusterAdmin as AsyncClusterAdmin
 from quorate.client.admin import ClusterAdmin as ClusterAdmin
 from quorate.client.async_client import AsyncClient as AsyncClient
 from quorate.client.client import Client as Client
+from quorate.client.client_core import EndpointAnswer as EndpointAnswer
 from quorate.client.client_core import EndpointStatus as EndpointStatus
 from quorate.client.kv_types import Item as Item
 from quorate.client.kv_types import Lease as Lease

@@ -63,7 +63,11 @@ class ClusterAdmin:
         )
 
     def remove_member(self, member: str, timeout: float = 10.0) -> None:
-        """Remove a member, even if it is down or the leader. Raises the same errors as `change_members`."""
+        """Remove a member, even if it is down or the leader. Raises the same errors as `change_members`.
+
+        A `Client` succeeds if there is no such member, so the call is safe to repeat. A `LocalCluster` raises
+        `UnknownNode`.
+        """
         run(self._async.remove_member(member, timeout))
 
     def promote_member(self, member: str, timeout: float = 10.0) -> None:

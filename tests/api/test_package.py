@@ -35,7 +35,7 @@ def test_names_of_every_package_are_exported():
 def test_dir_and_help_show_every_name():
     text = pydoc.render_doc(quorate, renderer=pydoc.plaintext)
 
-    assert set(quorate.__all__) <= set(dir(quorate))
+    assert {*quorate.__all__, "events", "testing"} <= set(dir(quorate))
     assert "class Client(" in text
 
 
