@@ -25,7 +25,9 @@ def set_up() -> None:
         pass
     os.close(opened)
     signal.signal(signal.SIGTTOU, signal.SIG_IGN)  # otherwise a background write to a terminal may stop the process
-    sys.stderr = io.TextIOWrapper(_Patient(_opened()), encoding="utf-8", errors="backslashreplace", write_through=True)
+    sys.stderr = io.TextIOWrapper(
+        _BestEffortStream(_opened()), encoding="utf-8", errors="backslashreplace", write_through=True
+    )
 
 
 def _opened() -> int:
@@ -40,7 +42,7 @@ def _opened() -> int:
         return NUMBER
 
 
-class _Patient(io.RawIOBase):
+class _BestEffortStream(io.RawIOBase):
     """Accepts every write, and drops what cannot be written in time."""
 
     def __init__(self, descriptor: int) -> None:

@@ -51,7 +51,7 @@ class ClusterConnections(LeaderTracker):
         self._waiting = 0
         self._waited_s = self._search_s = -math.inf  # when a caller last waited, and when the current search began
         self._closed = False
-        self._is_doubted = False  # whether a node may refuse this client, or belong to another cluster
+        self._may_be_refused = False  # whether a node may refuse this client, or belong to another cluster
         self._probe_alarm = Alarm(PROBE_S, self._probe, network.loop)
         self._ready: dict[NodeConnection, str | None] = {}  # the ready nodes, and the leader that each reported
         self._lost_s = time.monotonic()  # when a ready node was last lost
@@ -86,7 +86,7 @@ class ClusterConnections(LeaderTracker):
             node = self._node(member)
         if self._closed:
             reply(ClientClosed(), None)
-        elif self._is_doubted and (objection := self._objection()) is not None:
+        elif self._may_be_refused and (objection := self._blocking_error()) is not None:
             reply(objection, None)
         elif node is None:
             reply(NotConnected(member, "no endpoint leads to it"), None)
@@ -116,11 +116,11 @@ class ClusterConnections(LeaderTracker):
         return node
 
     def ask_each(self, kind: int, argument: str | None, cluster: bool) -> list[tuple[NodeConnection, PendingResult]]:
-        """Call `NodeConnection.ask_itself` on each endpoint, or on every known node if `cluster` is true."""
+        """Call `NodeConnection.ask_local` on each endpoint, or on every known node if `cluster` is true."""
         asked: list[tuple[NodeConnection, PendingResult]] = []
         for node in self._nodes if cluster else self._nodes[: self._endpoints]:
             future = self.loop.future()
-            node.ask_itself(kind, argument, future.answer)
+            node.ask_local(kind, argument, future.answer)
             asked.append((node, future))
         return asked
 
@@ -162,7 +162,7 @@ class ClusterConnections(LeaderTracker):
                 if node.about is not None and node.about.machine is not None:
                     return node.about
             refusal = self._refusal
-            if refusal is not None and self._is_shut_out:
+            if refusal is not None and self._is_refused_by_all:
                 raise refusal
             if self._is_replaced:
                 raise AnotherCluster
@@ -199,10 +199,10 @@ class ClusterConnections(LeaderTracker):
         self._wake()
         self._probe_alarm.cancel()
 
-    def _objection(self) -> RaftError | None:
+    def _blocking_error(self) -> RaftError | None:
         """Return the error that rules out sending to any node, or None."""
-        self._is_doubted = any(node.refusal is not None or node.is_elsewhere for node in self._nodes)
-        if self._is_shut_out:
+        self._may_be_refused = any(node.refusal is not None or node.is_elsewhere for node in self._nodes)
+        if self._is_refused_by_all:
             return self._refusal
         return AnotherCluster() if self._is_replaced else None
 
@@ -212,7 +212,7 @@ class ClusterConnections(LeaderTracker):
         return next((node.refusal for node in self._nodes if node.refusal is not None), None)
 
     @property
-    def _is_shut_out(self) -> bool:
+    def _is_refused_by_all(self) -> bool:
         """Whether every node refuses this client."""
         return all(node.refusal is not None for node in self._nodes)
 
@@ -280,7 +280,7 @@ class ClusterConnections(LeaderTracker):
         elif node in self._ready:
             self._greet_others(node)
         if node.refusal is not None or node.is_elsewhere:
-            self._is_doubted = True
+            self._may_be_refused = True
             self._wake()
         if about is None:
             if node in self._ready:

@@ -218,7 +218,7 @@ class NodeConnection:
             self._flush_later()
         return True
 
-    def ask_itself(self, kind: int, argument: str | None, reply: Reply) -> None:
+    def ask_local(self, kind: int, argument: str | None, reply: Reply) -> None:
         """Send a node-local request: `STATUS`, `LOG_LEVEL` or `DUMP`."""
         problem = self.problem
         if problem is not None:
@@ -367,13 +367,13 @@ class NodeConnection:
             self._network.statistics.refuse(refusal.reason, refusal.detail, str(self.address))
             return
         except RaftError as error:
-            self._lose_because(error)
+            self._lose_connection(error)
             return
         self._avoid_until_s = 0.0
         self._is_alone = len(answers) == 1
         for answer in answers:
             if answer.number == 0:
-                self._lose_because(error_in(answer))
+                self._lose_connection(error_in(answer))
                 break
             asked = self._pending.pop(answer.number, None)
             if asked is None:
@@ -389,7 +389,7 @@ class NodeConnection:
             except RaftError as error:
                 reply(error, None)
             except (ValueError, TypeError):
-                reply(_doubt(kind, f"{self.name} sent an answer that cannot be read"), None)
+                reply(_in_doubt_error(kind, f"{self.name} sent an answer that cannot be read"), None)
             else:
                 if self._candidate and kind not in _OF_NODE:
                     self._cluster(self._candidate, True)
@@ -423,7 +423,7 @@ class NodeConnection:
             if until_s < now_s:
                 del self._pending[number]
                 self._avoid_until_s = now_s + AVOID_S
-                reply(_doubt(kind, f"{self.name} did not answer in time"), None)
+                reply(_in_doubt_error(kind, f"{self.name} did not answer in time"), None)
         if self.about is None:
             self.greet()
         if any(kind != WATCH for kind, _, _ in self._pending.values()):
@@ -431,7 +431,7 @@ class NodeConnection:
         elif self._pending:
             self._late_alarm.set()  # only blocking queries are pending, so infrequent checks are enough
 
-    def _lose_because(self, error: Exception) -> None:
+    def _lose_connection(self, error: Exception) -> None:
         is_news = not self.is_elsewhere
         self.is_elsewhere = isinstance(error, AnotherCluster)
         self._lose(str(error))
@@ -449,10 +449,10 @@ class NodeConnection:
             self._on_change()
         for kind, reply, _ in asked.values():
             if kind != HELLO:
-                reply(_doubt(kind, f"{self.name}: {why}"), None)
+                reply(_in_doubt_error(kind, f"{self.name}: {why}"), None)
 
 
-def _doubt(kind: int, reason: str) -> RaftError:
+def _in_doubt_error(kind: int, reason: str) -> RaftError:
     return OutcomeUnknown(reason) if kind in (PROPOSE, CHANGE, TRANSFER) else ReadFailed(reason)
 
 

@@ -63,7 +63,7 @@ class Pipeline:
         self._commands = _Batch(client.propose, self._core.start_proposals)
         self._queries = _Batch(client.read, self._core.start_reads)
         self._in_flight = 0  # the number of pending commands and queries without a greenlet
-        self._one_ended: Event | None = None  # set when such a request completes; None if nobody is waiting
+        self._any_completed: Event | None = None  # set when such a request completes; None if nobody is waiting
         self._pool = Pool(MAX_IN_FLIGHT)
         self._shared_pool: Pool | None = None  # lives in the background thread
 
@@ -129,7 +129,7 @@ class Pipeline:
             command = kv_commands.delete(as_bytes("key", key))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
-        return self._start(self._commands, command, timeout, _was_there)
+        return self._start(self._commands, command, timeout, _key_existed)
 
     def cas(
         self, key: bytes | str, expected: bytes | str | None, value: bytes | str, timeout: float = 5.0
@@ -147,7 +147,7 @@ class Pipeline:
         """Start `Client.propose` with a session, and return a future with its result."""
         if type(command) is not bytes:
             return _failed(InvalidCommand(command))
-        return self._start(self._commands, command, timeout, _as_it_is)
+        return self._start(self._commands, command, timeout, _unchanged)
 
     def wait(self) -> None:
         """Wait for all requests. Outside the client's own thread, wait only for requests made outside that thread."""
@@ -201,15 +201,15 @@ class Pipeline:
     def _wait_for_one(self) -> None:
         """Wait until one of the batched requests completes, if any is in flight."""
         if self._in_flight:
-            if self._one_ended is None:
-                self._one_ended = Event()
-            self._one_ended.wait()
+            if self._any_completed is None:
+                self._any_completed = Event()
+            self._any_completed.wait()
 
     def _end(self, call: _Call, error: Exception | None, encoded: Any) -> None:
         self._in_flight -= 1
-        if self._one_ended is not None:
-            self._one_ended.set()
-            self._one_ended = None
+        if self._any_completed is not None:
+            self._any_completed.set()
+            self._any_completed = None
         value = None
         if error is None:
             try:
@@ -260,7 +260,7 @@ def _failed(error: Exception) -> GeventFuture[Any]:
     return future
 
 
-def _as_it_is(result: Any) -> Any:
+def _unchanged(result: Any) -> Any:
     return result
 
 
@@ -273,7 +273,7 @@ def _value(result: Result) -> bytes | None:
     return value
 
 
-def _was_there(result: Result) -> bool:
+def _key_existed(result: Result) -> bool:
     return checked(result).value is not None
 
 

@@ -116,28 +116,28 @@ class _OwnRunner(Runner["ClientCore"]):
     def __init__(self, core: ClientCore) -> None:
         super().__init__(core)
         self.hub: Any = get_hub()  # identifies the thread and the process: a forked child has another hub
-        self._home = Affinity("client")
+        self._affinity = Affinity("client")
         self._holds_interrupts = sigint.hold()
 
     def do(self, function: Callable[[], object]) -> None:
-        if self._home.is_here:
+        if self._affinity.is_here:
             function()
-        elif not self._home.is_forked:
+        elif not self._affinity.is_forked:
             self.hub.loop.run_callback_threadsafe(function)
 
     def close(self) -> None:
         if not self.core.closed:
             self.core.closed = True  # visible to all threads now; the sockets close when the owner next runs its loop
-            if self._home.thread.dead:
+            if self._affinity.thread.dead:
                 self.core.end()  # the loop of a dead thread must not be touched
-                self._home.leave()
+                self._affinity.leave()
             else:
                 self.do(self._end)
 
     def _end(self) -> None:
         self.core.leave()
         self.core.end()
-        self._home.leave()
+        self._affinity.leave()
         if self._holds_interrupts:
             sigint.release()
 

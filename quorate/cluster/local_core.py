@@ -73,7 +73,7 @@ class LocalCore:
         self.session = SessionClient(self.requester, limits, self._decode_result)
         self.closed = False
         self._any_thread = any_thread
-        self._home = Affinity("cluster")
+        self._affinity = Affinity("cluster")
         self._holds_interrupts = sigint.hold()
         self._metrics: Metrics | None = None
         try:
@@ -88,7 +88,7 @@ class LocalCore:
 
     def close(self) -> None:
         """Stop every member. Idempotent; does nothing in a forked child."""
-        if self._home.is_forked:
+        if self._affinity.is_forked:
             return
         self.check_thread()
         # A user who has interrupted the program, or this method, does not want to wait for disks.
@@ -102,12 +102,12 @@ class LocalCore:
             self._metrics.end()
             self._metrics = None
         self.nodes.join(0.0 if skips_flush else FLUSH_S)  # last, because an interrupt is most likely during this wait
-        self._home.leave()
+        self._affinity.leave()
 
     def check_thread(self) -> None:
         """Raise `WrongThread` if the calling thread or process may not use the cluster."""
-        if not self._any_thread or self._home.is_forked:
-            self._home.check()
+        if not self._any_thread or self._affinity.is_forked:
+            self._affinity.check()
 
     def check_open(self) -> None:
         """Check the thread, and raise `ClusterClosed` after `close`."""

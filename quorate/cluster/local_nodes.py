@@ -157,11 +157,11 @@ class LocalNodes:
 
     def drop(self, id: str) -> None:
         """Stop a node if it is running, and delete it with its stored data."""
-        self._factory.discard(id, self._take_out(id).storage)
+        self._factory.discard(id, self._stop_and_remove(id).storage)
 
     def undo_create(self, id: str) -> None:
         """Stop and delete a node that failed to join, keeping any data that was in its storage before `create`."""
-        self._factory.undo_make(id, self._take_out(id).storage)
+        self._factory.undo_make(id, self._stop_and_remove(id).storage)
 
     def erase(self, id: str) -> None:
         """Replace a stopped node's storage with an empty one.
@@ -251,7 +251,7 @@ class LocalNodes:
 
     # Internals
 
-    def _take_out(self, id: str) -> LocalNode:
+    def _stop_and_remove(self, id: str) -> LocalNode:
         """Stop a node if it is running, and remove it from the node table."""
         supervisor = self._nodes[id].supervisor
         if supervisor.running:

@@ -19,14 +19,14 @@ class DiskWatch:
     def __init__(self, directory: object, hangs_s: Callable[[], float]) -> None:
         self._directory = directory
         self._hangs_s = hangs_s
-        self._told = False
+        self._stall_reported = False
 
     def look(self) -> None:
         """Log if the disk has stalled or recovered since the last call."""
         hangs = self._hangs_s() > HANGS_S
-        if hangs == self._told:
+        if hangs == self._stall_reported:
             return
-        self._told = hangs
+        self._stall_reported = hangs
         if hangs:
             logger.warning(
                 "the disk has not completed a write for {:g} s; check the disk of {}. Until it does, this member "

@@ -23,7 +23,7 @@ from .server_sent_events import MAX_STREAMS, Streams
 from .state import State
 
 METHODS = ("GET", "HEAD")
-MAX_LETTERS = 255  # maximum length of a host name quoted in an error
+MAX_QUOTED_HOST_LENGTH = 255  # maximum length of a host name quoted in an error
 
 Answer = tuple[str, str, str]  # status, content type, body
 EVENTS = "/events"
@@ -71,7 +71,7 @@ class HttpServer:
         self._names = HostNames() if names is None else names
         self._statistics = Statistics() if statistics is None else statistics
         self._state = state
-        self._tell = status
+        self._get_status = status
         self._streams = streams
         self._origins = frozenset(page.origin(other) for other in others)
         self._policy = page.policy(self._origins)
@@ -153,7 +153,7 @@ class HttpServer:
         if path in _PROBES and method in METHODS:
             status, kind, _ = self._answered(method, path)
             return status, kind, "yes\n" if status.startswith("200") else "no\n"
-        shown = ascii(name[:MAX_LETTERS])
+        shown = ascii(name[:MAX_QUOTED_HOST_LENGTH])
         self._statistics.refuse(HOST, f"{shown}; see --http-hosts", source)
         return "421 Misdirected Request", _TEXT, _UNKNOWN_HOST.format(shown)
 
@@ -190,7 +190,7 @@ class HttpServer:
         return "200 OK", _TEXT, "ready\n"
 
     def _status(self) -> Answer:
-        return "200 OK", "application/json", json.dumps(self._tell()) + "\n"
+        return "200 OK", "application/json", json.dumps(self._get_status()) + "\n"
 
 
 # Extra headers for error responses, by status.

@@ -21,7 +21,7 @@ MAX_REQUEST_BYTES = 16 * 1024
 HANDLER = "quorate.handler"
 
 
-class Room:
+class ConnectionTable:
     """The open connections. At the limit, a new connection evicts the oldest one, preferring an idle one.
 
     Args:
@@ -62,21 +62,21 @@ class Handler(WSGIHandler):
         super().__init__(sock, address, server)
         self.is_answered = False
         self._is_cut = False
-        self._room = server.room
+        self._connection_table = server.connection_table
         self._connection = sock
         self._bounded = _Bounded(self.rfile)
         self.rfile = cast(Any, self._bounded)
-        self._limit = Alarm(CONNECTION_S, self._time_is_up)
+        self._limit = Alarm(CONNECTION_S, self._on_timeout)
 
     def handle(self) -> None:
-        self._room.enter(self)
+        self._connection_table.enter(self)
         self._limit.set()
         try:
             with suppress(OSError):  # the client disconnected while an error was being sent
                 super().handle()
         finally:
             self._limit.cancel()
-            self._room.leave(self)
+            self._connection_table.leave(self)
 
     def handle_one_response(self) -> None:
         self.is_answered = True
@@ -94,11 +94,11 @@ class Handler(WSGIHandler):
     def unlimit(self) -> None:
         """Remove the connection's time limit."""
         self._limit.cancel()
-        self._room.keep(self)
+        self._connection_table.keep(self)
 
     def cut(self, reason: str, detail: str) -> None:
         """Close the connection from another greenlet; pending reads and writes see it as closed."""
-        self._room.statistics.refuse(reason, detail, f"{self.client_address[0]}:{self.client_address[1]}")
+        self._connection_table.statistics.refuse(reason, detail, f"{self.client_address[0]}:{self.client_address[1]}")
         self._hang_up()
 
     def get_environ(self) -> Any:
@@ -119,7 +119,7 @@ class Handler(WSGIHandler):
         self._bounded.begin()
         return read
 
-    def _time_is_up(self) -> None:
+    def _on_timeout(self) -> None:
         if self.is_answered:
             self.cut(UNREAD, f"for {CONNECTION_S:g} s")
         else:
@@ -143,7 +143,7 @@ class Server(WSGIServer):
 
     def __init__(self, address: tuple[str, int], answer: Callable[..., Any], statistics: Statistics) -> None:
         super().__init__(address, answer, spawn=Pool(), log=None, error_log=None)  # `stop` kills everything in the pool
-        self.room = Room(statistics)
+        self.connection_table = ConnectionTable(statistics)
 
     def update_environ(self) -> None:
         """Set SERVER_NAME up front, or gevent would do a reverse DNS lookup."""

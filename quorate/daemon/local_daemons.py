@@ -25,7 +25,7 @@ from actors.runtime.affinity import main_greenlet
 IDS = ("n1", "n2", "n3")
 PORTS_EACH = 3  # for members, clients and HTTP
 LOCALHOST = "127.0.0.1"
-LOOKED_EVERY_S = 0.001  # polling interval while waiting for a process to exit
+EXIT_POLL_S = 0.001  # polling interval while waiting for a process to exit
 SIGNALLED = 128  # shells report a signal as 128 plus its number
 
 
@@ -85,7 +85,7 @@ class DaemonProcess:
             self._process.send_signal(signal.SIGTERM)
         until_s = time.monotonic() + timeout_s
         while self.runs and time.monotonic() < until_s:
-            gevent.sleep(LOOKED_EVERY_S)
+            gevent.sleep(EXIT_POLL_S)
         return self._process.returncode
 
 

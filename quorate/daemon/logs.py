@@ -65,7 +65,7 @@ class EventLog:
         self._directory = directory
         self._problem = problem
         self._members = ""  # the membership, as last logged
-        self._in_vain: set[object] = set()  # campaign events logged since the last known leader
+        self._logged_campaign_events: set[object] = set()  # campaign events logged since the last known leader
         self.set_level(level)
 
     def set_level(self, level: str) -> None:
@@ -86,7 +86,7 @@ class EventLog:
         if trace_id:
             extra["trace_id"] = trace_id
         severity, text = self._for_operators(event) or (_severity(event), _named(kind, fields))
-        if severity == "INFO" and not self._is_news(event):
+        if severity == "INFO" and not self._is_worth_logging(event):
             severity = "DEBUG"
         logger.bind(event=kind.__name__, **extra).log(severity, "{}", text)
 
@@ -118,7 +118,7 @@ class EventLog:
                 return "INFO", "the disk has space again"
         return None
 
-    def _is_news(self, event: object) -> bool:
+    def _is_worth_logging(self, event: object) -> bool:
         """Return whether an event is worth logging at INFO; a leaderless member campaigns repeatedly."""
         match event:
             case ConfigurationChanged():
@@ -127,10 +127,10 @@ class EventLog:
             case RoleChanged(leader=None):
                 return False  # the campaign or the loss of leadership is logged instead
             case RoleChanged():
-                self._in_vain.clear()
+                self._logged_campaign_events.clear()
             case CampaignBegun(kind=what) | CampaignLost(reason=what):
-                is_news = what not in self._in_vain
-                self._in_vain.add(what)
+                is_news = what not in self._logged_campaign_events
+                self._logged_campaign_events.add(what)
                 return is_news
         return True
 

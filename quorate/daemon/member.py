@@ -53,7 +53,7 @@ from .host_names import HostNames
 from .http import HttpServer
 from .logs import EventLog
 from .machines import MachineFactory
-from .member_addresses import LOOKS, MemberAddresses
+from .member_addresses import CHECKS_PER_TIMEOUT, MemberAddresses
 from .metrics import DaemonMetrics
 from .options import LOG_LEVELS
 from .server_sent_events import Streams
@@ -140,7 +140,7 @@ class Member:
             may_wait=True,
             limits=LIMITS,
         )
-        self._look_s = 0.0  # when to next check the peers and the disk
+        self._next_check_s = 0.0  # when to next check the peers and the disk
         self._disk_watch = DiskWatch(settings.data_dir, lambda: self._storage.hangs_s)
         self._actor: NodeActor | None = None
         self.supervisor = Supervisor(settings.name, self._spawn, lambda id: None)
@@ -342,8 +342,8 @@ class Member:
     def _after_turn(self) -> None:
         self._streams.notify()
         now_s = time.monotonic()
-        if now_s >= self._look_s:
-            self._look_s = now_s + self.settings.election_timeout_ms / 1000 / LOOKS
+        if now_s >= self._next_check_s:
+            self._next_check_s = now_s + self.settings.election_timeout_ms / 1000 / CHECKS_PER_TIMEOUT
             self._addresses.look()
             self._disk_watch.look()
 

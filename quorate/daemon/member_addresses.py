@@ -26,7 +26,7 @@ from transport_zmq.sockets.address import unknown_names
 from .advice import AWAY, LOST, NO_LEADER, REPLACED
 from .settings import Settings
 
-LOOKS = 4  # maximum number of checks per election timeout
+CHECKS_PER_TIMEOUT = 4  # maximum number of checks per election timeout
 GRACE_TIMEOUTS = 5  # election timeouts without a leader before missing members are logged
 SILENCE_TIMEOUTS = 3  # without a leader, each member requests votes at least every two election timeouts
 RESEND_S = 60.0  # delay before missing members are logged again; doubles each time
@@ -59,7 +59,7 @@ class MemberAddresses:
         self._alone_since_s: float | None = None
         self._missing = ""  # the missing members, and when that set last changed
         self._missing_since_s = 0.0
-        self._told = ""  # the missing members, as last logged
+        self._logged_missing = ""  # the missing members, as last logged
         self._reported_s = 0.0
         self._resend_s = 0.0
 
@@ -87,7 +87,7 @@ class MemberAddresses:
         leader = self._actor.leader
         if leader is None:
             if not self._is_outside():
-                self._miss_leader(time.monotonic())
+                self._log_missing_members(time.monotonic())
             return
         self._alone_since_s = None
         if leader == self.book.member and not self._asks:
@@ -183,19 +183,19 @@ class MemberAddresses:
                     other,
                 )
 
-    def _miss_leader(self, now_s: float) -> None:
+    def _log_missing_members(self, now_s: float) -> None:
         """Log the missing members: after a grace period, then on every change, or with exponential backoff."""
         attempt_timeout_s = GRACE_TIMEOUTS * self._timeout_s
         if self._alone_since_s is None:
             self._alone_since_s = self._reported_s = now_s
             self._resend_s = attempt_timeout_s
-            self._told = ""
+            self._logged_missing = ""
         missing = self.missing() or NO_LEADER
         if missing != self._missing:
             self._missing, self._missing_since_s = missing, now_s
-        has_changed = self._told not in ("", missing) and now_s >= self._missing_since_s + attempt_timeout_s
+        has_changed = self._logged_missing not in ("", missing) and now_s >= self._missing_since_s + attempt_timeout_s
         if not has_changed and now_s < self._reported_s + self._resend_s:
             return
         logger.warning("no leader for {:.0f} s: {}", now_s - self._alone_since_s, missing)
         self._resend_s = min(2 * max(self._resend_s, RESEND_S / 2), MAX_RESEND_S)
-        self._told, self._reported_s = missing, now_s
+        self._logged_missing, self._reported_s = missing, now_s

@@ -260,7 +260,7 @@ def one_of(*words: str) -> Callable[[str], str]:
     return read
 
 
-MAXIMUM = (1 << 30) - 1
+MAX_INTEGER = (1 << 30) - 1
 MAX_MS = 3_600_000
 
 OPTIONS = (
@@ -409,7 +409,7 @@ OPTIONS = (
     ),
     Option(
         "snapshot-entries",
-        integer(1, MAXIMUM),
+        integer(1, MAX_INTEGER),
         "100000",
         "N",
         "Take a snapshot after this many log entries. Unless you set this or snapshot-bytes explicitly, "
@@ -418,14 +418,14 @@ OPTIONS = (
     ),
     Option(
         "snapshot-bytes",
-        integer(1, MAXIMUM),
+        integer(1, MAX_INTEGER),
         str(64 * 1024 * 1024),
         "BYTES",
         "Take a snapshot after this many bytes of log entries.",
     ),
     Option(
         "snapshot-tail-entries",
-        integer(0, MAXIMUM),
+        integer(0, MAX_INTEGER),
         "1000",
         "N",
         "Number of entries before a snapshot that stay in the log.",
@@ -440,14 +440,14 @@ OPTIONS = (
     ),
     Option(
         "session-timeout-ms",
-        integer(1000, MAXIMUM),
+        integer(1000, MAX_INTEGER),
         "3600000",
         "MS",
         "Time after which an idle session expires, in milliseconds.",
     ),
     Option(
         "session-idle-ms",
-        integer(0, MAXIMUM),
+        integer(0, MAX_INTEGER),
         "60000",
         "MS",
         "Idle time after which a new session may replace an old one, in milliseconds.",
@@ -457,14 +457,14 @@ OPTIONS = (
     ),
     Option(
         "session-reply-bytes",
-        integer(1, MAXIMUM),
+        integer(1, MAX_INTEGER),
         str(4 * 1024 * 1024),
         "BYTES",
         "Maximum size of the replies kept for one session, in bytes; at the limit its next commands wait.",
     ),
     Option(
         "reply-bytes",
-        integer(64 * 1024, MAXIMUM),  # with a tiny limit, every command would scan all sessions
+        integer(64 * 1024, MAX_INTEGER),  # with a tiny limit, every command would scan all sessions
         str(64 * 1024 * 1024),
         "BYTES",
         "Maximum size of the replies kept for all sessions, in bytes; at the limit, the largest sessions' are evicted.",

@@ -29,7 +29,7 @@ RETRY_MS = 1000
 MAX_DIGITS = 16  # of an event number
 
 # These fields change constantly. They are sent along with other changes, but do not trigger a push.
-_FLEETING = ("uptime_s", "staleness_ms", "disk_bytes", "transport")
+_VOLATILE_FIELDS = ("uptime_s", "staleness_ms", "disk_bytes", "transport")
 
 _READ = 1
 _END = b"event: end\ndata: {}\n\n"
@@ -136,13 +136,13 @@ class _Stream:
         self.gone = False
         socket.setsockopt(SOL_SOCKET, SO_SNDBUF, BUFFER_BYTES)
         self._heard: Any = get_hub().loop.io(socket.fileno(), _READ)
-        self._heard.start(self._went)
+        self._heard.start(self._on_disconnect)
 
     def close(self) -> None:
         self._heard.stop()
         self._heard.close()
 
-    def _went(self) -> None:
+    def _on_disconnect(self) -> None:
         self._heard.stop()
         self.gone = True
         self.woken.set()
@@ -155,7 +155,7 @@ def _send(write: Callable[[bytes], object], data: bytes) -> None:
 
 def _lasting(status: dict[str, Any]) -> dict[str, Any]:
     """Return a status without the fields that change all the time."""
-    lasting = {name: value for name, value in status.items() if name not in _FLEETING}
+    lasting = {name: value for name, value in status.items() if name not in _VOLATILE_FIELDS}
     lasting["connected"] = status.get("transport", {}).get("connected")
     followers = status.get("followers", ())
     lasting["followers"] = [{**follower, "silent_ms": None} for follower in followers]

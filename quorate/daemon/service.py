@@ -28,7 +28,7 @@ from .member import Member
 from .settings import Settings
 
 MAX_FILES = 65_536  # the daemon never needs more open files
-LOOK_S = 0.05  # readiness polling interval
+READY_POLL_S = 0.05  # readiness polling interval
 DISK_S = 5.0  # timeout for the final flush
 
 _INSECURE = (
@@ -78,13 +78,13 @@ class Service:
     def _served(self, member: Member) -> int:
         process.settle()
         member.loop_watch = LoopWatch()
-        signals.listen(self._ask_to_end, member.reload_keys)
+        signals.listen(self._request_shutdown, member.reload_keys)
         watcher = gevent.spawn(self._report_when_ready, member)
         self._over.wait()
         watcher.kill()
         if self._failure is None:
             self._end(member)
-        limit = threading.Timer(DISK_S, self._despair_of_disk)
+        limit = threading.Timer(DISK_S, self._exit_on_disk_stall)
         limit.daemon = True
         limit.start()
         try:
@@ -96,9 +96,9 @@ class Service:
 
     def _started(self) -> Member:
         member = None
-        _allow_many_files()
+        _raise_open_file_limit()
         try:
-            member = Member(self.settings, self._went_down, self._log)
+            member = Member(self.settings, self._on_node_down, self._log)
             member.listen()
             member.start()
         except BaseException as error:
@@ -117,20 +117,20 @@ class Service:
             if why_not != reported:
                 systemd.notify(f"not ready: {why_not}")
                 reported = why_not
-            gevent.sleep(LOOK_S)
+            gevent.sleep(READY_POLL_S)
         status = why_not or "serving"
         systemd.notify(status, systemd.READY)
         logger.info("ready: {}", status)
 
     # Shutdown
 
-    def _went_down(self, error: BaseException | None) -> None:
+    def _on_node_down(self, error: BaseException | None) -> None:
         self._failure = error
         self._over.set()  # set first, so that the daemon exits even if there is no memory for a dump
         if error is not None and self._member is not None:
             self._crash = self._member.dump()  # dump now, before the member is torn down
 
-    def _ask_to_end(self, name: str) -> None:
+    def _request_shutdown(self, name: str) -> None:
         self._signal = name
         self._over.set()
 
@@ -143,7 +143,7 @@ class Service:
         if not member.end(timeout_s):
             logger.warning("some requests were not answered within {:g} s", timeout_s)
 
-    def _despair_of_disk(self) -> None:
+    def _exit_on_disk_stall(self) -> None:
         """Exit from a timer thread, because a stalled disk is blocking the event loop."""
         if self.settings.sync is not ALWAYS:
             logger.warning("still flushing the last writes; a second signal exits immediately and may lose them")
@@ -179,7 +179,7 @@ class Service:
         return UNUSABLE_DIRECTORY if isinstance(self._failure, StorageError) else FAILED
 
 
-def _allow_many_files() -> None:
+def _raise_open_file_limit() -> None:
     """Raise the limit of open files as far as the system allows; each connection needs one."""
     allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = MAX_FILES if most == resource.RLIM_INFINITY else min(most, MAX_FILES)

@@ -16,7 +16,7 @@ IN_FILE = "file "  # prefix of `source` for a value that came from a file
 MAX_FILE_BYTES = 64 * 1024
 MAX_NESTED = 4  # no option needs a table in an array
 MAX_DOTS = 8  # per key; the parser's time and memory are quadratic in the number of dots
-MAX_LETTERS = 300  # per key or number; Python refuses to print much longer numbers
+MAX_TOKEN_LENGTH = 300  # per key or number; Python refuses to print much longer numbers
 LISTS = ("peers", "witnesses", "client-peers", "http-peers", "http-hosts")  # may be tables or arrays in a file
 
 # Strings and comments. An unclosed string extends to the end, as it does for the parser.
@@ -69,8 +69,8 @@ def _check_is_flat(file: Path, text: str) -> None:
     for word in re.findall(r"[^=,\[\]{}\n]+", bare):
         if word.count(".") > MAX_DOTS:
             raise SettingsFileError(file, f"a name must have at most {MAX_DOTS} dots; no option has any")
-        if len(word.strip()) > MAX_LETTERS:
-            raise SettingsFileError(file, f"a name or number must have at most {MAX_LETTERS} characters")
+        if len(word.strip()) > MAX_TOKEN_LENGTH:
+            raise SettingsFileError(file, f"a name or number must have at most {MAX_TOKEN_LENGTH} characters")
 
 
 def _as_text(key: str, value: Any, file: Path) -> str:
@@ -80,7 +80,7 @@ def _as_text(key: str, value: Any, file: Path) -> str:
         return str(value)
     if key in LISTS and isinstance(value, dict):
         for id, address in value.items():
-            if _is_rather_a_setting(id, address):
+            if _looks_like_setting(id, address):
                 raise SettingsFileError(
                     file,
                     f"the line {id} = … is below [{key}], where it names a member; move it above [{key}], to the other "
@@ -92,7 +92,7 @@ def _as_text(key: str, value: Any, file: Path) -> str:
     raise InvalidSetting(key, value, "a string, a number, or true or false", f"{IN_FILE}{file}")
 
 
-def _is_rather_a_setting(id: str, value: Any) -> bool:
+def _looks_like_setting(id: str, value: Any) -> bool:
     """Return whether a table entry looks like a misplaced setting: it has an option's name and a valid value."""
     option = BY_NAME.get(id.lower().replace("_", "-"))
     if option is None:

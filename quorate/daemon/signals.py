@@ -13,7 +13,7 @@ from types import FrameType
 from gevent import get_hub
 
 ENDING = (signal.SIGTERM, signal.SIGINT)
-TWICE_S = 0.1  # `timeout` and some supervisors signal both the process and its group, so it arrives twice
+DUPLICATE_SIGNAL_S = 0.1  # `timeout` and some supervisors signal both the process and its group, so it arrives twice
 INSTRUCTION = b"quorate: exiting immediately on a second signal; nothing that was acknowledged is lost\n"
 
 
@@ -42,7 +42,7 @@ def listen(on_end: Callable[[str], object], on_reload: Callable[[], object]) -> 
 
     def end(number: int, frame: FrameType | None) -> None:
         nonlocal first, asked_s
-        if number == first and time.monotonic() - asked_s < TWICE_S:
+        if number == first and time.monotonic() - asked_s < DUPLICATE_SIGNAL_S:
             return
         if first:
             with suppress(OSError):  # the log's reader may be gone

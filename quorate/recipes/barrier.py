@@ -94,7 +94,7 @@ class AsyncBarrier:
             keepalive = self._keepalive = await LeaseKeepalive.begin(self._client, self._ttl, seconds_of(deadline))
             async with await PrefixCache(self._client, self._prefix, _is_party).open(deadline) as cache:
                 await self._client.txn().put(self._key, b"", lease=keepalive.lease).commit(seconds_of(deadline))
-                while not await self._are_all_there(cache, deadline):
+                while not await self._have_all_arrived(cache, deadline):
                     if not await cache.next(deadline):
                         return False
                     if keepalive.lost:
@@ -124,7 +124,7 @@ class AsyncBarrier:
                     return False
         return True
 
-    async def _are_all_there(self, cache: PrefixCache, deadline: Deadline | None) -> bool:
+    async def _have_all_arrived(self, cache: PrefixCache, deadline: Deadline | None) -> bool:
         if len(cache.revisions) >= self._parties:
             await cache.confirm(deadline)
         return len(cache.revisions) >= self._parties

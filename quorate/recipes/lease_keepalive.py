@@ -20,7 +20,7 @@ from raft.errors import OutcomeUnknown, RaftError
 from .clients import coroutines_of
 
 RETRY_S = 0.05  # the pause after a failed renewal
-CERTAIN_PART = 0.95  # fraction of the TTL: the local and leader clocks may drift apart by a percent or two
+SAFE_TTL_FRACTION = 0.95  # fraction of the TTL: the local and leader clocks may drift apart by a percent or two
 SHORT_S = 3.0  # below this TTL, opening new connections may take longer than the lease's last third
 
 _CLOCK = MonotonicClock()
@@ -43,7 +43,7 @@ class LeaseKeepalive:
     def __init__(self, calls: AsyncKeyValueCalls, lease: BaseLease, asked_s: float) -> None:
         self.lease = lease
         self._calls = calls
-        self._until_s = asked_s + CERTAIN_PART * lease.ttl
+        self._until_s = asked_s + SAFE_TTL_FRACTION * lease.ttl
         self._is_lost = False
         # Callbacks that wake each caller of `wait_lost` in its own thread.
         self._waiting: list[Callable[[], object]] = []
@@ -135,7 +135,7 @@ class LeaseKeepalive:
             except RaftError:
                 self._end()  # the lease has expired, or the client is closed
             else:
-                self._until_s = max(self._until_s, asked_s + CERTAIN_PART * self.lease.ttl)
+                self._until_s = max(self._until_s, asked_s + SAFE_TTL_FRACTION * self.lease.ttl)
                 too_little_s = part * self.lease.ttl
 
 

@@ -24,7 +24,7 @@ from .prefix_cache import items_under, seconds_of
 TTL_S = 10.0  # the default time to live of a lease
 NEAR = 16  # number of preceding lease ids that `_read_nearby` covers
 NEWCOMER_S = 5.0  # a client that has waited longer stays in the queue even if no member accepts its watch
-CROWDED_S = 1.0  # the polling interval of a client whose watch was refused
+FALLBACK_POLL_S = 1.0  # the polling interval of a client whose watch was refused
 
 
 class WaitQueue:
@@ -166,7 +166,9 @@ class WaitQueue:
             except (Overloaded, TooManyReads):
                 if now_s() - self._begun_s < NEWCOMER_S:
                     raise
-                await self._calls.loop.sleep(CROWDED_S if deadline is None else min(CROWDED_S, deadline.left_s))
+                await self._calls.loop.sleep(
+                    FALLBACK_POLL_S if deadline is None else min(FALLBACK_POLL_S, deadline.left_s)
+                )
                 seen = None
             else:
                 if gone is None:

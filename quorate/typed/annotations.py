@@ -173,7 +173,7 @@ class Kinds:
             return self._collection(text, collection, parts)
         if isinstance(annotation, type):
             return self._class(annotation, text)
-        raise _impossible(text)
+        raise _unsupported_type_error(text)
 
     def field(
         self, owner: str, name: str, annotation: Any, default: Callable[[], Any] | None, is_optional: bool = True
@@ -242,7 +242,7 @@ class Kinds:
             return self._named[cls]
         describe = next((each for recognizes, each in _RECORDS if recognizes(cls)), None)
         if describe is None:
-            raise _impossible(text)
+            raise _unsupported_type_error(text)
         kind, members = describe(cls)
         self._named[cls] = kind
         aliases, self._aliases = self._aliases, []  # an alias may refer to itself through a class
@@ -354,5 +354,5 @@ def check_default(place: str, since: int, has_default: bool) -> None:
         raise InvalidMachine(f"{place} was added in version {since}, so it needs a default: older data lacks it")
 
 
-def _impossible(text: str) -> InvalidMachine:
+def _unsupported_type_error(text: str) -> InvalidMachine:
     return InvalidMachine(f"values of type {text} cannot be replicated; use {KNOWN}")

@@ -61,7 +61,7 @@ class Items(Composite):
         super().__init__(text, cls)
         self.classes = (cls,)
         self.inner = (item,)
-        self.is_dated = item.is_dated
+        self.is_versioned = item.is_versioned
         self._class: Any = cls
         self._is_sorted = cls in (set, frozenset)
         self._item = item
@@ -111,7 +111,7 @@ class Row(Kind):
 
     def __init__(self, text: str, items: list[Kind]) -> None:
         super().__init__(text)
-        self.is_dated = any(item.is_dated for item in items)
+        self.is_versioned = any(item.is_versioned for item in items)
         self.inner = tuple(items)
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
@@ -141,7 +141,7 @@ class Mapping(Composite):
         super().__init__(text, partial(defaultdict, item.empty) if cls is defaultdict else cls)
         self.classes = (cls,)
         self.inner = (key, item)
-        self.is_dated = key.is_dated or item.is_dated
+        self.is_versioned = key.is_versioned or item.is_versioned
         self._class: Any = cls
         self._key = key
         self._item = item
@@ -215,8 +215,8 @@ class OrNone(Kind):
 
     def __init__(self, text: str, kind: Kind) -> None:
         super().__init__(text, lambda: None)
-        self.is_still = kind.is_still
-        self.is_dated = kind.is_dated
+        self.is_immutable = kind.is_immutable
+        self.is_versioned = kind.is_versioned
         self.inner = (kind,)
         self._kind = kind
 
@@ -255,7 +255,7 @@ class OneOf(Kind):
 
     def __init__(self, text: str, kinds: list[Kind], empty: Callable[[], Any] | None = None) -> None:
         super().__init__(text, empty)
-        self.is_dated = any(kind.is_dated for kind in kinds)
+        self.is_versioned = any(kind.is_versioned for kind in kinds)
         self.inner = tuple(kinds)
         self._as_written = {kind.text: kind for kind in kinds}
         self._canonical = dict(sorted({canonical(kind.text): kind for kind in kinds}.items()))

@@ -48,7 +48,7 @@ class Misfit(PortableError):
         self.where = step + self.where
         return self
 
-    def told(self, what: str, is_canonical: bool = False) -> str:
+    def describe(self, what: str, is_canonical: bool = False) -> str:
         """Return the error message; `what` is the name of the top-level value."""
         expected = canonical(self.expected) if is_canonical else self.expected
         return f"{what}{self.where} must be {expected}, not {self.given}"
@@ -64,7 +64,7 @@ class Unacceptable(Misfit):
         super().__init__(problem, None)
         self._problem = problem
 
-    def told(self, what: str, is_canonical: bool = False) -> str:
+    def describe(self, what: str, is_canonical: bool = False) -> str:
         return f"{what}{self.where} {self._problem}"
 
 
@@ -79,7 +79,7 @@ class UnknownValue(Misfit):
         super().__init__("", None)
         self.value = value
 
-    def told(self, what: str, is_canonical: bool = False) -> str:
+    def describe(self, what: str, is_canonical: bool = False) -> str:
         return f"{what}{self.where} is {self.value}, which this program does not know"
 
 

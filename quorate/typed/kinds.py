@@ -25,14 +25,14 @@ class Kind:
 
     Attributes:
         types: the exact types that need no conversion; empty if all values do.
-        is_still: whether values are immutable, so that `take` need not copy them.
-        is_dated: whether some values may need a later machine version.
+        is_immutable: whether values are immutable, so that `take` need not copy them.
+        is_versioned: whether some values may need a later machine version.
         inner: the kinds of a value's contents.
     """
 
     types: frozenset[type] = frozenset()
-    is_still = False
-    is_dated = False
+    is_immutable = False
+    is_versioned = False
     inner: tuple[Kind, ...] = ()
 
     def __init__(self, text: str, empty: Callable[[], Any] | None = None) -> None:
@@ -49,7 +49,7 @@ class Kind:
 
     def copy(self, value: Any) -> Any:
         """Return an equal value that shares nothing mutable with this one."""
-        return value if self.is_still else self.read(self.encode(value, VALUE_2), VALUE_2)
+        return value if self.is_immutable else self.read(self.encode(value, VALUE_2), VALUE_2)
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
         """Capture what `write` needs, isolated from later changes to the value."""
@@ -74,7 +74,7 @@ class Kind:
     # Bulk methods
 
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
-        return list(values) if self.is_still else each(self.take, values, encoding)
+        return list(values) if self.is_immutable else each(self.take, values, encoding)
 
     def write_all(self, taken: list[Any], encoding: Encoding) -> list[Any]:
         if self.types and self.types.issuperset(map(type, taken)):

@@ -60,7 +60,7 @@ class _Layout:
         self.values: Callable[[Any], tuple[Any, ...]] = (
             attrgetter(*names) if len(names) > 1 else lambda value: tuple([getattr(value, name) for name in names])
         )
-        self.changing = [(at, field.kind) for at, field in enumerate(fields) if not field.kind.is_still]
+        self.changing = [(at, field.kind) for at, field in enumerate(fields) if not field.kind.is_immutable]
         self.converted = [(field.name, field.kind) for field in fields if not field.kind.types]
         self.seen: set[tuple[type, ...]] = set()  # combinations of types already validated
 
@@ -80,7 +80,7 @@ class Named(Composite):
         is_recursive: whether values may contain other values of this kind.
     """
 
-    is_dated = True  # assumed until `define` is called
+    is_versioned = True  # assumed until `define` is called
     is_recursive = False
 
     def __init__(self, cls: type, empty: Callable[[], Any] | None, is_mutable: bool) -> None:
@@ -93,12 +93,12 @@ class Named(Composite):
         self.fields = fields
         self.inner = tuple(field.kind for field in fields)
         self._by_name = {field.name: field for field in fields}
-        self._dated = [field for field in fields if field.since > 1]
-        self._nested = [field for field in fields if field.kind.is_dated]
-        self.is_dated = bool(self._dated or self._nested)
+        self._versioned_fields = [field for field in fields if field.since > 1]
+        self._nested = [field for field in fields if field.kind.is_versioned]
+        self.is_versioned = bool(self._versioned_fields or self._nested)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
-        own = [field.since_in(encoding) for field in self._dated if field.name in plain]
+        own = [field.since_in(encoding) for field in self._versioned_fields if field.name in plain]
         return max(
             [1, *own, *[field.kind.needs(plain[field.name], encoding) for field in self._nested if field.name in plain]]
         )
@@ -176,7 +176,7 @@ class Record(Named):
                 written[name] = kind.write(written[name], encoding)
             except Misfit as misfit:
                 raise misfit.within(f".{name}") from None
-        if self._dated:
+        if self._versioned_fields:
             for name, default in self._defaults(encoding):
                 if written[name] == default:
                     del written[name]
@@ -195,7 +195,7 @@ class Record(Named):
         if style not in self._omitted:
             self._omitted[style] = [
                 (field.name, field.kind.encode(field.default(), Encoding(*style)))
-                for field in self._dated
+                for field in self._versioned_fields
                 if field.default is not None and field.may_be_omitted(encoding)
             ]
         return self._omitted[style]

@@ -56,7 +56,7 @@ class Replica:
             shape, arguments = known.parse(request, self.version, REQUEST_1 if is_first else REQUEST_2)
         except Rejected as rejected:
             if rejected.code == answers.UNKNOWN and known.are_commands:
-                machine._typed.strangers.met(request, self.version)
+                machine._typed.unknown_commands.met(request, self.version)
             return rejected.answer
         declared = shape.declared
         try:
@@ -171,7 +171,7 @@ class Hooks:
         try:
             unpack_request(command.partition(b")")[2], self._machine._typed.commands.max_values)
         except Unacceptable as problem:
-            text = problem.told("the command")
+            text = problem.describe("the command")
             raise EntryTooLarge.received(text, {"size_bytes": len(command), "limit_bytes": len(command) - 1}) from None
         except (ValueError, TypeError):
             pass  # malformed: every member rejects it cheaply on apply

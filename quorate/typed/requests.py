@@ -99,7 +99,7 @@ class Declared:
             else [each.default for each in parameters[count:]]
             for count in range(self._by_place + 1)
         ]
-        self._is_dated = any(each.since > 1 or each.kind.is_dated for each in parameters)
+        self._is_versioned = any(each.since > 1 or each.kind.is_versioned for each in parameters)
         self._head = self._head_for(mark.since, self._names)
 
     def check_defaults(self) -> None:
@@ -109,7 +109,7 @@ class Declared:
                 if not each.is_required:
                     each.kind.encode(each.default, REQUEST_2)
             except Misfit as misfit:
-                raise InvalidMachine(f"{self.place}: the default of {misfit.told(each.name)}") from None
+                raise InvalidMachine(f"{self.place}: the default of {misfit.describe(each.name)}") from None
 
     def _calling_by_name(self, function: Any) -> Any:
         names, by_place = self._names[self._by_place :], self._by_place
@@ -137,7 +137,7 @@ class Declared:
                 values = self._encoded(values, encoding)
                 break
         head = self._head
-        if self._is_dated:
+        if self._is_versioned:
             head, values = self._without_defaults(values, encoding)
         try:
             return head + pack(values)
@@ -177,7 +177,7 @@ class Declared:
             try:
                 encoded.append(parameter.kind.encode(value, encoding))
             except Misfit as misfit:
-                raise WrongArgument(f"{self.place}: {misfit.told(parameter.name)}") from None
+                raise WrongArgument(f"{self.place}: {misfit.describe(parameter.name)}") from None
         return encoded
 
     def _without_defaults(self, values: list[Any], encoding: Encoding) -> tuple[bytes, list[Any]]:
@@ -209,7 +209,7 @@ class Declared:
         except UnknownValue as unknown:
             problem = f"this client does not know {unknown.value}"
         except Misfit as misfit:
-            problem = f"this client cannot read it: {misfit.told('the result')}"
+            problem = f"this client cannot read it: {misfit.describe('the result')}"
         except Exception:  # each type raises its own kinds of exception
             problem = f"this client cannot read it: the result must be {self.result.text}"
         machine = self._machine
@@ -300,12 +300,12 @@ class Shape:
         try:
             value = kind.read(plain, encoding)
         except Unacceptable as problem:
-            raise Rejected(REFUSED, Refused.__name__, problem.told(parameter.name)) from None
+            raise Rejected(REFUSED, Refused.__name__, problem.describe(parameter.name)) from None
         except Exception as error:  # each type raises its own exceptions, and none may stop a member
             if is_environmental(error) and not encoding.is_first:
                 raise
             raise Rejected(UNKNOWN, parameter.name) from None
-        if kind.is_dated and kind.needs(plain, encoding) > version:
+        if kind.is_versioned and kind.needs(plain, encoding) > version:
             raise Rejected(UNKNOWN, parameter.name)
         return value
 
@@ -337,7 +337,7 @@ class Requests:
             else:
                 values = unpack_small(body) if len(body) <= SMALL_BYTES else unpack_request(body, self.max_values)
         except Unacceptable as problem:
-            raise Rejected(REFUSED, Refused.__name__, problem.told("the request")) from None
+            raise Rejected(REFUSED, Refused.__name__, problem.describe("the request")) from None
         except (ValueError, TypeError):
             raise Rejected(UNKNOWN, "") from None
         if type(values) is not list or len(values) != len(shape.types):

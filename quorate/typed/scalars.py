@@ -23,7 +23,7 @@ _ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){
 class Plain(Kind):
     """Values that msgpack supports natively."""
 
-    is_still = True
+    is_immutable = True
 
     def __init__(self, text: str, types: Iterable[type], empty: Callable[[], Any] | None = None) -> None:
         super().__init__(text, empty)
@@ -40,7 +40,7 @@ class Plain(Kind):
 class Converted(Kind):
     """Instances of a class that each convert to one plain value."""
 
-    is_still = True
+    is_immutable = True
 
     def __init__(
         self,
@@ -146,7 +146,7 @@ def _named_zone(key: str) -> ZoneInfo:
 class Choice(Kind):
     """A `Literal`."""
 
-    is_still = True
+    is_immutable = True
 
     def __init__(self, text: str, values: Iterable[Any]) -> None:
         super().__init__(text)

@@ -106,8 +106,8 @@ def _batches(
 
 def _wrong(machine: str, name: str, misfit: Misfit) -> WrongState:
     return WrongState(
-        f"{machine}: {misfit.told(name)}, or a snapshot could not be restored; correct the annotation, or the command "
-        "that has stored it"
+        f"{machine}: {misfit.describe(name)}, or a snapshot could not be restored; correct the annotation, or the "
+        "command that has stored it"
     )
 
 
@@ -169,7 +169,7 @@ def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> C
         for each, plain in unknown.items():
             removed.check(each, plain, [field for field in fields.values() if field.name not in values])
     except Misfit as misfit:
-        raise ValueError(f"in the snapshot, {misfit.told(name)}") from None
+        raise ValueError(f"in the snapshot, {misfit.describe(name)}") from None
     except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
         raise ValueError(f"in the snapshot, {name} is malformed, or its type has changed") from error
     return Contents(is_first, version, now_ms, values, sorted(removed.dropped))

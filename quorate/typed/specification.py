@@ -16,7 +16,7 @@ from .kinds import reachable
 from .records import Field, Named, Record
 from .requests import Declared, Requests
 from .snapshots import ALARMS
-from .strangers import Strangers
+from .strangers import UnknownCommandLog
 from .type_names import written
 
 _ALARMS = list[tuple[int, str, tuple[None | bool | int | float | str | bytes, ...]]]  # due time, method, args
@@ -40,12 +40,12 @@ class Specification:
         has_links: whether one of the records is mutable and recursive.
         calls: commands and queries, by name.
         commands, queries: the request parsers.
-        strangers: logs received commands that the class does not know.
+        unknown_commands: logs received commands that the class does not know.
     """
 
     def __init__(self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str]) -> None:
         self.calls: dict[str, Declared] = {}
-        self.strangers = Strangers(cls.__name__)
+        self.unknown_commands = UnknownCommandLog(cls.__name__)
         kinds = Kinds()
         self.alarms = Field(ALARMS, kinds.of(_ALARMS), list)
         fields = []
@@ -70,7 +70,7 @@ class Specification:
         records = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Record)]
         self.records = {kind.classes[0]: kind for kind in records}
         mappings = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Mapping)]
-        self.has_composite_keys = any(not kind.inner[0].is_still for kind in mappings)
+        self.has_composite_keys = any(not kind.inner[0].is_immutable for kind in mappings)
         self.has_links = any(kind.is_linked for kind in records)
         declared = self.calls.values()
         for each in declared:
@@ -128,7 +128,7 @@ def _with_default(cls: type, field: Field, annotation: Any) -> Field:
         try:
             field.kind.encode(default, VALUE_2)
         except Misfit as misfit:
-            raise InvalidMachine(f"{cls.__name__}: {misfit.told(field.name)}") from None
+            raise InvalidMachine(f"{cls.__name__}: {misfit.describe(field.name)}") from None
         return field._replace(default=partial(field.kind.copy, default))
     if field.kind.empty is None:
         raise InvalidMachine(

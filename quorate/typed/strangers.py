@@ -12,7 +12,7 @@ MAX_NAMES = 100  # limits logging, since clients can invent names
 MAX_NAME_LENGTH = 100
 
 
-class Strangers:
+class UnknownCommandLog:
     """Logs each unknown command once."""
 
     def __init__(self, machine: str) -> None:

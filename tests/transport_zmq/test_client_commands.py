@@ -323,7 +323,7 @@ def test_status_and_member_commands_show_and_change_the_cluster(shell, nodes, tm
     assert "n4 " in shell("member", "list")
     assert shell("member", "remove", "n4") == "n4 is removed\n"
     assert len(shell.json("member", "list")["members"]) == 3
-    monkeypatch.setattr(member_module, "LOOK_S", 30)  # however busy this machine is
+    monkeypatch.setattr(member_module, "LIST_TIMEOUT_S", 30)  # however busy this machine is
     told = shell("member", "remove", "n4", "--timeout", "30")
     assert told == "n4 is not a member, so nothing has changed; the members are n1, n2, n3\n"
     assert shell.json("member", "remove", "n4")["was_member"] is False

@@ -73,7 +73,7 @@ def test_watch_limit_rejects_a_new_waiter_and_keeps_existing_ones(tmp_path, clos
     wait_until(lambda: len(reader.prefix("l/").items) == 2)
 
     monkeypatch.setattr(wait_queue, "NEWCOMER_S", 0.0)
-    monkeypatch.setattr(wait_queue, "CROWDED_S", 0.01)
+    monkeypatch.setattr(wait_queue, "FALLBACK_POLL_S", 0.01)
     waiting.append(gevent.spawn(third.acquire))
     wait_until(lambda: len(reader.prefix("l/").items) == 3)
     for held, next_one in zip((first, second), waiting, strict=True):

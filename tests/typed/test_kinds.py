@@ -216,7 +216,7 @@ def test_set_encoding_is_independent_of_order():
 def test_value_of_the_wrong_type_is_rejected(annotation, value, told):
     with pytest.raises(Misfit) as refused:
         kind_of(annotation).encode(value, VALUE_2)
-    assert refused.value.told("x") == told
+    assert refused.value.describe("x") == told
 
 
 def test_too_deeply_nested_value_is_rejected_on_every_member():

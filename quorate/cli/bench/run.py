@@ -112,7 +112,7 @@ def measure(
             assert process.stdin is not None
             process.stdin.write(b"begin\n")
             process.stdin.flush()
-        _let_pass(seconds * (1 + WARM_UP_PART), progress)
+        _report_progress(seconds * (1 + WARM_UP_PART), progress)
         found = [_line(process) for process in processes]
     finally:
         for process in processes:
@@ -153,7 +153,7 @@ def _line(process: subprocess.Popen[bytes]) -> dict[str, Any]:
     return report
 
 
-def _let_pass(seconds: float, progress: Callable[[float], object]) -> None:
+def _report_progress(seconds: float, progress: Callable[[float], object]) -> None:
     """Report progress until the clients should be done."""
     begun_s = time.monotonic()
     while (passed_s := time.monotonic() - begun_s) < seconds:

@@ -39,7 +39,7 @@ REFUSED = 5  # the request was refused, and a retry would be refused too
 
 PREFIX = "QUORATE_"
 VARIABLES = ("QUORATE_ENDPOINTS", "QUORATE_CLIENT_KEY_FILE", "QUORATE_SERVER_KEY")
-ALIKE = 0.8  # minimum similarity for a name to count as a misspelling
+MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
 
 def asks(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -92,7 +92,7 @@ def misspelt(known: Iterable[str]) -> Iterator[str]:
             from difflib import get_close_matches
 
             ours = [each.removeprefix(PREFIX) for each in known]
-            for near in get_close_matches(name.removeprefix(PREFIX), ours, n=1, cutoff=ALIKE):
+            for near in get_close_matches(name.removeprefix(PREFIX), ours, n=1, cutoff=MIN_SIMILARITY):
                 yield f"unknown environment variable {name}; did you mean {PREFIX}{near}?"
 
 

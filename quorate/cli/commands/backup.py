@@ -11,12 +11,12 @@ import click
 from click.core import ParameterSource
 
 from actors.storage.backup_file import BackupFile
-from quorate.cli.commands.offline import FORCE, ended_by_errors, machine_option, progress, say
+from quorate.cli.commands.offline import FORCE, exit_on_error, machine_option, progress, say
 from raft.storage.errors import StorageError
 
 from .asking import connected, fail, with_client_options
 
-OF_CLIENTS = ("endpoints", "key_file", "server_key", "timeout")
+CLIENT_OPTIONS = ("endpoints", "key_file", "server_key", "timeout")
 
 
 @click.command("backup", short_help="Back up a cluster, or one member, to a file.")
@@ -78,16 +78,16 @@ def command(
                 fail(error, as_json)
     else:
         context = click.get_current_context()
-        if any(context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in OF_CLIENTS):
+        if any(context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in CLIENT_OPTIONS):
             raise click.UsageError("--endpoints and the other client options cannot be used with DIRECTORY")
         from actors.storage.member_backup import backup_directory  # slow to import, and only needed here
 
-        with ended_by_errors(directories[0], file), progress("reading") as told:
+        with exit_on_error(directories[0], file), progress("reading") as told:
             written = backup_directory(directories[0], file, machine, force=force, told=told)
-    _tell(written, as_json)
+    _print_result(written, as_json)
 
 
-def _tell(written: BackupFile, as_json: bool) -> None:
+def _print_result(written: BackupFile, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps({"ok": True, **written.as_object()}))
     else:

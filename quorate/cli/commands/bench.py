@@ -24,7 +24,7 @@ from transport_zmq.sockets.address import Address
 
 from .asking import NO, complain
 
-DEEPEST = 100_000
+MAX_PIPELINE_DEPTH = 100_000
 _COLUMNS = ("outstanding", "operations/s", "p50 ms", "p99 ms", "failed")
 
 
@@ -33,8 +33,8 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
         depths = [int(number) for number in parts(text)]
     except ValueError:
         depths = []
-    if not depths or not all(1 <= depth <= DEEPEST for depth in depths):
-        raise click.BadParameter(f"{text!r} must be numbers from 1 to {DEEPEST}, like 1,64,512")
+    if not depths or not all(1 <= depth <= MAX_PIPELINE_DEPTH for depth in depths):
+        raise click.BadParameter(f"{text!r} must be numbers from 1 to {MAX_PIPELINE_DEPTH}, like 1,64,512")
     return depths
 
 

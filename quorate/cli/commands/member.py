@@ -17,7 +17,7 @@ from . import tables
 from .asking import as_cell, asks, tell
 
 _AT_NEW_NODE = "check that it is running with this --client-listen and, if keys are used, that --node-key is its key"
-LOOK_S = 2.0  # timeout for listing the members before adding or removing one
+LIST_TIMEOUT_S = 2.0  # timeout for listing the members before adding or removing one
 
 
 @click.group("member")
@@ -118,7 +118,7 @@ def add(
         if node_key is None and click.get_current_context().params["key_file"] is not None:
             raise click.UsageError(f"give --node-key, the public key of {id}, which quorate keys show prints")
         joining = _status_of(client, client_endpoint, node_key, id, timeout)
-        _check_program(client, min(timeout, LOOK_S), joining)
+        _check_node_version(client, min(timeout, LIST_TIMEOUT_S), joining)
         incarnation = incarnation or joining.get("incarnation")
         address = address or joining.get("address")
         if witness and joining.get("made_as_witness") is False:
@@ -146,7 +146,7 @@ def remove(client: Client, timeout: float, as_json: bool, id: str) -> None:
 
     ID can also be written as `quorate member list` prints it, with unprintable characters escaped.
     """
-    members = _members(client, min(timeout, LOOK_S))
+    members = _members(client, min(timeout, LIST_TIMEOUT_S))
     if members is not None and id not in members:
         id = next((member for member in members if one_line(member) == id), id)
     client.cluster.remove_member(id, timeout)  # even if unlisted: the list may be stale; removal is idempotent
@@ -202,7 +202,7 @@ def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout:
     return found.node
 
 
-def _check_program(client: Client, timeout: float, joining: dict[str, Any]) -> None:
+def _check_node_version(client: Client, timeout: float, joining: dict[str, Any]) -> None:
     """Reject a node whose version is too old for the cluster: it would stay a learner that cannot apply the log."""
     with suppress(Unavailable):  # the cluster checks this too
         level, supported = _leader(client, timeout)["feature_level"], joining["supported_level"]

@@ -91,17 +91,17 @@ def members_option(text: str, required: bool) -> Callable[[Command], Command]:
 
 @contextmanager
 def opened(directory: Path) -> Iterator[ReadableDirectory]:
-    """Open a data directory for reading; errors are handled as in `ended_by_reading`."""
+    """Open a data directory for reading; errors are handled as in `exit_on_read_error`."""
     disk = ReadableDirectory(directory)
     try:
-        with ended_by_reading(directory):
+        with exit_on_read_error(directory):
             yield disk
     finally:
         disk.close()
 
 
 @contextmanager
-def ended_by_reading(directory: Path) -> Iterator[None]:
+def exit_on_read_error(directory: Path) -> Iterator[None]:
     """Exit if a data directory cannot be read: with code 1 if it is damaged, otherwise with code 2."""
     try:
         yield
@@ -120,7 +120,7 @@ def ended_by_reading(directory: Path) -> Iterator[None]:
 
 
 @contextmanager
-def ended_by_errors(source: Path, target: Path) -> Iterator[None]:
+def exit_on_error(source: Path, target: Path) -> Iterator[None]:
     """Exit on any error: with code 1 if data is damaged, otherwise with code 2."""
     try:
         yield
@@ -174,7 +174,7 @@ def say(text: str) -> None:
     click.echo(one_line(text), err=True)
 
 
-def say_cluster(directory: Path, snapshot: Snapshot, as_json: bool) -> None:
+def print_cluster(directory: Path, snapshot: Snapshot, as_json: bool) -> None:
     """Print the id of a new cluster and its data directories."""
     places = [str(directory / node) for node in snapshot.configuration.members]
     if as_json:

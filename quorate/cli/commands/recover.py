@@ -22,11 +22,11 @@ from .offline import (
     JSON,
     UNUSABLE,
     end,
-    ended_by_errors,
+    exit_on_error,
     machine_option,
     members_option,
+    print_cluster,
     progress,
-    say_cluster,
 )
 
 
@@ -69,22 +69,22 @@ def command(
     Exit code 0 when DIRECTORY is complete, 1 when SURVIVOR is damaged, 2 when SURVIVOR is in use or belongs to a
     witness, the confirmation is refused, or a file cannot be read or written.
     """
-    with ended_by_errors(survivor, directory), held(survivor):
+    with exit_on_error(survivor, directory), held(survivor):
         node, stored = stored_by(survivor)
         check_place(survivor, directory)
-        _say_losses(node, stored)
+        _print_losses(node, stored)
         if not yes:
             _ask(directory)
         if members is None:
             members = {node: stored.configuration.addresses.get(node, "")}
         with progress("recovering") as told:
             snapshot = recover(survivor, directory, members, told, machine=machine, gap=gap)
-    say_cluster(directory, snapshot, as_json)
+    print_cluster(directory, snapshot, as_json)
     if not as_json:
-        _say_next_steps(directory, snapshot)
+        _print_next_steps(directory, snapshot)
 
 
-def _say_losses(node: str, stored: Snapshot) -> None:
+def _print_losses(node: str, stored: Snapshot) -> None:
     node, others = one_line(node), one_line(", ".join(id for id in stored.configuration.members if id != node))
     losses = f" Writes that {others} acknowledged without it are lost for good." if others else ""
     click.echo(
@@ -103,7 +103,7 @@ def _ask(directory: Path) -> None:
         end(UNUSABLE, "nothing was created")
 
 
-def _say_next_steps(directory: Path, snapshot: Snapshot) -> None:
+def _print_next_steps(directory: Path, snapshot: Snapshot) -> None:
     """Print the commands that the operator should run next."""
     starts = [
         one_line(f"  quorate serve --name {quote(node)} --data-dir {quote(str(directory / node))} …")

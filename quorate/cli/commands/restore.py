@@ -10,7 +10,7 @@ import click
 
 from actors.storage.bootstrap import restore
 
-from .offline import DIRECTORY, FILE, GAP, JSON, ended_by_errors, machine_option, members_option, progress, say_cluster
+from .offline import DIRECTORY, FILE, GAP, JSON, exit_on_error, machine_option, members_option, print_cluster, progress
 
 
 @click.command("restore", short_help="Create a new cluster from a backup.")
@@ -48,6 +48,6 @@ def command(
     Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a backup, 2 when a newer version of Quorate
     wrote it, the members are invalid, or a file cannot be read or written.
     """
-    with ended_by_errors(file, directory), progress("restoring") as told:
+    with exit_on_error(file, directory), progress("restoring") as told:
         snapshot = restore(file, directory, members, told, machine=machine, gap=gap)
-    say_cluster(directory, snapshot, as_json)
+    print_cluster(directory, snapshot, as_json)

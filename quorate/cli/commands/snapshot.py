@@ -25,8 +25,8 @@ from .offline import (
     JSON,
     UNUSABLE,
     end,
-    ended_by_errors,
-    ended_by_reading,
+    exit_on_error,
+    exit_on_read_error,
     opened,
     progress,
     say,
@@ -67,7 +67,7 @@ def ls(directory: Path, as_json: bool) -> None:
                 damage.append(error)
         return found, damage
 
-    with ended_by_reading(directory):
+    with exit_on_read_error(directory):
         disk, (found, damage) = read_with_retries(directory, read)
         disk.close()
         if found and not as_json:
@@ -106,7 +106,7 @@ def verify(directory: Path) -> None:
                 damage.append(error)
         return len(names), damage
 
-    with ended_by_reading(directory):
+    with exit_on_read_error(directory):
         disk, (count, damage) = read_with_retries(directory, read)
         disk.close()
     if count:
@@ -129,7 +129,7 @@ def export(directory: Path, file: Path, force: bool, as_json: bool) -> None:
     Exit code 0 when the copy is complete, 1 when the snapshot is damaged, 2 when there is none or FILE cannot be
     written.
     """
-    with opened(directory) as disk, ended_by_errors(directory, file), progress("copying") as told:
+    with opened(directory) as disk, exit_on_error(directory, file), progress("copying") as told:
         read_identity(disk)
         names = _names(disk)
         if not names:
@@ -166,7 +166,7 @@ def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> Non
     Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a snapshot, 2 when this member cannot start
     from it, or a file cannot be read or written.
     """
-    with ended_by_errors(file, directory), progress("importing") as told:
+    with exit_on_error(file, directory), progress("importing") as told:
         check_is_vacant(directory)
         node = directory.resolve().name if node is None else node
         snapshot = import_snapshot(file, directory, node, told)

@@ -25,7 +25,7 @@ from . import tables
 from .asking import NO, as_cell, asks, pause
 
 EVERY_S = 1.0
-CROWDED = 0.9  # warn when this fraction of the session limit is in use
+SESSION_WARNING_RATIO = 0.9  # warn when this fraction of the session limit is in use
 _PROBLEMS = {
     "stuck": "makes no progress",
     "has_lost": "has lost data that it had acknowledged",
@@ -65,14 +65,14 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
             found = _ask(client, EVERY_S if watch else timeout, cluster)
             click.echo(json.dumps(_as_object(found)))
             if not watch:
-                sys.exit(0 if _is_well(found) else NO)
+                sys.exit(0 if _is_healthy(found) else NO)
             sys.stdout.flush()
             pause(EVERY_S)
     console = tables.console()
     if not watch:
         found = _ask(client, timeout, cluster)
         console.print(_report(found, cluster))
-        sys.exit(0 if _is_well(found) else NO)
+        sys.exit(0 if _is_healthy(found) else NO)
     while not console.is_terminal:
         console.print(_report(_ask(client, EVERY_S, cluster), cluster))
         pause(EVERY_S)
@@ -90,14 +90,14 @@ def _ask(client: Client, timeout: float, cluster: bool) -> list[EndpointStatus]:
     return found
 
 
-def _is_well(found: list[EndpointStatus]) -> bool:
+def _is_healthy(found: list[EndpointStatus]) -> bool:
     nodes = [status.node for status in found]
     return None not in nodes and any(node is not None and node["role"] == "leader" for node in nodes)
 
 
 def _as_object(found: list[EndpointStatus]) -> dict[str, Any]:
     return {
-        "ok": _is_well(found),
+        "ok": _is_healthy(found),
         "nodes": [{"endpoint": each.endpoint, "problem": each.problem, **(each.node or {})} for each in found],
     }
 
@@ -176,7 +176,7 @@ def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster
         yield [
             as_cell(id),
             as_cell(address) if is_board(address) else "not known yet",
-            "[red]no contact[/red]" if _is_missed(follower, leading) else role,
+            "[red]no contact[/red]" if _is_unresponsive(follower, leading) else role,
             *"---",
             f"{max(0, leading['commit_index'] - follower['match_index']):,}",
             _ago(follower["silent_ms"]),
@@ -206,7 +206,7 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
     if node.get("transfer"):
         problems.append(f"transferring leadership to {node['transfer']}")
     sessions = node.get("sessions")
-    if node["role"] == "leader" and sessions and sessions["open"] >= CROWDED * sessions["most"]:
+    if node["role"] == "leader" and sessions and sessions["open"] >= SESSION_WARNING_RATIO * sessions["most"]:
         problems.append(f"{sessions['open']:,} of at most {sessions['most']:,} client sessions are in use")
     if node.get("witness_mode") == "degraded":
         problems.append("degraded: witnesses stand in for full voters")
@@ -215,7 +215,7 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
         problems += [
             f"no contact with {follower['id']} for {_ago(follower['silent_ms'])}"
             for follower in followers
-            if _is_missed(follower, node)
+            if _is_unresponsive(follower, node)
         ]
     for follower in followers:
         if follower["id"] == node["id"]:
@@ -223,7 +223,7 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
     return problems
 
 
-def _is_missed(follower: dict[str, Any], leading: dict[str, Any]) -> bool:
+def _is_unresponsive(follower: dict[str, Any], leading: dict[str, Any]) -> bool:
     """Return whether a member has been silent for longer than an election timeout."""
     return not follower.get("heard", True) and follower["silent_ms"] > leading.get("election_timeout_ms", 0)
 

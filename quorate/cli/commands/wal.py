@@ -24,7 +24,7 @@ from raft.storage.segment import BASE, RESET, Record
 from raft.storage.snapshots import SnapshotFile
 from raft.storage.walk import walk
 
-from .offline import DAMAGED, DIRECTORY, ended_by_errors, ended_by_reading, opened
+from .offline import DAMAGED, DIRECTORY, exit_on_error, exit_on_read_error, opened
 
 KINDS = {NOOP: "noop", COMMAND: "command", CONFIGURATION: "configuration", BASE: "base", RESET: "reset"}
 """Names of the kinds of records. `base`: the log begins after this entry; `reset`: the same, and the log is empty."""
@@ -67,7 +67,7 @@ def verify(directory: Path, as_json: bool) -> None:
         if found.passed_over:
             raise found.passed_over[0]
 
-    with ended_by_reading(directory):
+    with exit_on_read_error(directory):
         try:
             read_with_retries(directory, check)[0].close()
         except DamagedStorage as error:
@@ -136,7 +136,7 @@ def inspect(directory: Path) -> None:
         read_identity(disk)
         click.echo_via_pager(lines())
     if is_damaged:
-        _end_by_damage(directory)
+        _exit_if_damaged(directory)
 
 
 @command.command(short_help="Print every record of the log as JSON.")
@@ -161,7 +161,7 @@ def dump(directory: Path, as_json: bool) -> None:
         except DamagedStorage:
             is_damaged = True
     if is_damaged:
-        _end_by_damage(directory)
+        _exit_if_damaged(directory)
 
 
 @command.command(short_help="Skip a command that crashes every member.")
@@ -176,7 +176,7 @@ def skip(directory: Path, receipts: tuple[str, ...], without: tuple[str, ...]) -
 
     Exit code 0, or 1 when the directory is damaged, or 2 when nothing was changed for another reason.
     """
-    with ended_by_errors(directory, directory):
+    with exit_on_error(directory, directory):
         index = skipped.skip(directory, receipts, without)
     click.echo(f"This member will skip entry {index}. Run the same command for every other member, then start them.")
 
@@ -198,12 +198,12 @@ def _kind(record: Record) -> str:
     return KINDS.get(record.kind, str(record.kind))
 
 
-def _end_by_damage(directory: Path) -> None:
+def _exit_if_damaged(directory: Path) -> None:
     """Exit if the log is damaged. Reread it first, since a concurrent write can look like damage."""
 
     def check(disk: ReadableDirectory) -> None:
         for _ in walk(disk):
             pass
 
-    with ended_by_reading(directory):
+    with exit_on_read_error(directory):
         read_with_retries(directory, check)[0].close()

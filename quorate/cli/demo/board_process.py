@@ -45,7 +45,7 @@ class BoardProcess:
         self._folder = folder
         self._interpreter = interpreter
         self._process: asyncio.subprocess.Process | None = None
-        self._turn_to_ask = asyncio.Lock()  # the prompt handles one request at a time
+        self._request_lock = asyncio.Lock()  # the prompt handles one request at a time
 
     async def start(self) -> None:
         """Start the process in its own session, so that it gets no signals from this terminal."""
@@ -67,7 +67,7 @@ class BoardProcess:
         Raises:
             Refused, NoResult: the board returned no value.
         """
-        async with self._turn_to_ask:
+        async with self._request_lock:
             process = self._process
             if self.pid is None or process is None or process.stdin is None or process.stdout is None:
                 raise Refused(f"{self.id} is down")

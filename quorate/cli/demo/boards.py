@@ -20,7 +20,7 @@ IDS = "abcde"
 MAP_BYTES = 64 * 1024  # enough for every write in the demo
 WRITES = 60  # per phase: before the kill, while two boards are down, and after they restart
 REST_S = 0.05  # pause between writes to the same board
-LOOK_S = 0.05
+POLL_S = 0.05
 TIMEOUT_S = 30.0  # a step that takes longer has failed
 BY_SIGNAL = 128  # shells report a signal as 128 plus its number
 
@@ -96,7 +96,7 @@ class _Play:
         self._console = report.console
         self._boards = boards
         self._pace_s = pace_s
-        self._writes_on = True
+        self._is_writing = True
         self._acknowledged: dict[str, str] = {}
         self._unknown: dict[str, str] = {}
         self._last = 0.0  # time of the last acknowledged write
@@ -112,7 +112,7 @@ class _Play:
         await self._table()
         await self._pause()
 
-        self.writers = [asyncio.create_task(self._write_on(board)) for board in self._boards]
+        self.writers = [asyncio.create_task(self._keep_writing(board)) for board in self._boards]
         await self._write()
         self._report.step("All five take writes", "Followers forward them to the leader.")
         self._report.check(True, f"{len(self._acknowledged)} writes were acknowledged: a majority has them in flash")
@@ -120,7 +120,7 @@ class _Play:
 
         victims = [leader, next(board for board in self._boards if board is not leader)]
         await self._kill(victims)
-        await self._come_back(victims)
+        await self._restart_victims(victims)
         await self._read_back()
 
     # The steps
@@ -142,15 +142,15 @@ class _Play:
         await self._table()
         await self._pause()
 
-    async def _come_back(self, victims: list[BoardProcess]) -> None:
+    async def _restart_victims(self, victims: list[BoardProcess]) -> None:
         names = " and ".join(victim.id for victim in victims)
         self._report.step(f"{names} return", "They restart from flash and catch up.")
         for victim in victims:
             await victim.start()
         await self._write()
-        self._writes_on = False
+        self._is_writing = False
         await asyncio.gather(*self.writers)
-        await self._wait("They catch up", self._are_level, "all five have applied the same entries")
+        await self._wait("They catch up", self._have_converged, "all five have applied the same entries")
         self._report.check(True, "all five have applied the same entries")
         await self._table()
         await self._pause()
@@ -178,10 +178,10 @@ class _Play:
     async def _pause(self) -> None:
         await asyncio.sleep(self._pace_s)
 
-    async def _write_on(self, board: BoardProcess) -> None:
+    async def _keep_writing(self, board: BoardProcess) -> None:
         """Keep writing to one board, one value at a time."""
         number = 0
-        while self._writes_on:
+        while self._is_writing:
             key = f"{board.id}{number}"
             value = f"value {number} of {board.id}"
             try:
@@ -234,7 +234,7 @@ class _Play:
             while not (result := await condition()):
                 if time.monotonic() > deadline:
                     raise _Failed(f"{claim} within {TIMEOUT_S:g} s")
-                await asyncio.sleep(LOOK_S)
+                await asyncio.sleep(POLL_S)
         return result
 
     async def _nodes(self) -> dict[str, dict[str, Any] | None]:
@@ -256,7 +256,7 @@ class _Play:
         ]
         return self._boards[IDS.index(max(leading)[1])] if leading else None
 
-    async def _are_level(self) -> bool:
+    async def _have_converged(self) -> bool:
         nodes = (await self._nodes()).values()
         return None not in nodes and len({node["applied_index"] for node in nodes if node}) == 1
 

@@ -93,7 +93,7 @@ class _Play:
         self._pause()
 
         began = time.monotonic()
-        self.writer = gevent.spawn(self._write_on)
+        self.writer = gevent.spawn(self._keep_writing)
         self._write(WRITES, "Writing")
         rate = len(self._acknowledged) / (time.monotonic() - began)
         self._report.step(f"A client writes {len(self._acknowledged)} values, one after the other",
@@ -102,7 +102,7 @@ class _Play:
         self._pause()
 
         self._kill(first, term)
-        self._come_back(first)
+        self._restart_member(first)
         self._read_back()
         self._end_all()
 
@@ -133,13 +133,13 @@ class _Play:
         self._table()
         self._pause()
 
-    def _come_back(self, first: DaemonProcess) -> None:
+    def _restart_member(self, first: DaemonProcess) -> None:
         first.start()
         self._report.step(f"{first.id} returns", "It restarts from its data directory and catches up.")
         self._write(WRITES, "Writing")
         self.writer.kill()
         with self._console.status(f"{first.id} catches up ..."):
-            caught_up = self._wait(self._are_level)
+            caught_up = self._wait(self._have_converged)
         self._report.check(bool(caught_up), f"{first.id} has caught up, and all three have applied the same entries")
         self._table()
         self._pause()
@@ -165,7 +165,7 @@ class _Play:
     def _pause(self) -> None:
         gevent.sleep(self._pace_s)
 
-    def _write_on(self) -> None:
+    def _keep_writing(self) -> None:
         """Write one value after another, until the greenlet is killed."""
         last = time.monotonic()
         while True:
@@ -211,7 +211,7 @@ class _Play:
         node = self._nodes()[daemon.id]
         return 0 if node is None else int(node["term"])
 
-    def _are_level(self) -> bool:
+    def _have_converged(self) -> bool:
         nodes = self._nodes().values()
         return None not in nodes and len({node["applied_index"] for node in nodes if node}) == 1
 

@@ -121,7 +121,7 @@ def command(
     ended_by: list[int] = []
     trace_file = output or Path("violation.ndjson")
     try:
-        chosen, shares = _as_kept(context, checkpoint, bounds, jobs)
+        chosen, shares = _merge_with_checkpoint(context, checkpoint, bounds, jobs)
         walk = Walk(Bounds.of_object(chosen), shares, file=checkpoint)
         limits = Limits(max_states, seconds, lambda: bool(ended_by))
         progress = _run(walk, limits, ended_by)
@@ -141,7 +141,7 @@ def command(
         sys.exit(TERMINATED if ended_by[0] == signal.SIGTERM else INTERRUPTED)
 
 
-def _as_kept(
+def _merge_with_checkpoint(
     context: click.Context, file: Path | None, bounds: dict[str, int], jobs: int | None
 ) -> tuple[dict[str, int], int]:
     """Return the bounds and the number of processes; options that were not given come from the checkpoint."""

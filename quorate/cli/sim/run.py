@@ -23,7 +23,7 @@ from .storage import storage_option
 from .summary import as_object, print_summary
 
 TERMINATED = 143  # the shell's exit code for SIGTERM
-WIDE_ENOUGH = 100  # minimum terminal width for totals in the progress bar
+MIN_WIDTH_FOR_TOTALS = 100  # minimum terminal width for totals in the progress bar
 
 
 @click.command("run")
@@ -126,7 +126,7 @@ class _Progress:
 
     def __init__(self, total: int) -> None:
         console = Console(stderr=True)
-        sums = [TextColumn("{task.fields[seen]}")] if console.width >= WIDE_ENOUGH else []
+        sums = [TextColumn("{task.fields[seen]}")] if console.width >= MIN_WIDTH_FOR_TOTALS else []
         self._bar = Progress(
             TextColumn("simulating"),
             BarColumn(bar_width=20),

@@ -105,7 +105,7 @@ def command(
     display = _Display(console, state)
     interrupted = False
     try:
-        with _ended_by_supervisors(), display.shown():
+        with _stop_on_sigterm(), display.shown():
             plan = Plan(nodes, kinds, seconds, climate, storage=storage)
             max_minutes = math.inf if minutes is None else minutes
             soak(state, plan, jobs or os.cpu_count() or 1, first_seed, max_minutes, longest_run, display.show)
@@ -128,7 +128,7 @@ def command(
 
 
 @contextmanager
-def _ended_by_supervisors() -> Iterator[None]:
+def _stop_on_sigterm() -> Iterator[None]:
     """Make SIGTERM stop the soak like Ctrl-C, so that the results so far are saved."""
     before = signal.signal(signal.SIGTERM, lambda *_: sys.exit(TERMINATED))
     try:
@@ -168,9 +168,9 @@ class _Display:
                 self._console.print(f"The soak in {self._state} {goes_on}.", markup=False, soft_wrap=True)
         self.progress = progress
         for failure in progress.failures[told:]:
-            self._tell(failure)
+            self._print_failure(failure)
 
-    def _tell(self, failure: Failure) -> None:
+    def _print_failure(self, failure: Failure) -> None:
         from actors.text import lines
 
         violation = failure.violation

@@ -30,7 +30,7 @@ class Lines:
         self.dropped = 0
         self._incoming = incoming
         self._outgoing = outgoing
-        self._longest_bytes = longest_bytes
+        self._max_line_bytes = longest_bytes
         self._waiting_bytes = waiting_bytes
         self._waiting: deque[bytes] = deque()
         self._size = 0
@@ -49,13 +49,13 @@ class Lines:
             for end in ends:
                 line = bytes(rest + end)
                 rest.clear()
-                if skips or len(line) > self._longest_bytes:
-                    self._drop(f"a line of more than {self._longest_bytes} bytes")
+                if skips or len(line) > self._max_line_bytes:
+                    self._drop(f"a line of more than {self._max_line_bytes} bytes")
                     skips = False
                 elif line:
                     yield line
             rest += beginning
-            if len(rest) > self._longest_bytes:
+            if len(rest) > self._max_line_bytes:
                 rest.clear()
                 skips = True
 

@@ -33,7 +33,7 @@ FORWARD = "forward"
 FORWARDED = "forward_ok"
 ERROR = "error"
 TIMEOUT_S = 4.0  # Maelstrom's clients give up after 5 s, and need a definite answer before that
-MAXIMUM = 4096  # maximum number of concurrent requests
+MAX_PENDING_REQUESTS = 4096  # maximum number of concurrent requests
 
 Body = dict[str, Any]
 
@@ -58,7 +58,7 @@ class RequestHandler:
         self._actor = actor
         self._machine = machine
         self._send = send
-        self._pool = Pool(MAXIMUM)
+        self._pool = Pool(MAX_PENDING_REQUESTS)
         self._forwarded: dict[tuple[str, object], GeventFuture[Body]] = {}  # pending, by (leader, request id)
         self._last = 0  # id of the last forwarded request
 
@@ -70,15 +70,17 @@ class RequestHandler:
             if future is not None:
                 future.set(envelope.body)
         elif self._pool.full():
-            self._answer(envelope, Failure(TEMPORARILY_UNAVAILABLE, f"{MAXIMUM} requests are pending here").body)
+            self._answer(
+                envelope, Failure(TEMPORARILY_UNAVAILABLE, f"{MAX_PENDING_REQUESTS} requests are pending here").body
+            )
         else:
-            self._pool.spawn(self._deal_with, envelope)
+            self._pool.spawn(self._handle_request, envelope)
 
     def close(self) -> None:
         """Stop handling requests. The outcome of any unanswered request is unknown to its client."""
         self._pool.kill()
 
-    def _deal_with(self, envelope: Envelope) -> None:
+    def _handle_request(self, envelope: Envelope) -> None:
         try:
             body = self._done(envelope.body)
         except Failure as failure:
@@ -106,7 +108,7 @@ class RequestHandler:
         if body["type"] not in lin_kv.TYPES:
             raise Failure(NOT_SUPPORTED, f"unknown type {body['type']!r}; this node supports lin-kv, init and topology")
         command = lin_kv.command_in(body)
-        ask = self._read if body["type"] == lin_kv.READ else self._get_done
+        ask = self._read if body["type"] == lin_kv.READ else self._execute_or_forward
         return lin_kv.answer(body, self._asked(partial(ask, command, deadline), deadline))
 
     def _asked(self, ask: Callable[[], Result], deadline: Deadline) -> Result:
@@ -133,7 +135,7 @@ class RequestHandler:
 
     # Commands, which only the leader accepts
 
-    def _get_done(self, command: bytes, deadline: Deadline) -> Result:
+    def _execute_or_forward(self, command: bytes, deadline: Deadline) -> Result:
         leader = self._actor.leader
         if leader is None:
             raise _Refused("no leader is known")

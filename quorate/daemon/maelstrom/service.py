@@ -26,7 +26,7 @@ from transport_zmq.wire.limits import Limits
 from .envelope import MALFORMED_REQUEST, TEMPORARILY_UNAVAILABLE, Envelope, Failure, NoEnvelope, decode
 from .lines import Lines
 from .member import MaelstromMember
-from .settings import is_durable, settled_for
+from .settings import is_durable, member_settings
 
 INIT = "init"
 TOPOLOGY = "topology"
@@ -44,7 +44,7 @@ class MaelstromService:
 
     def __init__(self, given: Mapping[str, Given]) -> None:
         self._given = given
-        self.settings = settled_for(given, UNNAMED)  # report invalid settings before the init message arrives
+        self.settings = member_settings(given, UNNAMED)  # report invalid settings before the init message arrives
         self._member: MaelstromMember | None = None
         self._id = ""
         self._log: ProcessLog | None = None
@@ -122,7 +122,7 @@ class MaelstromService:
             return Failure(MALFORMED_REQUEST, f"init must have {needed}, and node_id, one of them").body
         if self._member is not None:
             return Failure(MALFORMED_REQUEST, f"this node is {self._id} already; start another process").body
-        settings = settled_for(self._given, id)
+        settings = member_settings(self._given, id)
         logger.configure(extra={"node": id})
         self._id = id
         try:

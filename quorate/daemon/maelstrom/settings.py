@@ -23,7 +23,7 @@ USED = (
 )
 
 
-def settled_for(given: Mapping[str, Given], member: str) -> Settings:
+def member_settings(given: Mapping[str, Given], member: str) -> Settings:
     """Return the settings of a member.
 
     Args:

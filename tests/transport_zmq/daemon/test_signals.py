@@ -116,7 +116,7 @@ def test_second_signal_works_after_the_log_reader_has_gone():
 
 
 def test_duplicate_signal_in_quick_succession_counts_once():
-    patient = HELD_UP.replace("signals.listen", "signals.TWICE_S = 60\nsignals.listen", 1)
+    patient = HELD_UP.replace("signals.listen", "signals.DUPLICATE_SIGNAL_S = 60\nsignals.listen", 1)
     with process(60, patient) as started:
         assert started.stdout.readline() == "ready\n"
         started.send_signal(signal.SIGTERM)

@@ -15,7 +15,7 @@ from quorate.daemon.maelstrom.envelope import (
     TEMPORARILY_UNAVAILABLE,
     TIMEOUT,
 )
-from quorate.daemon.maelstrom.settings import settled_for
+from quorate.daemon.maelstrom.settings import member_settings
 from quorate.daemon.settings import gather
 from tests.transport_zmq.daemon.daemons import quorate
 from tests.transport_zmq.maelstrom.network import Maelstrom, T
@@ -123,9 +123,9 @@ def test_unusable_data_directory_is_reported_in_one_line(tmp_path):
 @pytest.mark.contract("A1")
 def test_id_that_escapes_the_data_directory_is_rejected(tmp_path):
     given = gather({"data-dir": str(tmp_path / "data")}, {})
-    assert settled_for(given, "n1").data_dir == tmp_path / "data" / "n1"
+    assert member_settings(given, "n1").data_dir == tmp_path / "data" / "n1"
     with pytest.raises(InvalidSetting, match="name of a directory"):
-        settled_for(given, "../n1")
+        member_settings(given, "../n1")
 
 
 @pytest.mark.contract("C2")
