@@ -23,7 +23,7 @@ from raft.messages import REFUSALS, Message, PreVoteReply, VoteReply
 NOWHERE = ""
 KEPT_REPORTS = 3  # per member id: a replaced member may still send frames
 MAX_PEERS = 2 * MAX_MEMBERS  # nodes outside the configuration also get replies
-_FOR_THE_ASKER = {*REFUSALS, PreVoteReply}
+_REPLIES_TO_SENDER = {*REFUSALS, PreVoteReply}
 
 Proven = dict[str, tuple[int, str]]
 """Proven addresses, as relayed between members: (incarnation, address) by member id."""
@@ -190,7 +190,7 @@ class AddressBook:
         """
         if type(message) is VoteReply and message.candidate:
             return self._candidate(member, message.candidate)
-        if type(message) not in _FOR_THE_ASKER:
+        if type(message) not in _REPLIES_TO_SENDER:
             return NOWHERE
         reports = list(self._reports.get(member, {}).values())
         for report in reversed(reports if type(message) in REFUSALS else reports[-1:]):

@@ -18,7 +18,7 @@ from raft.machines.protocols import SnapshotMachine, StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 
-_A_CLASS = "a class with a method apply(command)"
+_EXPECTED_CLASS = "a class with a method apply(command)"
 _IN_PAIRS = (
     ("snapshot()", "restore(chunks)"),
     ("encode_result", "decode_result"),
@@ -62,12 +62,14 @@ def make_machine(factory: object) -> StateMachine:
     """
     if not callable(factory):
         given = type(factory).__name__
-        raise InvalidConfig("machine", factory, f"the class {given} itself" if hasattr(factory, "apply") else _A_CLASS)
+        raise InvalidConfig(
+            "machine", factory, f"the class {given} itself" if hasattr(factory, "apply") else _EXPECTED_CLASS
+        )
     machine: StateMachine = factory()
     if not _has(machine, "apply"):
-        raise InvalidConfig("machine", factory, _A_CLASS)
+        raise InvalidConfig("machine", factory, _EXPECTED_CLASS)
     if _is_async(machine, "apply"):
-        raise InvalidConfig("machine", factory, f"{_A_CLASS} that is not async: it is never awaited")
+        raise InvalidConfig("machine", factory, f"{_EXPECTED_CLASS} that is not async: it is never awaited")
     for pair in _IN_PAIRS:
         there = [method for method in pair if _has(machine, method.partition("(")[0])]
         if len(there) == 1:

@@ -20,7 +20,7 @@ from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 
 SLOW_COMMAND_S = 0.05
 SLOW_SNAPSHOT_S = 0.25  # a quarter of the usual election timeout
-SAME_S = 10.0  # each kind of slow call is logged at most once per interval
+REPORT_INTERVAL_S = 10.0  # each kind of slow call is logged at most once per interval
 MAX_KINDS = 100
 MAX_CHARACTERS = 100  # maximum length of a command name
 
@@ -97,8 +97,8 @@ class MachineGuard(MachineWrapper):
     def _report(self, kind: str, lasted_s: float, where: str) -> None:
         """Log a slow call, unless one of the same kind was logged recently."""
         now_s = time.monotonic()
-        last_s, more = self._reported.get(kind, (now_s - SAME_S, 0))
-        if now_s - last_s < SAME_S:
+        last_s, more = self._reported.get(kind, (now_s - REPORT_INTERVAL_S, 0))
+        if now_s - last_s < REPORT_INTERVAL_S:
             self._reported[kind] = (last_s, more + 1)
             return
         if len(self._reported) > MAX_KINDS:

@@ -47,7 +47,7 @@ def _problem_of(factory: type) -> str:
     except Exception as error:
         return f"snapshot() of a fresh machine raises {describe(error)}"
     try:
-        other.restore(_halves(saved))
+        other.restore(_two_chunks(saved))
     except Exception as error:
         return f"restore() raises {describe(error)} when given the output of snapshot() in two chunks"
     try:
@@ -59,7 +59,7 @@ def _problem_of(factory: type) -> str:
     return ""
 
 
-def _halves(content: bytes) -> Iterator[bytes]:
+def _two_chunks(content: bytes) -> Iterator[bytes]:
     """Yield the content in two chunks, because members may split it anywhere."""
     middle = len(content) // 2
     for half in (content[:middle], content[middle:]):

@@ -139,7 +139,7 @@ class Requester:
         while True:
             seen = self.leadership.version
             try:
-                return await self._ask_around(request, deadline, answers)
+                return await self._try_each_member(request, deadline, answers)
             except (NoSpace, Overloaded):
                 back_off = back_off or Pause(deadline)
                 await self.loop.sleep(back_off.take_s())
@@ -196,7 +196,7 @@ class Requester:
         if leader in members and leader_last:
             yield leader
 
-    async def _ask_around(self, request: Any, deadline: Deadline, answers: dict[str, Exception]) -> Any:
+    async def _try_each_member(self, request: Any, deadline: Deadline, answers: dict[str, Exception]) -> Any:
         """Ask each member once, until one accepts the request. If all refuse, raise the last refusal."""
         members = self._members()
         member = self._leader if self._leader in members else members[0]

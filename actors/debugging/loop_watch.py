@@ -21,13 +21,13 @@ from actors.logging.stack import stack_of
 from actors.runtime.native_threads import NativeEvent
 
 LIMIT_S = 0.05  # shorter blocks are ignored
-WARNS_S = 0.25  # longer blocks are logged; a busy host causes many shorter ones
+WARN_AFTER_S = 0.25  # longer blocks are logged; a busy host causes many shorter ones
 LOOK_S = LIMIT_S / 2  # poll interval: every block is sampled before it reaches the limit
-SELDOM_S = 0.8 * WARNS_S  # poll interval while there are no blocks; still catches blocks long enough to log
+IDLE_POLL_S = 0.8 * WARN_AFTER_S  # poll interval while there are no blocks; still catches blocks long enough to log
 AGAIN_S = 60.0  # how long to keep polling fast after a block
 HANGS_S = 1.0  # a block this long is reported before it ends
-SAME_S = 10.0  # blocks in the same function are reported at most once per interval
-MAX_PLACES = 5  # functions reported per interval: an overloaded host blocks everywhere
+REPORT_INTERVAL_S = 10.0  # blocks in the same function are reported at most once per interval
+MAX_REPORTED_FUNCTIONS = 5  # functions reported per interval: an overloaded host blocks everywhere
 MAX_BLOCKS = 50
 
 
@@ -39,7 +39,8 @@ class LoopWatch:
         self._stack = (0.0, "")  # (start time, stack) of the last sampled block
         self._blocks: deque[dict[str, Any]] = deque(maxlen=MAX_BLOCKS)
         self._reported: dict[str, tuple[float, int]] = {}  # by function: (last report time, blocks since then)
-        self._reports_s: deque[float] = deque([-math.inf] * MAX_PLACES, maxlen=MAX_PLACES)  # times of recent reports
+        # times of recent reports
+        self._reports_s: deque[float] = deque([-math.inf] * MAX_REPORTED_FUNCTIONS, maxlen=MAX_REPORTED_FUNCTIONS)
         self._blocked_s = -math.inf  # when the last block ended
         self._thread_id = threading.get_ident()
         self._over = NativeEvent()
@@ -57,7 +58,7 @@ class LoopWatch:
 
     def interval_s(self, now_s: float) -> float:
         """Return the current poll interval."""
-        return LOOK_S if now_s - self._blocked_s < AGAIN_S else SELDOM_S
+        return LOOK_S if now_s - self._blocked_s < AGAIN_S else IDLE_POLL_S
 
     def close(self) -> None:
         """Stop watching. Idempotent."""
@@ -85,12 +86,12 @@ class LoopWatch:
     def _report(self, lasted_s: float, stack: str) -> None:
         lasted_ms = round(lasted_s * 1000)
         self._blocks.append({"at_ms": time.time_ns() // 1_000_000, "lasted_ms": lasted_ms, "stack": stack})
-        if lasted_s < WARNS_S:
+        if lasted_s < WARN_AFTER_S:
             return
         place = stack.partition(":")[0]
         now_s = time.monotonic()
-        last_s, more = self._reported.get(place, (now_s - SAME_S, 0))
-        if now_s - max(last_s, self._reports_s[0]) < SAME_S:
+        last_s, more = self._reported.get(place, (now_s - REPORT_INTERVAL_S, 0))
+        if now_s - max(last_s, self._reports_s[0]) < REPORT_INTERVAL_S:
             self._reported[place] = (last_s, more + 1)
             return
         if len(self._reported) > MAX_BLOCKS:

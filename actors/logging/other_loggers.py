@@ -44,7 +44,7 @@ def follow_level(level: str) -> None:
     logging.getLogger().setLevel("DEBUG" if level == "TRACE" else level)
 
 
-def let_go() -> None:
+def restore_hooks() -> None:
     """Restore the default handling of uncaught exceptions once the log is closed."""
     sys.excepthook = sys.__excepthook__
     threading.excepthook = threading.__excepthook__

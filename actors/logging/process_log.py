@@ -47,15 +47,15 @@ class ProcessLog:
         logger.remove(earlier)
         other_loggers.follow_level(level)
 
-    def sum_up(self) -> None:
+    def flush_summaries(self) -> None:
         """Flush the summaries of repeated lines. Call before logging the final line, so that no summary follows it."""
-        self._writer.sum_up()
+        self._writer.flush_summaries()
 
     def close(self) -> None:
         """Flush, with a short timeout in case nothing reads the log. Later lines are lost. Idempotent."""
         with suppress(ValueError):  # other code has removed all handlers
             logger.remove(self._handler)
-        other_loggers.let_go()
+        other_loggers.restore_hooks()
         self._writer.close(END_S)
 
     def _take(self, message: Message) -> None:

@@ -8,9 +8,9 @@ from itertools import takewhile
 from .line import Line
 
 SHOWN = 3  # the number of identical lines written before summarizing starts
-TROUBLE = ("WARNING", "ERROR", "CRITICAL")  # at these levels only the first line is written
+PROBLEM_LEVELS = ("WARNING", "ERROR", "CRITICAL")  # at these levels only the first line is written
 AFTER_S = (10.0, 60.0, 600.0, 3600.0)  # intervals between summaries while a line keeps repeating
-NEWS_S = 60.0  # a line that has not recurred for this long is written immediately again
+FORGET_AFTER_S = 60.0  # a line that has not recurred for this long is written immediately again
 MAX_KNOWN = 1000  # distinct lines tracked
 
 
@@ -40,7 +40,7 @@ class Repeats:
             return True
         silent_s = now_s - known.last_s
         known.last_s = now_s
-        if silent_s >= NEWS_S or known.shown < (1 if line.level in TROUBLE else SHOWN):
+        if silent_s >= FORGET_AFTER_S or known.shown < (1 if line.level in PROBLEM_LEVELS else SHOWN):
             known.shown += 1
             return True
         known.more += 1
@@ -58,7 +58,7 @@ class Repeats:
                 del part[key]
                 if known.more:
                     told.append(_sum(known, now_s))
-                if known.more or (stage == 0 and known.newest.level in TROUBLE):
+                if known.more or (stage == 0 and known.newest.level in PROBLEM_LEVELS):
                     later[key] = _Known(now_s, known.last_s, known.shown, known.newest)
         return told
 

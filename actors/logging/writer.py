@@ -59,7 +59,7 @@ class Writer:
                 self._queue.put(self._gap)
             self._gap.lines += 1
 
-    def sum_up(self) -> None:
+    def flush_summaries(self) -> None:
         """Flush the summaries of repeated lines before the next line."""
         self._queue.put(_Sum())
 

@@ -223,7 +223,7 @@ class _Thread:
         try:
             self._hub = get_hub()
             self._bell = self._hub.loop.async_()
-            self._bell.start(self._obey)
+            self._bell.start(self._run_orders)
             self._is_over = Event()
         except BaseException as problem:
             self._problem = problem
@@ -233,7 +233,7 @@ class _Thread:
         self._is_over.wait()
         self._ended.release()
 
-    def _obey(self) -> None:
+    def _run_orders(self) -> None:
         while self._orders:
             self._orders.popleft()()
 

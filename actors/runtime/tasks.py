@@ -14,11 +14,11 @@ class Wait:
     """A single suspension of a coroutine. The first call to `end` determines its result."""
 
     def __init__(self, tasks: CoroutineTasks, timeout_s: float | None) -> None:
-        self.go_on: Callable[[], None] = lambda: None  # resumes the waiting task
+        self.resume: Callable[[], None] = lambda: None  # resumes the waiting task
         self.is_over = False
         self._tasks = tasks
         self._result = False
-        self._stop_timer: Stop | None = None if timeout_s is None else tasks.call_after(timeout_s, self._time_is_up)
+        self._stop_timer: Stop | None = None if timeout_s is None else tasks.call_after(timeout_s, self._on_timeout)
 
     def end(self, result: bool = False) -> bool:
         """Resume the coroutine; return False if it was already resumed."""
@@ -28,10 +28,10 @@ class Wait:
         self._result = result
         if self._stop_timer is not None:
             self._stop_timer()
-        self._tasks.call_next(lambda: self.go_on())
+        self._tasks.call_next(lambda: self.resume())
         return True
 
-    def _time_is_up(self) -> None:
+    def _on_timeout(self) -> None:
         self.end()
 
     def __await__(self) -> Generator[Wait, None, bool]:
@@ -139,7 +139,7 @@ class CoroutineTasks(Tasks):
     def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
         """Start a task. Its exceptions propagate into the loop's callback."""
         task = Task(function)
-        self.call_next(task.go_on)
+        self.call_next(task.resume)
         return task.stop
 
 
@@ -155,7 +155,7 @@ class Task:
         self._coroutine: Coroutine[Any, Any, None] | None = None
         self._is_over = False
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Run the coroutine until it suspends or returns."""
         if self._is_over:
             return
@@ -166,7 +166,7 @@ class Task:
         except StopIteration:
             self._is_over = True
         else:
-            wait.go_on = self.go_on
+            wait.resume = self.resume
 
     def stop(self) -> None:
         """Close the coroutine where it is suspended."""

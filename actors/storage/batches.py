@@ -104,7 +104,7 @@ class Batches:
             self._do(left, lambda: self._written([write], position), [write])
             return False
         self._settle(position)
-        self._alarms.soon(self._tidy)
+        self._alarms.soon(self._maintain)
         return True
 
     def _flush_soon(self) -> None:
@@ -127,7 +127,7 @@ class Batches:
         self._settle(position)
         for write in writes:
             self._tell(Persisted(write.number))
-        self._alarms.soon(self._tidy)
+        self._alarms.soon(self._maintain)
 
     def _settle(self, position: tuple[int, int]) -> None:
         """Record that a batch is complete: as durable as the policy requires."""
@@ -137,7 +137,7 @@ class Batches:
         if self._waiting:
             self._flush_soon()
 
-    def _tidy(self) -> None:
+    def _maintain(self) -> None:
         """Replenish the reserved disk space, and schedule a sync if the policy needs one."""
         if not self._is_closed:
             self._used()

@@ -49,7 +49,7 @@ from .backup_file import opened_backup
 from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
 from .real_disk import WritableDirectory, make_directory, sync_directory
 
-Told = Callable[[int, int], object]
+ProgressCallback = Callable[[int, int], object]
 """A progress callback, called with (bytes done, total bytes)."""
 
 Saved = Callable[[], Iterable[bytes]]
@@ -79,7 +79,7 @@ class MachineFailed(StorageError):
         )
 
 
-def import_snapshot(file: Path, directory: Path, node: str, told: Told = lambda done, of: None) -> Snapshot:
+def import_snapshot(file: Path, directory: Path, node: str, told: ProgressCallback = lambda done, of: None) -> Snapshot:
     """Create the data directory of a new member that starts from a snapshot instead of an empty log.
 
     Afterwards add the member to the cluster from which the snapshot was taken. The leader then sends it only the
@@ -117,7 +117,7 @@ def import_snapshot(file: Path, directory: Path, node: str, told: Told = lambda 
             )
         _check_is_plain({node: ""}, snapshot.configuration)
         with _complete_or_absent(directory) as folder:
-            identity = Identity(node, _drawn(), False)
+            identity = Identity(node, _random_incarnation(), False)
             _create(folder, identity, snapshot, source.counted(told))
     return snapshot
 
@@ -126,7 +126,7 @@ def restore(
     file: Path,
     directory: Path,
     members: Mapping[str, str],
-    told: Told = lambda done, of: None,
+    told: ProgressCallback = lambda done, of: None,
     *,
     machine: Callable[[], StateMachine] | None = None,
     gap: int = SKIPPED,
@@ -167,11 +167,13 @@ def restore(
     if type(gap) is not int or not SKIPPED <= gap <= MAX_GAP:
         raise InvalidConfig("gap", gap, f"an integer from {SKIPPED} to {MAX_GAP}")
     floor = floor_at(time.time())
-    incarnations = {node: _drawn() for node in sorted(members)}
+    incarnations = {node: _random_incarnation() for node in sorted(members)}
     addresses = {node: address for node, address in members.items() if address}
     with opened_backup(file) as source:
         _check_is_plain(members, source.snapshot.configuration)
-        snapshot = found_new_cluster_with_a_backup(source.snapshot, incarnations, addresses, _drawn(), skipped=gap)
+        snapshot = found_new_cluster_with_a_backup(
+            source.snapshot, incarnations, addresses, _random_incarnation(), skipped=gap
+        )
         first = snapshot.configuration.encode()
         with _complete_or_absent(directory) as folder:
             content = with_numbers_skipped(source.pieces, gap, machine, floor)
@@ -226,7 +228,7 @@ def _check_is_plain(members: Mapping[str, str], stored: Configuration) -> None:
                 raise InvalidConfig("member", text, "printable text, without newlines or control characters")
 
 
-def _drawn() -> int:
+def _random_incarnation() -> int:
     return 1 + secrets.randbelow(MAX_INCARNATION)
 
 
@@ -272,7 +274,7 @@ def with_numbers_skipped(
         return lambda: _content(core)
     try:
         made = make_machine(machine)
-        if _gives_numbers(made) and "floor" not in inspect.signature(made.skip_numbers).parameters:
+        if _can_skip_numbers(made) and "floor" not in inspect.signature(made.skip_numbers).parameters:
             return _skipped_without_floor(machine, saved, count, floor)
         return skipped_by(made, saved, count, floor)
     except (DamagedStorage, InvalidConfig):
@@ -301,7 +303,7 @@ def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, co
 
 def skipped_by(machine: StateMachine, saved: Saved, count: int, floor: int | None = None) -> Saved:
     """Return the content after a fresh machine has skipped some numbers; unchanged if it issues no numbers."""
-    if not _gives_numbers(machine):
+    if not _can_skip_numbers(machine):
         return saved
     core = _restore(machine, saved)
     if floor is None:
@@ -326,5 +328,5 @@ def _restore(machine: NumberingMachine, saved: Saved) -> SnapshotSessionMachine:
     return core
 
 
-def _gives_numbers(machine: StateMachine) -> TypeGuard[NumberingMachine]:
+def _can_skip_numbers(machine: StateMachine) -> TypeGuard[NumberingMachine]:
     return all(callable(getattr(machine, method, None)) for method in ("skip_numbers", "snapshot", "restore"))

@@ -180,7 +180,7 @@ class DirectoryStorage:
 
     def settle(self) -> None:
         """Sync all writes, whatever the policy, and record the clean shutdown. Call it after `close`."""
-        if self._is_sound():
+        if self._all_succeeded():
             carry_out(self._real_disk, self._store.close())
 
     def begin_settling(self, is_wanted: Callable[[], bool]) -> None:
@@ -189,10 +189,10 @@ class DirectoryStorage:
         def work() -> None:
             all(is_wanted() and carry_out(self._real_disk, [step]) for step in self._store.close())
 
-        if self._is_sound():
+        if self._all_succeeded():
             self._worker.do(work, lambda *_: None)  # after an error, the next start redoes the last writes
 
-    def _is_sound(self) -> bool:
+    def _all_succeeded(self) -> bool:
         """Wait for the thread to finish; return whether all operations succeeded."""
         self._worker.join()
         return self.store is not None and self._disk is not None and not self._has_failed

@@ -25,7 +25,7 @@ from raft.storage.snapshots import SnapshotFile
 
 from . import first_limits, skipped
 from .backup_file import BackupFile, check_is_free, write_backup
-from .bootstrap import MachineFailed, Told
+from .bootstrap import MachineFailed, ProgressCallback
 from .real_disk import read_with_retries
 
 
@@ -58,7 +58,7 @@ def backup_directory(
     limits: SessionLimits | None = None,
     *,
     force: bool = False,
-    told: Told = lambda done, of: None,
+    told: ProgressCallback = lambda done, of: None,
 ) -> BackupFile:
     """Write the data of one member to a backup file, from which `restore` creates a new cluster.
 
@@ -162,7 +162,7 @@ def _made(machine: Callable[[], StateMachine] | None, limits: SessionLimits) -> 
 
 
 def _content(
-    core: SnapshotSessionMachine, stored: SnapshotFile | None, entries: list[Entry], told: Told
+    core: SnapshotSessionMachine, stored: SnapshotFile | None, entries: list[Entry], told: ProgressCallback
 ) -> Iterator[bytes]:
     """Yield the state machine's snapshot content after restoring the stored snapshot and applying later entries."""
     done = stored.size if stored is not None else 0

@@ -25,7 +25,7 @@ CRASH = "crash.json"
 """The daemon's crash report."""
 
 _REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH)  # each written as NAME.new, then renamed
-_BESIDE_THE_LOG = (LOCK,) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
+_AUXILIARY_FILES = (LOCK,) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
 _MAX_NAME_BYTES = 255
@@ -107,7 +107,7 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
         if any(Path(file).is_relative_to(os.path.realpath(entry)) for file in known):
             may_stay = not _is_ours(entry.name)
         else:
-            may_stay = entry.name == _OF_FILE_SYSTEMS or _is_left_by_us(entry)
+            may_stay = entry.name == _OF_FILE_SYSTEMS or _is_creation_leftover(entry)
         if not may_stay:
             raise DirectoryInTheWay(directory, repr(entry.name))
 
@@ -168,10 +168,10 @@ def delete_stored(disk: RealDisk) -> None:
 
 
 def _is_ours(name: str) -> bool:
-    return files.is_ours(name) or name in _BESIDE_THE_LOG
+    return files.is_ours(name) or name in _AUXILIARY_FILES
 
 
-def _is_left_by_us(file: Path) -> bool:
+def _is_creation_leftover(file: Path) -> bool:
     """Whether a crash during the creation of a data directory may have left this file."""
     if not file.is_file() or not _is_ours(file.name):
         return False

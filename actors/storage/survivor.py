@@ -15,7 +15,7 @@ from raft.members.recovery import SKIPPED
 from raft.snapshot import Snapshot
 from raft.storage.snapshots import PART
 
-from .bootstrap import Told, restore
+from .bootstrap import ProgressCallback, restore
 from .member_backup import backup_directory
 from .ownership import check_is_vacant
 from .real_disk import held, make_directory
@@ -64,7 +64,7 @@ def recover(
     survivor: Path,
     directory: Path,
     members: Mapping[str, str],
-    told: Told = lambda done, of: None,
+    told: ProgressCallback = lambda done, of: None,
     *,
     machine: Callable[[], StateMachine] | None = None,
     limits: SessionLimits | None = None,

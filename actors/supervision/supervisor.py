@@ -98,7 +98,7 @@ class Supervisor:
             raise AlreadyRunning(self.id)
         self._failure = None
         self._refused = None
-        self._actor = self._spawn(self._went_down)
+        self._actor = self._spawn(self._on_node_down)
 
     def crash(self) -> None:
         """Stop the node as a power failure would, without yielding to other greenlets. Raises `NotRunning`."""
@@ -169,7 +169,7 @@ class Supervisor:
     def running(self) -> bool:
         return self._actor is not None
 
-    def _went_down(self, error: BaseException | None) -> None:
+    def _on_node_down(self, error: BaseException | None) -> None:
         receipt = "" if self._actor is None else self._actor.receipt
         self._actor = None
         self._failure = error

@@ -166,7 +166,7 @@ class Service:
             if written is not None:
                 logger.info("wrote a crash dump to {}", written)
         if self._log is not None:
-            self._log.sum_up()
+            self._log.flush_summaries()
         if self._failure is None:
             logger.info("clean shutdown")
             return STOPPED

@@ -10,7 +10,7 @@ import gevent
 import pytest
 
 from actors.debugging.flight_recorder import MAX_EVENTS, FlightRecorder
-from actors.debugging.loop_watch import AGAIN_S, LIMIT_S, LOOK_S, MAX_PLACES, SELDOM_S, LoopWatch
+from actors.debugging.loop_watch import AGAIN_S, IDLE_POLL_S, LIMIT_S, LOOK_S, MAX_REPORTED_FUNCTIONS, LoopWatch
 from actors.debugging.redaction import figures, redacted, without_passwords
 from raft.entries import COMMAND, Entry
 from raft.events.observer import Committed, ConfigurationChanged, MessageReceived, MessageSent
@@ -79,8 +79,9 @@ def test_url_passwords_are_masked_and_long_strings_truncated():
 
 @pytest.mark.real_time
 def test_blocked_event_loop_is_reported_with_its_stack(logged, monkeypatch):
-    monkeypatch.setattr("actors.debugging.loop_watch.MAX_PLACES", 1000)  # a busy machine may block it elsewhere, too
-    monkeypatch.setattr("actors.debugging.loop_watch.WARNS_S", LIMIT_S)
+    # a busy machine may block it elsewhere, too
+    monkeypatch.setattr("actors.debugging.loop_watch.MAX_REPORTED_FUNCTIONS", 1000)
+    monkeypatch.setattr("actors.debugging.loop_watch.WARN_AFTER_S", LIMIT_S)
     watch = LoopWatch()
 
     def holds_up():
@@ -121,14 +122,14 @@ def test_idle_loop_is_not_reported_as_blocked():
 @pytest.mark.real_time
 def test_loop_is_polled_rarely_until_it_has_blocked():
     watch = LoopWatch()
-    assert watch.interval_s(time.monotonic()) == SELDOM_S
+    assert watch.interval_s(time.monotonic()) == IDLE_POLL_S
     gevent.sleep(0.001)
     time.sleep(2 * LIMIT_S)
     gevent.sleep(0.001)
     watch.close()
 
     assert watch.interval_s(time.monotonic()) == LOOK_S
-    assert watch.interval_s(time.monotonic() + 1.1 * AGAIN_S) == SELDOM_S
+    assert watch.interval_s(time.monotonic() + 1.1 * AGAIN_S) == IDLE_POLL_S
 
 
 def test_repeated_loop_blocking_does_not_flood_the_log(logged):
@@ -140,7 +141,7 @@ def test_repeated_loop_blocking_does_not_flood_the_log(logged):
         watch._report(0.3, f"function{number} a.py:3")
     watch.close()
 
-    assert len(logged) == MAX_PLACES
+    assert len(logged) == MAX_REPORTED_FUNCTIONS
     assert len(watch.blocks()) == 40
 
 

@@ -289,7 +289,7 @@ def test_slow_commands_are_logged_by_name_and_summarized(logged, monkeypatch):
         cluster.propose(b"add one", T)
         for _ in range(3):
             cluster.propose(b"sleep 0.06", T)
-        monkeypatch.setattr("actors.machine_guard.SAME_S", 0.0)
+        monkeypatch.setattr("actors.machine_guard.REPORT_INTERVAL_S", 0.0)
         cluster.propose(b"sleep 0.06", T)
 
     slow = [line for line in logged if "command sleep" in line]

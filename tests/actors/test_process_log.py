@@ -10,7 +10,7 @@ import pytest
 
 from actors.logging import writer
 from actors.logging.line import Line, as_human, as_json, as_text
-from actors.logging.repeats import AFTER_S, MAX_KNOWN, NEWS_S, SHOWN, Repeats
+from actors.logging.repeats import AFTER_S, FORGET_AFTER_S, MAX_KNOWN, SHOWN, Repeats
 from actors.logging.writer import Writer
 
 NOON = datetime(2026, 12, 24, 12, 0, 0, 5000, tzinfo=UTC)
@@ -76,8 +76,8 @@ def test_persistent_problem_is_logged_once_then_summarized_with_backoff():
         (4270, "trouble [720 more times in 3600 s]"),
         (7870, "trouble [720 more times in 3600 s]"),
     ]
-    assert not repeats.admit(line("trouble", "WARNING"), 8000 + NEWS_S / 2)
-    assert repeats.admit(line("trouble", "WARNING"), 8000 + 2 * NEWS_S), "it had ended, and is news"
+    assert not repeats.admit(line("trouble", "WARNING"), 8000 + FORGET_AFTER_S / 2)
+    assert repeats.admit(line("trouble", "WARNING"), 8000 + 2 * FORGET_AFTER_S), "it had ended, and is news"
     repeats.sums(8000 + 2 * AFTER_S[-1])
     repeats.sums(8000 + 4 * AFTER_S[-1])
     assert repeats.due_s is None
@@ -221,7 +221,7 @@ log.set_level("DEBUG")
 logging.getLogger("pykka").debug("fine")
 for _ in range(9):
     logger.bind(index=5).info("again")
-log.sum_up()
+log.flush_summaries()
 logger.info("the end")
 log.close()
 fail()

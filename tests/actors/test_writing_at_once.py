@@ -279,9 +279,9 @@ def test_next_batch_is_submitted_before_the_node_handles_a_completion(tmp_path, 
     happened = []
     member = Member(tmp_path / "data", monkeypatch, may_wait=False)
     batches = member.storage._batches
-    flush, tidy = batches.flush, batches._tidy
+    flush, tidy = batches.flush, batches._maintain
     monkeypatch.setattr(batches, "flush", lambda: (happened.append("flush"), flush()))
-    monkeypatch.setattr(batches, "_tidy", lambda: (happened.append("tidy"), tidy()))
+    monkeypatch.setattr(batches, "_maintain", lambda: (happened.append("tidy"), tidy()))
 
     def tell(message):
         if isinstance(message, Persisted):

@@ -219,7 +219,7 @@ STORAGE_FILES = (
         (
             (
                 "actors/storage/batches.py",
-                "        self._settle(position)\n        self._alarms.soon(self._tidy)\n        return True\n",
+                "        self._settle(position)\n        self._alarms.soon(self._maintain)\n        return True\n",
                 "        self._written([write], position)\n        return True\n",
             ),
         ),

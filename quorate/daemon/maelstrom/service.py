@@ -78,7 +78,7 @@ class MaelstromService:
         self._lines.close(self.settings.stop_timeout_ms / 1000)
         signals.ignore()
         if self._log is not None:
-            self._log.sum_up()
+            self._log.flush_summaries()
         if self._failure is None:
             return STOPPED
         if isinstance(self._failure, CannotStart):
