@@ -76,7 +76,7 @@ class KeyFileError(TransportError):
     """
 
     def __init__(self, path: object, why: str) -> None:
-        if _is_rather_a_key(path):
+        if _looks_like_key(path):
             path = "***"
             why = "give the path of the key file, not the key: others can see it here, so create a new one"
         super().__init__(f"{path}: {why}")
@@ -303,7 +303,7 @@ class ClientClosed(UsageError):
         super().__init__("the client is closed; create a new one")
 
 
-def _is_rather_a_key(path: object) -> bool:
+def _looks_like_key(path: object) -> bool:
     """Return whether a secret key was passed instead of its file's path. Errors must not echo it."""
     text = str(path)
     return bool(_KEY.fullmatch(text)) and not _PLAIN_PATH.fullmatch(text) and not os.path.lexists(text)

@@ -72,16 +72,16 @@ REASONS = (
 
 
 _KEY = "if it is yours, add its key to the allow-list with the required role: see `quorate keys --help`"
-_OTHER_MEMBER = "if it is yours, compare its peers and its data directory with those of this member"
-_OTHER_PROGRAM = "if it is yours, upgrade the side that runs the older release"
-_TOO_MUCH = "if it is yours, make it reuse one connection and send fewer requests at a time"
-_STRANGER = "if it is not yours, block it with a firewall"
+_OTHER_MEMBER_REMEDY = "if it is yours, compare its peers and its data directory with those of this member"
+_OTHER_RELEASE_REMEDY = "if it is yours, upgrade the side that runs the older release"
+_OVERLOAD_REMEDY = "if it is yours, make it reuse one connection and send fewer requests at a time"
+_UNKNOWN_PEER_REMEDY = "if it is not yours, block it with a firewall"
 REMEDIES = {
     **dict.fromkeys((UNKNOWN_KEY, REVOKED, ROLE, MECHANISM, NOT_ADMIN), _KEY),
-    **dict.fromkeys((CLUSTER, RECEIVER, SENDER), _OTHER_MEMBER),
-    **dict.fromkeys((VERSION, FRAME_KIND, MESSAGE_KIND), _OTHER_PROGRAM),
-    **dict.fromkeys((TOO_MANY_CLIENTS, TOO_MANY_CONNECTIONS, TOO_MANY_REQUESTS, FLOOD, DEAF), _TOO_MUCH),
-    **dict.fromkeys((NOT_OURS, MALFORMED, TRUNCATED, TOO_LARGE, PARTS, UNFINISHED), _STRANGER),
+    **dict.fromkeys((CLUSTER, RECEIVER, SENDER), _OTHER_MEMBER_REMEDY),
+    **dict.fromkeys((VERSION, FRAME_KIND, MESSAGE_KIND), _OTHER_RELEASE_REMEDY),
+    **dict.fromkeys((TOO_MANY_CLIENTS, TOO_MANY_CONNECTIONS, TOO_MANY_REQUESTS, FLOOD, DEAF), _OVERLOAD_REMEDY),
+    **dict.fromkeys((NOT_OURS, MALFORMED, TRUNCATED, TOO_LARGE, PARTS, UNFINISHED), _UNKNOWN_PEER_REMEDY),
     HANDSHAKE: "it disconnected early, as a port probe does, or its keys do not match",
 }
 

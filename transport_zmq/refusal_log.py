@@ -18,7 +18,7 @@ MAX_SENDERS = 1000
 
 
 @dataclass
-class _Told:
+class _SenderRecord:
     last_s: float  # time of the last refusal
     lines: int = 0
     due_s: float = 0.0
@@ -29,18 +29,18 @@ class RefusalLog:
     """Rate-limits the log lines about refusals."""
 
     def __init__(self) -> None:
-        self._told: dict[tuple[str, str], _Told] = {}  # by reason and sender
+        self._records: dict[tuple[str, str], _SenderRecord] = {}  # by reason and sender
         self._due_s: dict[str, float] = {}  # by reason
 
     def refuse(self, reason: str, detail: str, source: str) -> None:
         """Log a refusal, or count it for a later line."""
         now_s = time.monotonic()
         key = (reason, source.rpartition(":")[0] or source)  # ignore the port, which changes with each connection
-        told = self._told.get(key)
+        told = self._records.get(key)
         if told is None or now_s - told.last_s >= AGAIN_S[0]:  # after a pause, start over
-            if len(self._told) >= MAX_SENDERS:
-                del self._told[next(iter(self._told))]
-            told = self._told[key] = _Told(now_s)
+            if len(self._records) >= MAX_SENDERS:
+                del self._records[next(iter(self._records))]
+            told = self._records[key] = _SenderRecord(now_s)
         told.last_s = now_s
         told.count += 1
         if now_s < max(told.due_s, self._due_s.get(reason, 0.0)):

@@ -72,7 +72,7 @@ CONNECTIONS = (
     in_network(
         "only each connection is bounded in what it leaves unfinished",
         "transport_zmq/sockets/inbound",
-        "        self._look_at_all()\n",
+        "        self._enforce_memory_limit()\n",
         "",
         INBOUND,
     ),

@@ -128,7 +128,7 @@ def test_node_that_cannot_serve_a_backup_reports_why(tmp_path, closing, monkeypa
     with pytest.raises(TakesNoSnapshots, match="Sums has no methods snapshot"):
         client.backup(tmp_path / "backup")
 
-    monkeypatch.setattr(client_port, "_APART", ())  # as in older programs
+    monkeypatch.setattr(client_port, "_OUT_OF_BAND_KINDS", ())  # as in older programs
     monkeypatch.delitem(client_codec._ARGUMENTS, client_codec.BACKUP)
     with pytest.raises(NotUnderstood, match="because it runs an older release than this client"):
         client.backup(tmp_path / "backup")
@@ -160,18 +160,18 @@ def test_unfetched_backups_expire_and_free_their_slots(monkeypatch):
         taking.begin(connection, lambda error, result: told.append(error))(None, (made, [b"content"]))
 
     made = Snapshot(1, 1, 0, Configuration(("n1",)))
-    for number in range(backups.MAXIMUM):
+    for number in range(backups.MAX_BACKUPS):
         begin(b"%d" % number)
     begin(b"0")
     with pytest.raises(PortOverloaded, match="backups"):
         begin(b"one more")
     monkeypatch.setattr(backups, "IDLE_S", 0)
     begin(b"one more")
-    assert (told, len(taking)) == ([None] * (backups.MAXIMUM + 2), backups.MAXIMUM)
+    assert (told, len(taking)) == ([None] * (backups.MAX_BACKUPS + 2), backups.MAX_BACKUPS)
 
     taking.read(b"1", lambda error, result: told.append(str(error)))
     assert "n1 has no such backup" in told[-1]
-    monkeypatch.setattr(backups, "FORGOTTEN_S", 0)
+    monkeypatch.setattr(backups, "EXPIRY_S", 0)
     taking._sweep()
     assert len(taking) == 0
     taking.clear()

@@ -68,7 +68,7 @@ def test_connection_limit_rejects_the_newest_connection_if_all_are_active(closin
 
 
 def test_every_connection_is_eventually_inspected(closing, monkeypatch):
-    monkeypatch.setattr(inbound, "LOOK_CONNECTIONS", 2)
+    monkeypatch.setattr(inbound, "CONNECTIONS_PER_CHECK", 2)
     n1 = closing(Port("n1"))
     for _ in range(5):
         speaking(n1, closing)
@@ -187,20 +187,20 @@ def test_connections_are_rarely_inspected_while_the_process_is_idle(closing, mon
     looks = []
     look = inbound.tcp.progress_of
     monkeypatch.setattr(inbound.tcp, "progress_of", lambda descriptor: looks.append(descriptor) or look(descriptor))
-    monkeypatch.setattr(inbound, "LITTLE_S", 100)
+    monkeypatch.setattr(inbound, "IDLE_CPU_S", 100)
     n1 = closing(Port("n1"))
     speaking(n1, closing)
     looks.clear()
 
     gevent.sleep(3 * inbound.LOOK_S)
     assert len(looks) <= 1
-    monkeypatch.setattr(inbound, "LITTLE_S", 0)
+    monkeypatch.setattr(inbound, "IDLE_CPU_S", 0)
     looks.clear()
     wait_until(lambda: len(looks) >= 3)
 
 
 def test_heartbeats_never_count_as_an_unfinished_message(closing, monkeypatch):
-    monkeypatch.setattr(inbound, "IDLE_LOOK_S", 0.2)
+    monkeypatch.setattr(inbound, "IDLE_CHECK_S", 0.2)
     monkeypatch.setattr(inbound, "HEARTBEAT_BYTES_S", 3000)  # they come fifty times as often here
     n1 = closing(Port("n1"))
     stranger = speaking(n1, closing)
@@ -208,7 +208,7 @@ def test_heartbeats_never_count_as_an_unfinished_message(closing, monkeypatch):
     stranger.socket.connect(f"tcp://{n1.address}")
     wait_until(lambda: n1.statistics.handshakes == 2)
     connections = n1.transport._listener._inbound._connections
-    gevent.sleep(3 * inbound.IDLE_LOOK_S)
+    gevent.sleep(3 * inbound.IDLE_CHECK_S)
     assert [each.unfinished for each in connections.values()] == [0, 0]
 
 

@@ -42,7 +42,7 @@ def test_flood_from_many_senders_logs_one_line_per_ten_seconds(at, logged):
         at(100.0 + number * 1.5 * EVERY_S / (2 * MAX_SENDERS))
         log.refuse(UNKNOWN_KEY, "", f"sender {number}")
     assert len(logged) == 2
-    assert len(log._told) == MAX_SENDERS
+    assert len(log._records) == MAX_SENDERS
 
 
 def test_every_remedy_belongs_to_a_known_reason():

@@ -130,7 +130,7 @@ def test_names_are_re_resolved_when_a_connection_is_lost(closing):
 
 
 def test_dns_change_is_followed_although_the_old_address_still_answers(closing, monkeypatch):
-    monkeypatch.setattr(channel, "LOOK_AGAIN_S", 0.05)
+    monkeypatch.setattr(channel, "RESOLVE_INTERVAL_S", 0.05)
     where = ["127.0.0.2"]
     n1 = closing(Port("n1", resolve=lambda host: where))
     old = closing(Port("n3", listen="127.0.0.2:0"))

@@ -26,7 +26,7 @@ from transport_zmq.sockets.network import Network
 from transport_zmq.statistics import NO_PEER, QUEUE_FULL, TOO_LARGE_TO_SEND, UNCONNECTED
 from transport_zmq.wire.framing import Framer
 
-LOOK_AGAIN_MS = 5000  # interval between DNS lookups for a silent board
+RESOLVE_INTERVAL_MS = 5000  # interval between DNS lookups for a silent board
 
 _REFUSED = {links.OTHER: RECEIVER, links.FORGED: FORGED, links.REPLAYED: REPLAYED, links.MALFORMED: MALFORMED}
 _DROPPED = {links.TOO_LARGE: TOO_LARGE_TO_SEND, links.QUEUE: QUEUE_FULL}
@@ -245,7 +245,7 @@ class Board:
             self._alarm = None
         now = self._boards.now_ms()
         self._boards.send(self._link.tick(now), self._to())
-        if not self.connected and now - self._looked_up_ms >= LOOK_AGAIN_MS:
+        if not self.connected and now - self._looked_up_ms >= RESOLVE_INTERVAL_MS:
             self._look_up()
         self._set_alarm()
 

@@ -194,7 +194,7 @@ class PeerTransport:
         """Send a list of (receiver id, message); each receiver gets one frame, unless that would be too large."""
         for_each: dict[tuple[str, Peer | Board | None], list[Message]] = {}
         for receiver, message in messages:
-            for_each.setdefault((receiver, self._way(receiver, message)), []).append(message)
+            for_each.setdefault((receiver, self._peer_for(receiver, message)), []).append(message)
             self._cluster = message.cluster or self._cluster
         self._probe_if_due()
         if self.tracing is not None:
@@ -252,7 +252,7 @@ class PeerTransport:
             self._peers[name] = peer
         return peer
 
-    def _way(self, receiver: str, message: Message) -> Peer | Board | None:
+    def _peer_for(self, receiver: str, message: Message) -> Peer | Board | None:
         """Return the peer to send to. A reply may be addressed to another node that shares a member's id."""
         board = self._board(receiver)
         if board is not None:

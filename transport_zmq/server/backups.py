@@ -21,9 +21,9 @@ from transport_zmq.sockets.alarm import Alarm
 
 PIECE_BYTES = 1024 * 1024  # minimum piece size, except for the last piece; pieces stay below twice this
 TURN_S = 0.002  # building a piece yields to the event loop after this long
-MAXIMUM = 4  # concurrent backups; each one pins state that has since been overwritten
+MAX_BACKUPS = 4  # concurrent backups; each one pins state that has since been overwritten
 IDLE_S = 10.0  # a copy idle for this long may be evicted for another
-FORGOTTEN_S = 120.0  # a copy idle for this long is dropped: its client is gone or has a stalled disk
+EXPIRY_S = 120.0  # a copy idle for this long is dropped: its client is gone or has a stalled disk
 
 Reply = Callable[[Exception | None, Any], object]
 
@@ -43,7 +43,7 @@ class Backups:
     def __init__(self, member: str) -> None:
         self._member = member
         self._copies: dict[bytes, _Copy] = {}
-        self._alarm = Alarm(FORGOTTEN_S, self._sweep)
+        self._alarm = Alarm(EXPIRY_S, self._sweep)
 
     def __len__(self) -> int:
         return len(self._copies)
@@ -55,10 +55,10 @@ class Backups:
             PortOverloaded: other clients are taking too many backups.
         """
         self._copies.pop(connection, None)
-        if len(self._copies) >= MAXIMUM:
+        if len(self._copies) >= MAX_BACKUPS:
             idlest = min(self._copies, key=lambda each: self._copies[each].used_s)
             if time.monotonic() - self._copies[idlest].used_s < IDLE_S:
-                raise PortOverloaded("backups", MAXIMUM + 1, MAXIMUM)
+                raise PortOverloaded("backups", MAX_BACKUPS + 1, MAX_BACKUPS)
             del self._copies[idlest]
         copy = self._copies[connection] = _Copy()
         self._alarm.set()
@@ -91,7 +91,7 @@ class Backups:
 
     def _sweep(self) -> None:
         """Drop the copies of clients that have gone."""
-        oldest_s = time.monotonic() - FORGOTTEN_S
+        oldest_s = time.monotonic() - EXPIRY_S
         self._copies = {connection: copy for connection, copy in self._copies.items() if copy.used_s > oldest_s}
         if self._copies:
             self._alarm.set()

@@ -99,11 +99,11 @@ LATE_SWEEP_S = 5.0  # the interval when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
 
 _IN_SESSION = bytes([SESSION])  # the prefix of a command in a session
-_AT_ONCE = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
+_IMMEDIATE_KINDS = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
 _OF_DAEMON = (LOG_LEVEL, DUMP)
 _OF_BACKUP = (BACKUP, PIECE)
 _ADMIN_KINDS = (CHANGE, TRANSFER, *_OF_DAEMON, *_OF_BACKUP)  # a backup contains every client's session (contract A2)
-_APART = frozenset((*_OF_DAEMON, *_OF_BACKUP))
+_OUT_OF_BAND_KINDS = frozenset((*_OF_DAEMON, *_OF_BACKUP))
 
 
 class ClientPort:
@@ -157,7 +157,7 @@ class ClientPort:
         self._described: dict[int, bytes] = {}  # this loop iteration's encoded node information, by request kind
         self._answered: dict[Caller, None] = {}  # ordered set of clients to flush after this iteration
         self._flush_soon: Any = None
-        self._unread = Unread(limits.all_answer_bytes, self._look_after, self._cut)
+        self._unread = Unread(limits.all_answer_bytes, self._retry_or_forget, self._cut)
         self._sweep_alarm = Alarm(SWEEP_S, self._sweep)
         self._watches = Watches(limits, network.statistics)
         self._late_alarm = Alarm(LATE_SWEEP_S, self._sweep)
@@ -299,23 +299,25 @@ class ClientPort:
         self._drawn = set() if self.tracing is None else self.tracing.draw(request.number for request in requests)
         try:
             # `groupby` is lazy, so a preceding `CONTEXT` is handled before a request's key is computed.
-            for kind, group in groupby(requests, self._goes_with_others):
+            for kind, group in groupby(requests, self._batchable_kind):
                 together = list(group) if kind and has_capacity else []
                 if together and self._may_begin(caller, together):
                     with suppress(RaftError):  # fall back to one request at a time
-                        messages.append(self._together(caller, kind, together, now_s, budget))
+                        messages.append(self._batch_message(caller, kind, together, now_s, budget))
                         continue
                 for request in together or group:
                     try:
-                        if request.kind in _AT_ONCE:
+                        if request.kind in _IMMEDIATE_KINDS:
                             self._put(messages)  # this request may refer to a collected one
                             self._answer_at_once(caller, request)
-                        elif request.kind in _APART:
+                        elif request.kind in _OUT_OF_BAND_KINDS:
                             self._check_permission(request, grant)
                             if request.kind in _OF_BACKUP:
                                 self._back_up(caller, request, now_s)
                             else:
-                                self._answer(caller, [Answer(request.number, DONE, self._asked_of_daemon(request))])
+                                self._answer(
+                                    caller, [Answer(request.number, DONE, self._answer_daemon_request(request))]
+                                )
                         else:
                             messages.append(self._message(caller, request, grant, now_s, has_capacity, budget))
                     except Refusal as refusal:
@@ -326,7 +328,7 @@ class ClientPort:
             self._put(messages)  # these requests already count as pending
             self._sweep_alarm.set()
 
-    def _goes_with_others(self, request: Request) -> int:
+    def _batchable_kind(self, request: Request) -> int:
         """Return a request's kind if consecutive requests of this kind can be batched, else 0.
 
         Linearizable reads can be batched, and so can small untraced commands in a session.
@@ -347,7 +349,7 @@ class ClientPort:
             and numbers.isdisjoint(caller.pending)
         )
 
-    def _together(
+    def _batch_message(
         self, caller: Caller, kind: int, requests: list[Request], now_s: float, budget: result_codec.Budget
     ) -> ProposeAll | ReadAll:
         """Register requests of one kind, and return a single message that carries them all to the node.
@@ -415,7 +417,7 @@ class ClientPort:
                 self._watches.stop(unwanted)
                 self._end(unwanted, unwanted.numbers)
 
-    def _asked_of_daemon(self, request: Request) -> bytes:
+    def _answer_daemon_request(self, request: Request) -> bytes:
         """Answer a request that is meant for the daemon, not the node or the port.
 
         Raises:
@@ -597,9 +599,9 @@ class ClientPort:
         cluster, now_s = self._cluster, time.monotonic()
         for caller in answered:
             caller.flush(cluster, now_s)
-            self._look_after(caller)
+            self._retry_or_forget(caller)
 
-    def _look_after(self, caller: Caller) -> None:
+    def _retry_or_forget(self, caller: Caller) -> None:
         """Schedule a retry for a client that is not reading, or forget an idle client."""
         if caller.queued_bytes:
             self._unread.add(caller)
@@ -623,7 +625,7 @@ class ClientPort:
                     self._stop(pending, None)
                 else:
                     self._end(pending, [number for number in pending.numbers if caller.pending.get(number) is pending])
-            self._look_after(caller)
+            self._retry_or_forget(caller)
         if self._admission.requests > len(self._watches):
             self._sweep_alarm.set()
         elif self._callers:

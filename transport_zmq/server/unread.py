@@ -26,7 +26,7 @@ class Unread:
         self, max_bytes: int, look_after: Callable[[Caller], None], cut: Callable[[Caller, str], None]
     ) -> None:
         self._max_bytes = max_bytes
-        self._look_after = look_after
+        self._retry_or_forget = look_after
         self._cut = cut
         self._callers: dict[Caller, None] = {}
         self._alarm = Alarm(RETRY_S, self._retry)
@@ -47,7 +47,7 @@ class Unread:
         now_s = time.monotonic()
         for caller in callers:
             caller.retry(now_s)
-            self._look_after(caller)
+            self._retry_or_forget(caller)
         held = sum(caller.held_bytes for caller in self._callers)
         if held > self._max_bytes:
             self._free_space(held)

@@ -13,7 +13,7 @@ from .connection import Connection, Route
 
 FIRST_TIMEOUT_S = 1.0  # connect timeout before the next route is tried; doubles each time
 MAX_TIMEOUT_S = 8.0
-LOOK_AGAIN_S = 30.0  # interval between DNS lookups while connected, since the address may be reassigned
+RESOLVE_INTERVAL_S = 30.0  # interval between DNS lookups while connected, since the address may be reassigned
 
 
 class Channel:
@@ -95,7 +95,7 @@ class Channel:
                 attempt_timeout_s = 0.0
             if self.connected:
                 attempt_timeout_s = 0.0
-                if not await self._loop.wait(self._changed, LOOK_AGAIN_S) and await self._has_moved():
+                if not await self._loop.wait(self._changed, RESOLVE_INTERVAL_S) and await self._has_moved():
                     self._hang_up()
                 continue
             if self._connection is None or attempt_timeout_s:

@@ -10,7 +10,7 @@ import zmq
 from transport_zmq.errors import NotAdmitted
 
 from .connection import Connection, Route
-from .monitor import BROKEN_OFF, CONNECTED, DISCONNECTED, MISUNDERSTOOD, NOT_ADMITTED, OPENED
+from .monitor import CONNECTED, DISCONNECTED, HANDSHAKE_ABORTED, NOT_ADMITTED, OPENED, PROTOCOL_ERROR
 from .network import Network
 from .watcher import FEW, NOBLOCK, UNBOUNDED
 
@@ -19,8 +19,8 @@ TURN_ANSWERS = 64  # frames to read before yielding to the event loop
 QUEUE_BYTES = 256 * 1024 * 1024  # never reached: the session window and the node's limits keep requests far below it
 SILENCE_MS = 2000  # shorter than `connection.SILENCE_MS`: a user is waiting, and another node may answer sooner
 HEARTBEAT_MS = 900  # often enough for the watchdog, but no more: a node may have thousands of idle clients
-HUNG_UP = (errno.EPIPE, errno.ECONNRESET)
-BREAKS = 3  # this many aborted handshakes in a row mean that the keys are wrong
+DISCONNECT_ERRNOS = (errno.EPIPE, errno.ECONNRESET)
+MAX_ABORTED_HANDSHAKES = 3  # this many aborted handshakes in a row mean that the keys are wrong
 
 
 class ClientConnection(Connection):
@@ -35,7 +35,7 @@ class ClientConnection(Connection):
 
     KIND = zmq.DEALER
     # Omit `REFUSED`: those events would pile up while the application is not calling the client.
-    EVENTS = OPENED | CONNECTED | DISCONNECTED | NOT_ADMITTED | MISUNDERSTOOD | BROKEN_OFF
+    EVENTS = OPENED | CONNECTED | DISCONNECTED | NOT_ADMITTED | PROTOCOL_ERROR | HANDSHAKE_ABORTED
 
     def __init__(
         self,
@@ -57,7 +57,7 @@ class ClientConnection(Connection):
 
     def send(self, frame: bytes) -> None:
         super().send(frame)
-        self._watcher.look_again()
+        self._watcher.schedule_check()
 
     def close(self, linger_ms: int = 0) -> None:
         super().close(linger_ms)
@@ -76,7 +76,7 @@ class ClientConnection(Connection):
         self._watcher.watch_for(zmq.POLLIN | zmq.POLLOUT if wanted else zmq.POLLIN)
 
     def _on_event(self, event: int, value: int) -> None:
-        if event not in (NOT_ADMITTED, MISUNDERSTOOD, BROKEN_OFF):
+        if event not in (NOT_ADMITTED, PROTOCOL_ERROR, HANDSHAKE_ABORTED):
             if event == CONNECTED:
                 self._breaks = 0
             super()._on_event(event, value)
@@ -84,11 +84,11 @@ class ClientConnection(Connection):
         node = str(self.route.address)
         if event == NOT_ADMITTED and self._key is not None:
             self._on_refusal(NotAdmitted.key(node, self._key))
-        elif event == MISUNDERSTOOD and value == zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH:
+        elif event == PROTOCOL_ERROR and value == zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH:
             self._on_refusal(NotAdmitted.no_keys(node) if self._key is None else NotAdmitted.plain(node))
-        elif self._key is not None and value in HUNG_UP:  # a timeout would say nothing about keys
+        elif self._key is not None and value in DISCONNECT_ERRNOS:  # a timeout would say nothing about keys
             self._breaks += 1  # a node with an unexpected key just hangs up
-            if self._breaks >= BREAKS:
+            if self._breaks >= MAX_ABORTED_HANDSHAKES:
                 self._on_refusal(NotAdmitted.server_key(node))
 
     def _on_ready(self) -> bool:

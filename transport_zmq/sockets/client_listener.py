@@ -44,7 +44,7 @@ class ClientListener(Listener):
             CLIENT,
             frame_bytes,
             connections,
-            self._hand_on,
+            self._dispatch,
             kind=zmq.ROUTER,
         )
 
@@ -60,7 +60,7 @@ class ClientListener(Listener):
                 raise
             return GONE
         finally:
-            self._watcher.look_again()
+            self._watcher.schedule_check()
         return SENT
 
     def _prepare(self) -> None:
@@ -73,5 +73,5 @@ class ClientListener(Listener):
             self._name = self._socket.recv(NOBLOCK)
         return super()._take_one()
 
-    def _hand_on(self, frame: zmq.Frame) -> None:
+    def _dispatch(self, frame: zmq.Frame) -> None:
         self._on_request(self._name, frame)

@@ -31,12 +31,12 @@ from .deferrable_timer import DeferrableTimer
 from .security import user_of
 
 LOOK_S = 0.1  # interval between checks for unfinished messages
-ASLEEP_S = 0.25  # the interval while the event loop sleeps
-IDLE_LOOK_S = 1.0  # the interval while the process uses less CPU time than `LITTLE_S`
-LITTLE_S = 0.005  # in this much CPU time, ZeroMQ reads at most about ten megabytes
+SLEEPING_CHECK_S = 0.25  # the interval while the event loop sleeps
+IDLE_CHECK_S = 1.0  # the interval while the process uses less CPU time than `IDLE_CPU_S`
+IDLE_CPU_S = 0.005  # in this much CPU time, ZeroMQ reads at most about ten megabytes
 SHARE = 10  # after a slow check, wait until the process has used this multiple of the check's CPU time
-LOOK_CONNECTIONS = 200  # connections per check, round robin; takes a few milliseconds
-PATIENT_LOOKS = 10  # how many checks a connection may stay over its limit while complete messages are queued
+CONNECTIONS_PER_CHECK = 200  # connections per check, round robin; takes a few milliseconds
+GRACE_CHECKS = 10  # how many checks a connection may stay over its limit while complete messages are queued
 HEARTBEAT_BYTES_S = 200  # upper bound on heartbeat traffic per second, even encrypted
 BACKLOG_BYTES = 16 * 1024 * 1024  # limit on a connection's queued complete messages; honest senders stay far below it
 FEW_BYTES = 1024 * 1024  # unfinished messages that total less than this are never a problem
@@ -46,7 +46,7 @@ CURVE_BYTES = 35  # the overhead with CURVE
 LONG_BYTES = 7  # extra overhead on a frame longer than `SHORT_BYTES`
 SHORT_BYTES = 255 - CURVE_BYTES
 SPARE_BYTES = 256 * 1024  # for handshakes, heartbeats, and the overhead of encryption
-SHARE_OF_FILES = 3  # each of the two ports may use a third of the file descriptors; the rest is for the disk
+FILE_LIMIT_DIVISOR = 3  # each of the two ports may use a third of the file descriptors; the rest is for the disk
 
 
 class InboundConnection:
@@ -98,20 +98,22 @@ class Inbound:
         encrypted: bool = False,
         silence_ms: float = math.inf,
     ) -> None:
-        self._some_wait = some_wait
+        self._has_queued_messages = some_wait
         self._silence_ms = silence_ms
         self._statistics = statistics
         files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        self._most = connections if files == resource.RLIM_INFINITY else min(connections, files // SHARE_OF_FILES)
+        self._max_connections = (
+            connections if files == resource.RLIM_INFINITY else min(connections, files // FILE_LIMIT_DIVISOR)
+        )
         self._message_bytes = message_bytes + SPARE_BYTES
-        self._around_bytes = CURVE_BYTES if encrypted else PLAIN_BYTES
+        self._overhead_bytes = CURVE_BYTES if encrypted else PLAIN_BYTES
         self._connections: dict[int, InboundConnection] = {}  # by descriptor; the next one to check comes first
         self._silent: dict[int, None] = {}  # connections that have sent nothing yet, oldest first
         self._unfinished = 0  # bytes of unfinished messages on all connections
         self._growth = Growth(statistics)
         self._looked_s = 0.0  # when connections were last checked
         self._due_s = 0.0  # the process CPU time at which the next check is due
-        self._timer = DeferrableTimer(LOOK_S, max(LOOK_S, ASLEEP_S), self._look)
+        self._timer = DeferrableTimer(LOOK_S, max(LOOK_S, SLEEPING_CHECK_S), self._look)
 
     def __len__(self) -> int:
         return len(self._connections)
@@ -125,8 +127,8 @@ class Inbound:
         self.forget(descriptor)
         self._connections[descriptor] = InboundConnection(source)
         self._silent[descriptor] = None
-        if len(self._connections) > self._most:
-            self._cut(next(iter(self._silent)), TOO_MANY_CONNECTIONS, f"there are {self._most} already")
+        if len(self._connections) > self._max_connections:
+            self._cut(next(iter(self._silent)), TOO_MANY_CONNECTIONS, f"there are {self._max_connections} already")
         if tcp.REPORTS:
             self._timer.start()
 
@@ -147,7 +149,7 @@ class Inbound:
         if connection is not None:
             connection.has_brought = True
             size = len(frame)
-            connection.taken += size + self._around_bytes + (LONG_BYTES if size > SHORT_BYTES else 0)
+            connection.taken += size + self._overhead_bytes + (LONG_BYTES if size > SHORT_BYTES else 0)
             if connection.key is None:
                 connection.key = user_of(frame)
                 self._silent.pop(descriptor, None)
@@ -182,11 +184,11 @@ class Inbound:
     def _look(self) -> None:
         """Close connections that send an endless message, or send faster than this process reads."""
         now_s, begun_s = time.monotonic(), time.process_time()
-        if begun_s < self._due_s and now_s - self._looked_s < IDLE_LOOK_S:
+        if begun_s < self._due_s and now_s - self._looked_s < IDLE_CHECK_S:
             return
         self._looked_s = now_s
-        none_waits = not self._some_wait()
-        for descriptor, connection in list(islice(self._connections.items(), LOOK_CONNECTIONS)):
+        none_waits = not self._has_queued_messages()
+        for descriptor, connection in list(islice(self._connections.items(), CONNECTIONS_PER_CHECK)):
             self._connections[descriptor] = self._connections.pop(descriptor)
             progress = tcp.progress_of(descriptor)
             if progress is None:
@@ -210,15 +212,15 @@ class Inbound:
                 connection.has_brought, connection.bytes, connection.looks = False, sent, 0
             elif sent - connection.bytes > self._message_bytes:
                 connection.looks += 1
-                if none_waits or connection.looks > PATIENT_LOOKS:
+                if none_waits or connection.looks > GRACE_CHECKS:
                     self._cut(descriptor, PARTS, f"{sent - connection.bytes:,} bytes of an unfinished message")
-        self._look_at_all()
+        self._enforce_memory_limit()
         ended_s = time.process_time()
-        self._due_s = ended_s + max(LITTLE_S, SHARE * (ended_s - begun_s))
+        self._due_s = ended_s + max(IDLE_CPU_S, SHARE * (ended_s - begun_s))
         if not self._connections:
             self._timer.stop()
 
-    def _look_at_all(self) -> None:
+    def _enforce_memory_limit(self) -> None:
         """If unfinished messages use too much memory, close the connections with the largest such messages."""
         if self._unfinished < FEW_BYTES:
             self._growth.restart()

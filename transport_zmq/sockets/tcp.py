@@ -19,7 +19,7 @@ REPORTS = sys.platform == "linux"
 
 _INFO = struct.Struct("@52x I 64x Q Q")  # the part of `struct tcp_info` up to the received bytes; since Linux 4.1
 _BYTES = struct.Struct("@i")
-_AT_ONCE = struct.pack("@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
+_NO_LINGER = struct.pack("@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
 
 T = TypeVar("T")
 
@@ -64,7 +64,7 @@ def end(descriptor: int, peer: Any, *, at_once: bool = False) -> None:
     def shut_down(socket: tcp.socket) -> None:
         if socket.getpeername() == peer:
             if at_once:
-                socket.setsockopt(tcp.SOL_SOCKET, tcp.SO_LINGER, _AT_ONCE)
+                socket.setsockopt(tcp.SOL_SOCKET, tcp.SO_LINGER, _NO_LINGER)
             socket.shutdown(tcp.SHUT_RDWR)
             while socket.recv(DROPPED_BYTES, tcp.MSG_TRUNC | tcp.MSG_DONTWAIT):
                 pass  # drain it, or ZeroMQ would still read and buffer what the kernel holds

@@ -15,7 +15,7 @@ from actors.runtime.loop import Loop
 from . import tcp
 from .alarm import Alarm
 
-LOOKS = 4  # checks without progress before the connection is closed
+MAX_STALLED_CHECKS = 4  # checks without progress before the connection is closed
 BULK_BYTES = 4096  # heartbeats and small requests in flight stay below this size
 
 
@@ -39,11 +39,11 @@ class Watchdog:
 
     def __init__(self, silence_ms: int, loop: Loop) -> None:
         self.carries_bulk = False
-        self._alarm = Alarm(silence_ms / LOOKS / 1000, self._look, loop)
+        self._alarm = Alarm(silence_ms / MAX_STALLED_CHECKS / 1000, self._look, loop)
         self._descriptor = -1
         self._peer: Any = None
         self._last = tcp.Progress(0, 0, 0)
-        self._still = 0  # checks without progress; a count, not a duration, as this process may be suspended
+        self._stalled_checks = 0  # checks without progress; a count, not a duration, as this process may be suspended
 
     @property
     def sends_bulk(self) -> bool:
@@ -53,7 +53,7 @@ class Watchdog:
     def watch(self, descriptor: int) -> None:
         """Watch this connection instead of the previous one."""
         self._descriptor, self._peer = descriptor, tcp.peer_of(descriptor)
-        self._last, self._still, self.carries_bulk = tcp.Progress(0, 0, 0), 0, False
+        self._last, self._stalled_checks, self.carries_bulk = tcp.Progress(0, 0, 0), 0, False
         if tcp.REPORTS:
             self._alarm.set()
 
@@ -71,8 +71,8 @@ class Watchdog:
         self.carries_bulk = read_bytes > BULK_BYTES or (arrived_bytes > 0 and self.sends_bulk)
         moves = read_bytes > 0 or self.carries_bulk
         is_reported = progress.read_bytes > 0  # true after any handshake, except in sandboxes such as gVisor
-        self._still = 0 if moves or not is_reported else self._still + 1
-        if self._still >= LOOKS:
+        self._stalled_checks = 0 if moves or not is_reported else self._stalled_checks + 1
+        if self._stalled_checks >= MAX_STALLED_CHECKS:
             tcp.end(self._descriptor, self._peer, at_once=True)
         else:
             self._alarm.set()

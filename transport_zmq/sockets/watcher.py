@@ -53,13 +53,13 @@ class Watcher:
         self._loop = loop
         self._unwatch: Stop | None = None
         self._stop_next: Stop | None = None  # cancels the scheduled check
-        self._is_unasked = False  # whether the socket has not been checked since the last signal
-        self._comes_alone = False  # whether the previous signal brought only one frame
+        self._needs_check = False  # whether the socket has not been checked since the last signal
+        self._was_single_frame = False  # whether the previous signal brought only one frame
 
     def watch_for(self, event: int) -> None:
         """Wait for a different event from now on."""
         self._event = int(event)
-        self.look_again()
+        self.schedule_check()
 
     @property
     def active(self) -> bool:
@@ -70,7 +70,7 @@ class Watcher:
         if self._unwatch is None:
             # The descriptor signals every event by becoming readable.
             self._unwatch = self._loop.watch(int(self._socket.get(zmq.FD)), self._on_signal)
-            self._look_soon()
+            self._check_soon()
 
     def stop(self) -> None:
         """Stop watching; must be called before the socket is closed."""
@@ -81,15 +81,15 @@ class Watcher:
             self._stop_next()
             self._stop_next = None
 
-    def look_again(self) -> None:
+    def schedule_check(self) -> None:
         """Schedule a check, because a call outside `on_ready` may have consumed a signal."""
         if self._unwatch is not None:
-            self._look_soon()
+            self._check_soon()
 
     @property
     def is_ready(self) -> bool:
         """Whether the socket is ready. This may consume a signal, so it schedules a check."""
-        self.look_again()
+        self.schedule_check()
         return bool(self._ready_for() & self._event)
 
     @property
@@ -99,27 +99,27 @@ class Watcher:
         The exception from reading an empty socket costs as much as two or three checks. When frames arrive one at a
         time, the check is deferred until the first frame has been processed, because its sender is waiting.
         """
-        is_first, self._is_unasked = self._is_unasked, False
-        if is_first and self._comes_alone:
-            self.look_again()
+        is_first, self._needs_check = self._needs_check, False
+        if is_first and self._was_single_frame:
+            self.schedule_check()
             return False
         is_ready = bool(self._ready_for() & self._event)
         if is_first:
-            self._comes_alone = not is_ready
+            self._was_single_frame = not is_ready
         return is_ready
 
-    def _look_soon(self) -> None:
+    def _check_soon(self) -> None:
         if self._stop_next is None:
             self._stop_next = self._loop.call_soon(self._look)
 
     def _look(self) -> None:
         self._stop_next = None
         if self._ready_for() & self._event:
-            self._comes_alone = False
+            self._was_single_frame = False
             self._use()
 
     def _on_signal(self) -> None:
-        self._is_unasked = True
+        self._needs_check = True
         self._use()
 
     def _ready_for(self) -> int:
@@ -140,4 +140,4 @@ class Watcher:
             # port.
             self._loop.report(error)
         if more:
-            self.look_again()
+            self.schedule_check()

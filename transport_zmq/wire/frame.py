@@ -32,8 +32,9 @@ PEER = 1  # the kind of frame that carries Raft messages
 _HEAD = struct.Struct(">4sBBQQHHH")
 _LENGTHS = struct.Struct(">HHH")
 HEAD_BYTES = _HEAD.size
-MAX_PLACES_LENGTH = 2 * MAX_ADDRESS_LENGTH + 1
-MAX_HEADER_BYTES = HEAD_BYTES + 4 * (2 * MAX_ID_LENGTH + MAX_PLACES_LENGTH)  # UTF-8 has at most 4 bytes per character
+MAX_ADDRESSES_LENGTH = 2 * MAX_ADDRESS_LENGTH + 1
+# UTF-8 has at most 4 bytes per character
+MAX_HEADER_BYTES = HEAD_BYTES + 4 * (2 * MAX_ID_LENGTH + MAX_ADDRESSES_LENGTH)
 KEPT_HEADERS = 64  # the maximum number of members
 
 
@@ -104,7 +105,7 @@ def _header(head: bytes) -> Header:
     _, version, kind, cluster, incarnation, *lengths = _HEAD.unpack_from(head)
     if version not in SENT_FROM:
         raise Refusal(VERSION, f"{version}; this release reads versions up to {max(SENT_FROM)}")
-    longest_places = MAX_ADDRESS_LENGTH if version < CLIENT_ADDRESSES else MAX_PLACES_LENGTH
+    longest_places = MAX_ADDRESS_LENGTH if version < CLIENT_ADDRESSES else MAX_ADDRESSES_LENGTH
     end = HEAD_BYTES
     texts = []
     for length, longest in zip(lengths, (MAX_ID_LENGTH, MAX_ID_LENGTH, longest_places), strict=True):
