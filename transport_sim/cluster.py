@@ -21,7 +21,7 @@ from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from raft.messages import Message
 from transport_sim.checks.audit import Audit
-from transport_sim.checks.committed import NOTHING, Heritage
+from transport_sim.checks.committed import NOTHING, InheritedState
 from transport_sim.checks.coverage import Coverage
 from transport_sim.checks.invariants import Checker
 from transport_sim.checks.levels import Levels
@@ -36,8 +36,8 @@ from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, REAL, Host, World
 from transport_sim.world.loop import SimLoop
 from transport_sim.world.network import Network, NetworkConditions
-from transport_sim.world.places import Places
-from transport_sim.world.programs import Programs
+from transport_sim.world.places import HostAddresses
+from transport_sim.world.programs import InstalledReleases
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
@@ -57,7 +57,7 @@ class Setting:
         busy, slow_restores, failing_snapshots, long_snapshots, compare_ms, boards: see `World`.
         drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this amount.
         drifts_ppm: clock drift by host; positive runs fast. Used if `drift_ppm` is 0.
-        programs: the feature level of each host's initial release, see `Programs`.
+        programs: the feature level of each host's initial release, see `InstalledReleases`.
         application: the state machine under test.
         reserve_bytes: log space that every disk preallocates; more than the largest entry.
         may_move: whether hosts may restart at another address.
@@ -114,7 +114,11 @@ class Cluster:
     """
 
     def __init__(
-        self, rng: RandomSource, setting: Setting, scheduler: Scheduler | None = None, heritage: Heritage = NOTHING
+        self,
+        rng: RandomSource,
+        setting: Setting,
+        scheduler: Scheduler | None = None,
+        heritage: InheritedState = NOTHING,
     ) -> None:
         self.rng = rng
         self.setting = setting
@@ -150,7 +154,7 @@ class Cluster:
             lambda: self.scheduler.now_us, self.hosts, self.checker, config.election_timeout_ms, longest_pause_ms
         )
         self.liveness = Liveness(self.scheduler, self.network, self.hosts, self.checker, config, self.situations)
-        self.programs = Programs(config, setting.programs, setting.application.versions)
+        self.programs = InstalledReleases(config, setting.programs, setting.application.versions)
         self.world = World(
             scheduler=self.scheduler,
             rng=rng,
@@ -187,7 +191,7 @@ class Cluster:
         if setting.may_move:
             founding = setting.configuration.addresses
             timeout_us = config.election_timeout_ms * 1000
-            self.network.places = Places(self.scheduler, self.network, self.hosts, founding, timeout_us)
+            self.network.places = HostAddresses(self.scheduler, self.network, self.hosts, founding, timeout_us)
 
     def _drift_ppm(self, id: str) -> int:
         drift_ppm = self.setting.drift_ppm

@@ -24,7 +24,7 @@ from raft.driver.requests import Backup
 from raft.members.recovery import found_new_cluster_and_lose_what_others_held, found_new_cluster_with_a_backup
 from raft.membership import Configuration
 from raft.ready import Restored
-from transport_sim.checks.committed import Heritage
+from transport_sim.checks.committed import InheritedState
 from transport_sim.workloads.old_sessions import OldSessions
 from transport_sim.workloads.proposer import Client
 from transport_sim.world.application import Application
@@ -51,7 +51,7 @@ SHARES = {BOOTSTRAPPED: 0.05, RECOVERED: 0.05, RESTORED: 0.05}
 """Share of the runs with a second cluster, by its origin."""
 
 MEMBERS = 3
-ASTRAY = 0.05  # share of messages that also reach the other cluster
+STRAY_SHARE = 0.05  # share of messages that also reach the other cluster
 PAUSE_US = 200_000  # typical time between commands
 RESTART_US = 1_500_000  # typical time between leader crashes in the second cluster, which raise its term
 OWN = (b"beside-", b"old-", b"fresh-")  # command prefixes of the second cluster's clients
@@ -91,7 +91,7 @@ class Neighbour:
         self._origin = origin
         self._seconds = seconds
         self._ids = list(first.setting.configuration.voters[:MEMBERS])
-        self._astray = rng.fork(" astray")
+        self._stray_rng = rng.fork(" astray")
         self._scheduler = first.scheduler
         self._stopped = False
         self._oldest_backup: bytes | None = None
@@ -135,7 +135,7 @@ class Neighbour:
 
     def _stray(self, other: Cluster, receiver: str, message: Message) -> None:
         """Also deliver a message to the same-named member of the other cluster, if both nodes know their cluster id."""
-        if not message.cluster or not self._astray.happens(ASTRAY):
+        if not message.cluster or not self._stray_rng.happens(STRAY_SHARE):
             return
         for host in other.hosts:
             if host.id == receiver and host.actor is not None and host.node.identity.cluster:
@@ -166,7 +166,7 @@ class Neighbour:
         if not survivors:
             self._scheduler.after(AGAIN_US, self._recover)
             return
-        self._go_on_with(recovered(self._first, self._rng, self._rng.pick(survivors)))
+        self._continue_with(recovered(self._first, self._rng, self._rng.pick(survivors)))
         self._add()
 
     def _add(self) -> None:
@@ -206,9 +206,9 @@ class Neighbour:
 
     def _restore(self, backup: Any, content: bytes) -> None:
         if not self._stopped and self.cluster is None:
-            self._go_on_with(restored(self._first, self._rng, backup, content, self._ids))
+            self._continue_with(restored(self._first, self._rng, backup, content, self._ids))
 
-    def _go_on_with(self, second: Cluster) -> None:
+    def _continue_with(self, second: Cluster) -> None:
         self._stand_beside(second)
         self._inherited = list(second.checker.commands)
         reach = self._first.situations.reach
@@ -225,7 +225,7 @@ class Neighbour:
         recovery.elect()
         recovery.commit()
         recovery.converge()
-        recovery.check_told([self._client, self._old_sessions])
+        recovery.check_outcomes([self._client, self._old_sessions])
         past = len(self._inherited)
         for host in recovery.settled:
             commands = host.machine.commands
@@ -277,11 +277,11 @@ def calm(first: Cluster, ids: Sequence[str]) -> Setting:
     )
 
 
-def _heir(first: Cluster, ids: Sequence[str]) -> Setting:
+def _successor_setting(first: Cluster, ids: Sequence[str]) -> Setting:
     """Return the same settings, but with the state machine, feature level and storage of the first cluster."""
     programs = dict.fromkeys(ids, LATEST) if first.programs.differ else {}
     storage = first.setting.storage
-    application = first.setting.application.anew()
+    application = first.setting.application.fresh_copy()
     return replace(calm(first, ids), application=application, programs=programs, storage=storage)
 
 
@@ -323,7 +323,7 @@ def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
         False,
         disk.cluster,
     )
-    setting = replace(_heir(first, first.setting.ids), configuration=first.setting.configuration)
+    setting = replace(_successor_setting(first, first.setting.ids), configuration=first.setting.configuration)
     write = found_new_cluster_and_lose_what_others_held(
         survivor.id,
         Configuration.first(survivor.id, None if survivor.joins else setting.configuration),
@@ -332,7 +332,7 @@ def recovered(first: Cluster, rng: RandomSource, survivor: Host) -> Cluster:
         LATEST,
     )
     entries, _ = first.checker.on_disk(survivor)
-    cluster = Cluster(rng, setting, first.scheduler, Heritage([*entries, *write.entries]))
+    cluster = Cluster(rng, setting, first.scheduler, InheritedState([*entries, *write.entries]))
     _install_newest(cluster, first)
     for host in cluster.hosts:
         host.joins = True
@@ -353,7 +353,7 @@ def restored(first: Cluster, rng: RandomSource, backup: Snapshot, content: bytes
     id = rng.between(1, MAX_ID)
     snapshot = found_new_cluster_with_a_backup(backup, incarnations, {}, id, LATEST, SKIPPED)
     level = first.checker.memberships.at(backup.index).feature_level
-    heritage = Heritage(
+    heritage = InheritedState(
         first.checker.entries_up_to(backup.index),
         (backup.index + SKIPPED, backup.term + SKIPPED),
         Membership(tuple(sorted(ids)), incarnations=incarnations, cluster=id, feature_level=level),
@@ -362,7 +362,7 @@ def restored(first: Cluster, rng: RandomSource, backup: Snapshot, content: bytes
     )
     machine = first.setting.application.machine(agrees=False)
     first_content = b"".join(skipped_by(machine, lambda: [content], SKIPPED, heritage.floor)())
-    setting = replace(_heir(first, ids), configuration=snapshot.configuration)
+    setting = replace(_successor_setting(first, ids), configuration=snapshot.configuration)
     cluster = Cluster(rng, setting, first.scheduler, heritage)
     _install_newest(cluster, first)
     for host in cluster.hosts:

@@ -191,7 +191,7 @@ def _run(
     except SimulationFailed as failure:
         text = [_describe(failure, path)]
         changed = [] if is_first else variables.changed()
-        with variables.as_before():
+        with variables.initial_values():
             if changed and simulation().run().violation is None:
                 text.append(
                     f"seed {seed} passes alone: earlier runs have changed {', '.join(changed)}, which clients use; "

@@ -25,14 +25,14 @@ ANSWER_TIMEOUTS = 150
 """Election timeouts without progress after which every membership change must be answered: a new voter may need ten
 rounds, each of which may be stuck for ten timeouts."""
 
-STANDSTILL_TIMEOUTS = 10
+STALL_TIMEOUTS = 10
 """Election timeouts that may pass without any progress if few messages are lost."""
 
 UNLIKELY = 1e-9
 """Acceptable probability that a correct cluster makes no progress for longer, only because of lost messages."""
 
 
-class Told(Protocol):
+class RecordingClient(Protocol):
     """A client that records the outcomes of its commands.
 
     Attributes:
@@ -62,7 +62,7 @@ class Recovery:
         scheduler = self._cluster.scheduler
         deadline_us = scheduler.now_us + HEALING_TIMEOUTS * self._timeout_us
         if not scheduler.run_until(deadline_us, self._majority_has_leader):
-            self._cluster.checker.check_somebody_may_lead()
+            self._cluster.checker.check_electable_member_exists()
             raise InvariantError("E4", f"no leader within {HEALING_TIMEOUTS} election timeouts of healing")
 
     def commit(self) -> None:
@@ -83,26 +83,26 @@ class Recovery:
         """
         if not (self._cluster.programs.differ or has_versions):
             return
-        self.run_while_alive(self._level_has_risen, "the feature level does not rise", "M10")
+        self.run_while_alive(self._level_is_raised, "the feature level does not rise", "M10")
         if self._cluster.setting.boards:
             return  # boards never upgrade their state machine version
         # The leader needs all members to respond to the same query, and backs off between queries.
         messages = 2 * len(self._members())
         self.run_while_alive(
-            self._machine_has_risen,
+            self._machine_is_upgraded,
             "the version of the state machine does not rise",
             "M15",
             standstill_timeouts=(1 + self._tries(messages)) * MAX_PAUSE,
         )
 
-    def _level_has_risen(self) -> bool:
+    def _level_is_raised(self) -> bool:
         leader = self._cluster.leader()
         if leader is None or leader.node.log.configurations.newest_index > leader.node.log.commit_index:
             return False
         supported = [self._cluster.host(id).node.config.feature_level for id in leader.node.configuration.members]
         return leader.node.features.level == min(supported)
 
-    def _machine_has_risen(self) -> bool:
+    def _machine_is_upgraded(self) -> bool:
         cluster = self._cluster
         leader = cluster.leader()
         if leader is None or leader.node.features.level < MACHINE_LEVEL:
@@ -141,7 +141,7 @@ class Recovery:
         Message loss stops halfway through the time limit: otherwise leaders might lose their quorum so often that a
         snapshot of many small chunks never completes.
         """
-        self._cluster.scheduler.after(MAX_RECOVERY_S * 1_000_000 // 2, self._lose_nothing)
+        self._cluster.scheduler.after(MAX_RECOVERY_S * 1_000_000 // 2, self._stop_dropping_messages)
         self._reunite_moved_members()
         self.run_while_alive(self._converged, "the logs differ")
         self.settled = self._members()  # before a pending membership change adds others
@@ -158,10 +158,10 @@ class Recovery:
             host.crash()
             host.start()
 
-    def _lose_nothing(self) -> None:
+    def _stop_dropping_messages(self) -> None:
         self._cluster.network.network_conditions.drop = 0.0
 
-    def check_told(self, told: Iterable[Told], at_most_once: Iterable[bytes] = ()) -> None:
+    def check_outcomes(self, told: Iterable[RecordingClient], at_most_once: Iterable[bytes] = ()) -> None:
         """Check that every acknowledged command was applied exactly once, and that no refused command was applied.
 
         `told` lists the clients. Commands in `at_most_once` may have been proposed repeatedly, but must not be applied
@@ -171,7 +171,7 @@ class Recovery:
         once = list(at_most_once)
         for host in self.settled:
             if not host.is_witness:
-                _check_told(host, everybody, once)
+                _check_outcomes(host, everybody, once)
 
     def _tries(self, messages: int) -> int:
         """Return how many attempts make a success almost certain, if each attempt needs `messages` deliveries."""
@@ -184,7 +184,7 @@ class Recovery:
         complaint: str,
         promise: str = "R5",
         backlog: int | None = None,
-        standstill_timeouts: int = STANDSTILL_TIMEOUTS,
+        standstill_timeouts: int = STALL_TIMEOUTS,
     ) -> None:
         """Run until `done()`, as long as the cluster makes progress.
 
@@ -254,7 +254,7 @@ def _reached(host: Host, backlog: int | None = None) -> tuple[int, int, int]:
     return durable, applied if restoring is None else restoring.taken_bytes, downloaded
 
 
-def _check_told(host: Host, told: list[Told], at_most_once: list[bytes]) -> None:
+def _check_outcomes(host: Host, told: list[RecordingClient], at_most_once: list[bytes]) -> None:
     times = Counter(host.machine.commands)
     for command in at_most_once:
         if times[command] > 1:

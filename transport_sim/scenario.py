@@ -36,7 +36,7 @@ from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, Host
 from transport_sim.world.network import NetworkConditions
-from transport_sim.world.places import first_place
+from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.traffic import Rule, Traffic
 
@@ -46,7 +46,7 @@ from .recovery import Recovery
 TIMEOUTS = 20
 """Default timeout of a script's conditions, in election timeouts."""
 
-TOLD = 40
+MAX_LISTED_EVENTS = 40
 """Maximum number of past events that an error lists."""
 
 
@@ -131,7 +131,7 @@ class Scenario:
                 first,
                 witnesses=tuple(id for id in witnesses if id in first),
                 priorities=dict(priorities or {}),
-                addresses={id: first_place(id) for id in first if may_move},
+                addresses={id: initial_address(id) for id in first if may_move},
             ),
             witnesses=witnesses,
             config=Config(**{"may_lose_acknowledged": int(policy.may_lose_acknowledged), **settings}),
@@ -150,7 +150,7 @@ class Scenario:
         )
         self.story: list[str] = []
         self._cluster = Cluster(RandomSource(seed), setting)
-        self._cluster.role_changed = lambda host, role: self._tell(f"{host.id} is {role} of term {host.node.term}")
+        self._cluster.role_changed = lambda host, role: self._log_event(f"{host.id} is {role} of term {host.node.term}")
         self.traffic = Traffic(self._cluster.network)
         self._gone: set[str] = set()
         self.acknowledged: list[tuple[bytes, object]] = []
@@ -288,7 +288,7 @@ class Scenario:
     def crash(self, *ids: str) -> None:
         """Cut the hosts' power; unsynced data is lost."""
         for id in ids:
-            self._tell(f"{id} crashes")
+            self._log_event(f"{id} crashes")
             self.host(id).crash()
 
     def kill(self, *ids: str) -> None:
@@ -297,7 +297,7 @@ class Scenario:
         The other members notice quickly, because their connections are refused (contract E13).
         """
         for id in ids:
-            self._tell(f"{id} is killed")
+            self._log_event(f"{id} is killed")
             self.host(id).crash(loses_power=False)
             self._cluster.scheduler.after(RECONNECT_US, self._refuse, id)
 
@@ -306,14 +306,14 @@ class Scenario:
         if not self.runs(id):
             for host in self.hosts:
                 if (host.id, id) not in self._cluster.network.cut:
-                    host.learn_of_end(id)
+                    host.report_peer_down(id)
 
     def restart(self, *ids: str) -> None:
         """Start nodes from the data on their disks; running ones crash first."""
         for id in ids:
             if self.runs(id):
                 self.crash(id)
-            self._tell(f"{id} starts")
+            self._log_event(f"{id} starts")
             self.host(id).start()
 
     def move(self, *ids: str, swap: bool = False) -> None:
@@ -326,14 +326,14 @@ class Scenario:
         for id in ids:
             self.crash(id)
         places.move([self.host(id) for id in ids], swap)
-        self._tell(f"{', '.join(ids)} move")
+        self._log_event(f"{', '.join(ids)} move")
         self.restart(*ids)
 
     def upgrade(self, *ids: str, level: int | None = None) -> None:
         """Restart nodes with the next release, or with one that supports the given feature level."""
         for id in ids:
             self._cluster.programs.upgrade(id, level)
-            self._tell(f"{id} gets a newer program")
+            self._log_event(f"{id} gets a newer program")
             self.restart(id)
 
     def lose(self, *ids: str) -> None:
@@ -345,17 +345,17 @@ class Scenario:
     def lose_disk(self, id: str, joins: bool = True, witness: bool | None = None) -> None:
         """Crash a host and replace its disk; see `Host.lose_disk`."""
         self.crash(id)
-        self._tell(f"{id} gets a new disk")
+        self._log_event(f"{id} gets a new disk")
         self.host(id).lose_disk(joins, witness)
 
     def pause(self, id: str, milliseconds: int) -> None:
         """Suspend a node; its clock keeps running."""
-        self._tell(f"{id} pauses for {milliseconds} ms")
+        self._log_event(f"{id} pauses for {milliseconds} ms")
         self.host(id).pause(milliseconds * 1000)
 
     def stall_disk(self, id: str, milliseconds: int) -> None:
         """Stall a disk: it completes no operation that is started during the stall."""
-        self._tell(f"the disk of {id} stalls for {milliseconds} ms")
+        self._log_event(f"the disk of {id} stalls for {milliseconds} ms")
         self.host(id).disk.stall(milliseconds * 1000)
 
     def slow_restores(self, id: str, milliseconds: int) -> None:
@@ -372,12 +372,12 @@ class Scenario:
 
     def fill_disk(self, id: str) -> None:
         """Fill a disk; only space that is already reserved remains."""
-        self._tell(f"the disk of {id} is full")
+        self._log_event(f"the disk of {id} is full")
         self.host(id).disk.space.fill()
 
     def make_space(self, id: str) -> None:
         """Free space on a full disk."""
-        self._tell(f"the disk of {id} has space again")
+        self._log_event(f"the disk of {id} has space again")
         self.host(id).disk.make_space()
 
     def slow_disk(self, id: str, milliseconds: float) -> None:
@@ -386,7 +386,7 @@ class Scenario:
 
     def cut(self, *links: tuple[str, str]) -> None:
         """Cut links, each from a sender to a receiver, in addition to those already cut."""
-        self._tell(f"cut: {', '.join(f'{sender} to {receiver}' for sender, receiver in links)}")
+        self._log_event(f"cut: {', '.join(f'{sender} to {receiver}' for sender, receiver in links)}")
         self._cluster.network.cut = self._cluster.network.cut.union(links)
 
     def isolate(self, *ids: str) -> None:
@@ -396,7 +396,7 @@ class Scenario:
 
     def heal(self) -> None:
         """Repair every link."""
-        self._tell("all links are repaired")
+        self._log_event("all links are repaired")
         self._cluster.network.heal()
 
     def hold(
@@ -421,7 +421,7 @@ class Scenario:
 
     def release(self, rule: Rule) -> None:
         """End a rule; held messages are delivered now."""
-        self._tell(f"{len(rule.taken) if rule.holds else 'no'} held messages are released")
+        self._log_event(f"{len(rule.taken) if rule.holds else 'no'} held messages are released")
         self.traffic.end(rule)
 
     # Elections
@@ -487,7 +487,7 @@ class Scenario:
         """Ask the leader to transfer leadership."""
         host = self._at(at)
         outcome = PendingRequest(f"the transfer from {host.id} to {to or 'any member'}")
-        self._tell(f"{host.id} is asked to transfer leadership to {to or 'any member'}")
+        self._log_event(f"{host.id} is asked to transfer leadership to {to or 'any member'}")
         return self._asked(outcome, host.transfer(to, outcome.settle))
 
     def change(self, *changes: Change, at: str | None = None) -> PendingRequest:
@@ -497,7 +497,7 @@ class Scenario:
             if change.part != REMOVED and not self.runs(change.member):
                 self.restart(change.member)
         outcome = PendingRequest(f"the change {list(changes)!r}")
-        self._tell(f"{host.id} is asked for {list(changes)!r}")
+        self._log_event(f"{host.id} is asked for {list(changes)!r}")
         return self._asked(outcome, host.change(list(changes), outcome.settle))
 
     def joining(self, id: str, part: str = VOTER) -> Change:
@@ -587,18 +587,18 @@ class Scenario:
         recovery.answer()
         recovery.raise_level()
         recovery.converge()
-        recovery.check_told([self])
+        recovery.check_outcomes([self])
         if not self.runs_into(lambda: not self._readings.unanswered):
             raise InvariantError("L1", f"a read at {self._readings.unanswered} was never answered")
 
     # Event log
 
-    def _tell(self, event: str) -> None:
+    def _log_event(self, event: str) -> None:
         self.story.append(f"{self._cluster.scheduler.now_us / 1000:10.3f} ms  {event}")
 
     def _failure(self, what: str) -> ScenarioError:
-        self._tell(what)
-        return ScenarioError("\n".join([what, *self.story[-TOLD:]]))
+        self._log_event(what)
+        return ScenarioError("\n".join([what, *self.story[-MAX_LISTED_EVENTS:]]))
 
     def _annotate(self, error: InvariantError) -> None:
-        error.add_note("\n".join(self.story[-TOLD:]))
+        error.add_note("\n".join(self.story[-MAX_LISTED_EVENTS:]))

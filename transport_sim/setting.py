@@ -14,7 +14,7 @@ from raft.membership import Configuration
 from transport_sim.faults.fault_profile import FaultProfile
 from transport_sim.world.application import Application
 from transport_sim.world.host import MODEL, REAL, Host
-from transport_sim.world.places import first_place
+from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource
 
 from .cluster import Setting
@@ -132,9 +132,9 @@ def draw_setting(
     moving = rng.fork("places")
     may_move = policy is ALWAYS and not of_users and "crash" in profile.struck and moving.happens(MOVING)
     has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have no addresses
-    addresses = {id: first_place(id) for id in first if has_addresses}
+    addresses = {id: initial_address(id) for id in first if has_addresses}
     # A node stops if its release is too old, and under the `never` policy it would lose its data on restart.
-    programs = {} if policy is NEVER else _draw_programs(rng.fork("programs"), ids, nodes, profile)
+    programs = {} if policy is NEVER else _draw_feature_levels(rng.fork("programs"), ids, nodes, profile)
     if has_addresses and moving.happens(MOVING_AT_BASE_LEVEL):
         programs = dict.fromkeys(ids, BASE_LEVEL)
     ranked = rng.fork("priorities")
@@ -188,7 +188,7 @@ def _draw_wanted_limits(rng: RandomSource, ids: Sequence[str], first: SessionLim
     return {} if kind == "first" else {id: common if kind == "others" else draw() for id in ids}
 
 
-def _draw_programs(rng: RandomSource, ids: Sequence[str], nodes: int, profile: FaultProfile) -> dict[str, int]:
+def _draw_feature_levels(rng: RandomSource, ids: Sequence[str], nodes: int, profile: FaultProfile) -> dict[str, int]:
     """Draw the initial feature level of each host, in some of the runs with rolling restarts."""
     if "rolling-restart" not in profile.struck or not rng.happens(0.2):
         return {}

@@ -155,7 +155,9 @@ class Simulation:
         configuration = cluster.setting.configuration
         members = [host for host in hosts if host.id in configuration.members]
         if profile.past and not configuration.witnesses:
-            write_initial_state(root.fork("past"), {host.id: host.disk for host in members}, application.founding)
+            write_initial_state(
+                root.fork("past"), {host.id: host.disk for host in members}, application.bootstrap_command
+            )
         pauses_us = (50_000, 200_000, 1_000_000)
         self._sync = sync
         set_power_loss(root.fork("power"), hosts)
@@ -306,7 +308,7 @@ class Simulation:
         callers = [process.caller for process in self.processes]
         retrying: list[SessionClient | ProductClient | Caller] = [*self.session_clients, *callers]
         at_most_once = [command for client in retrying for command in client.proposed]
-        recovery.check_told([*self.clients, *retrying], at_most_once)
+        recovery.check_outcomes([*self.clients, *retrying], at_most_once)
         self.cluster.setting.application.ended(recovery.settled)
         if self.workload is not None:
             self.workload.ended(next(host.machine.inner for host in recovery.settled if not host.is_witness))

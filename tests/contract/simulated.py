@@ -101,7 +101,7 @@ class SimulatedCluster(Cluster):
             recovery.elect()
             recovery.commit()
             recovery.converge()
-            recovery.check_told(self._callers, [command for caller in self._callers for command in caller.proposed])
+            recovery.check_outcomes(self._callers, [command for caller in self._callers for command in caller.proposed])
             self._cluster.setting.application.ended(recovery.settled)
         finally:
             self.discard()

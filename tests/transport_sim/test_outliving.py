@@ -44,7 +44,7 @@ def test_changes_to_state_outside_a_run_are_named_and_temporarily_reverted():
     note("c1")
     count("c1")
     assert variables.changed() == ["BOARD", "BUSY", "COUNT", "NESTED", "seen", "total"]
-    with variables.as_before():
+    with variables.initial_values():
         assert (total, COUNT, BUSY, NESTED, BOARD.notes, dict(seen)) == (0, 0, {}, {"a": []}, [], {})
         note("c2")
     assert (total, COUNT, BUSY, NESTED, BOARD.notes, seen["c1"]) == (1, 1, {"c1": True}, {"a": ["c1"]}, ["c1"], 1)

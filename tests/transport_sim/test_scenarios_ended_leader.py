@@ -54,7 +54,7 @@ def test_reachable_leader_survives_false_reports_that_it_is_down():
         asked = cluster.traffic.sent["PreVoteRequest"]
         for _ in range(500):
             for host in cluster.hosts:
-                host.learn_of_end("n1")
+                host.report_peer_down("n1")
             cluster.run(7)
 
         assert (cluster.leader(), cluster.elections) == ("n1", 1)
@@ -69,7 +69,7 @@ def test_member_cut_off_from_the_leader_cannot_depose_it_while_another_member_he
         cluster.cut(("n1", "n2"), ("n2", "n1"))
         for _ in range(500):
             for id in ("n2", "n3"):  # also who hears the leader may be told so
-                cluster.host(id).learn_of_end("n1")
+                cluster.host(id).report_peer_down("n1")
             cluster.run(HEARTBEAT // 10)
 
         assert (cluster.leader(), cluster.node("n3").term) == ("n1", term)
@@ -83,7 +83,7 @@ def test_lease_promise_is_kept_although_the_leader_is_reported_down():
         cluster.isolate("n1")
         cluster.run(HEARTBEAT)
         for id in ("n2", "n3"):
-            cluster.host(id).learn_of_end("n1")
+            cluster.host(id).report_peer_down("n1")
 
         assert takes_over_in_ms(cluster, "n1") >= E - 2 * HEARTBEAT
 
@@ -96,7 +96,7 @@ def test_members_unaware_of_the_leaders_exit_do_not_prolong_the_election():
             cluster.elect("n1")
             cluster.crash("n1")
             cluster.run(HEARTBEAT)
-            cluster.host("n2").learn_of_end("n1")
+            cluster.host("n2").report_peer_down("n1")
 
             assert takes_over_in_ms(cluster, "n1") < 2.2 * E
 

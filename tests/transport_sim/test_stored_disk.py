@@ -323,7 +323,7 @@ def without_sync(flush):
 
 
 def test_checker_detects_a_reported_but_unsynced_batch_after_a_crash(monkeypatch):
-    monkeypatch.setattr(StoredDisk, "_suppose_crash", lambda disk, operation: None)
+    monkeypatch.setattr(StoredDisk, "_trial_crash", lambda disk, operation: None)
     monkeypatch.setattr(Log, "flush", without_sync(Log.flush))
     broken = 0
     for seed in range(8):

@@ -102,10 +102,10 @@ class Ages:
                 true_us.append(self._now_us())
                 known.add(node.now, self._now_us())
         for heartbeat in known.heard:
-            known.add(node.now, self._told_by(heartbeat))
+            known.add(node.now, self._covered_until(heartbeat))
         known.heard.clear()
 
-    def _told_by(self, heartbeat: Heartbeat) -> int:
+    def _covered_until(self, heartbeat: Heartbeat) -> int:
         """Return the time up to which a heartbeat covers all commits: when its leader last heard from a quorum."""
         # A round is not recorded if its leader steps down in the same batch; use the previous round instead.
         moments_ms, true_us = self._rounds.get(heartbeat.term, ([0], [0]))

@@ -18,7 +18,7 @@ from .session_model import SessionModel
 
 
 @dataclass(frozen=True)
-class Heritage:
+class InheritedState:
     """The initial state of a recovered or restored cluster.
 
     Attributes:
@@ -36,7 +36,7 @@ class Heritage:
     floor: int = 0
 
 
-NOTHING = Heritage()
+NOTHING = InheritedState()
 
 
 class CommittedLog:
@@ -50,7 +50,7 @@ class CommittedLog:
         commands_at: the number of commands in each committed prefix.
     """
 
-    def __init__(self, configuration: Configuration, sessions: SessionModel, heritage: Heritage) -> None:
+    def __init__(self, configuration: Configuration, sessions: SessionModel, heritage: InheritedState) -> None:
         self.known = Chains()
         self.chains = [0]
         self.terms = [0]
@@ -62,7 +62,7 @@ class CommittedLog:
         for entry in heritage.entries:
             self.add(entry, self.known.add(self.chains[-1], entry, "the first cluster"), 0)
         if heritage.start is not None:
-            self._go_on_at(*heritage.start)
+            self._skip_to(*heritage.start)
         if heritage.skipped:
             sessions.skip_numbers(heritage.skipped, heritage.floor)
         if heritage.membership is not None:
@@ -81,7 +81,7 @@ class CommittedLog:
         self.terms.append(term)
         self.commands_at.append(len(self.commands))
 
-    def _go_on_at(self, index: int, term: int) -> None:
+    def _skip_to(self, index: int, term: int) -> None:
         """Skip ahead to the index of a snapshot that replaces the whole log so far."""
         left_out = index + 1 - len(self.chains)
         self.chains += [self.known.snapshot(self.chains[-1], index, term)] * left_out

@@ -123,7 +123,7 @@ class Conditions:
         voters = [host for host in hosts if _counts(newest, host)]
         if not any(_end_of(host) == end and newest.may_lead(host.id) for host in voters):
             return []
-        return voters if all(_suffice(host.node.configuration, voters) for host in voters) else []
+        return voters if all(_form_quorum(host.node.configuration, voters) for host in voters) else []
 
 
 def _end_of(host: Host) -> tuple[int, int]:
@@ -135,7 +135,7 @@ def _counts(configuration: Configuration, host: Host) -> bool:
     return configuration.votes(host.id) and (is_bound if configuration.cluster else not host.had_another_disk)
 
 
-def _suffice(configuration: Configuration, hosts: Sequence[Host]) -> bool:
+def _form_quorum(configuration: Configuration, hosts: Sequence[Host]) -> bool:
     """Whether these hosts are a majority of each voter set, with at least one full voter in each."""
     ids = [host.id for host in hosts if _counts(configuration, host)]
     full = [id for id in ids if id not in configuration.witnesses]

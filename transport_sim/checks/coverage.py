@@ -77,7 +77,7 @@ class Coverage:
         self._timeout_ms = timeout_ms
         self._leaders: dict[int, str] = {}  # by term
         self._candidates: dict[int, set[str]] = {}  # by term
-        self._died_quiet: dict[int, Host] = {}  # quiescent leaders that crashed, by term
+        self._crashed_quiescent: dict[int, Host] = {}  # quiescent leaders that crashed, by term
         self._started: dict[str, tuple[int, str | None, int]] = {}  # term, vote and time at each node's last start
         self._refused: dict[str, tuple[int, int]] = {}  # by follower: term and time of the first refused connection
         self._committed = 0
@@ -94,7 +94,7 @@ class Coverage:
             VoteAnswered: self._vote_answered,
             MessageDropped: self._message_dropped,
             FollowerHealth: self._follower_health,
-            Committed: self._commit_rose,
+            Committed: self._commit_advanced,
             Truncated: self._truncated,
             SnapshotOffered: self._snapshot_offered,
             DownloadBegun: self._download_begun,
@@ -133,7 +133,7 @@ class Coverage:
         """Observe a crash. Must be called just before the node goes down."""
         leading = host.node.leading
         if leading is not None and leading.deadline is not None and self._is_quiet(leading.deadline, host):
-            self._died_quiet[host.node.term] = host
+            self._crashed_quiescent[host.node.term] = host
         if leading is not None and host.node.configuration.joint:
             self._reach("leader-lost-when-joint")
         if host.disk.is_overtaken:
@@ -176,7 +176,7 @@ class Coverage:
 
     def _campaign_begun(self, host: Host, event: CampaignBegun) -> None:
         if event.kind == "pre-vote":
-            leader = self._died_quiet.pop(event.term - 1, None)
+            leader = self._crashed_quiescent.pop(event.term - 1, None)
             if leader is not None and leader.actor is None:
                 self._reach("quiet-leader-found-dead")
             return
@@ -249,7 +249,7 @@ class Coverage:
     def _no_room(self, host: Host, message: NoRoom) -> None:
         self._reach("follower-without-space")
 
-    def _commit_rose(self, host: Host, event: Committed) -> None:
+    def _commit_advanced(self, host: Host, event: Committed) -> None:
         log = host.node.log
         leads = host.node.leading is not None
         if event.index <= self._committed:

@@ -100,7 +100,7 @@ class Durability:
             return InvariantError("S4", message)
         return CommittedLost(message)
 
-    def check_somebody_may_lead(self) -> None:
+    def check_electable_member_exists(self) -> None:
         """Raise `CommittedLost` if power loss has left no electable member.
 
         That happens when a committed entry is missing from every full voter. It also happens when they all lack an
@@ -191,7 +191,7 @@ class Durability:
         """If a disk has dropped committed entries, check that no member can be elected without them."""
         committed = self._committed[first : first + len(lost)]
         if committed and lost[: len(committed)] == committed:
-            self._check_nobody_is_elected_without(len(self._committed) - 1)
+            self._check_leader_completeness(len(self._committed) - 1)
 
     def cut(self, host: Host, index: int) -> None:
         """Check a power loss that truncated a disk's log after `index`."""
@@ -234,7 +234,7 @@ class Durability:
             for voter_sets in in_force
         ):
             raise InvariantError("S8", f"committed entry {index} is durable only on {holders}, under {membership!r}")
-        self._check_nobody_is_elected_without(index)
+        self._check_leader_completeness(index)
 
     def _holds(self, id: str, index: int) -> bool:
         chain = self._states[id].disk_chain
@@ -247,7 +247,7 @@ class Durability:
     def _lost_power(self, id: str, index: int) -> bool:
         return self._committed[index] in self._states[id].lost_power
 
-    def _check_nobody_is_elected_without(self, index: int) -> None:
+    def _check_leader_completeness(self, index: int) -> None:
         """Check that no member can be elected without this entry, except by voters that lost it in a power loss."""
         ends = {id: host.disk.end for id, host in self._hosts.items()}
         for id, host in self._hosts.items():

@@ -88,7 +88,7 @@ class Evidence:
             Append: self._got_append,
             SnapshotChunk: self._got_chunk,
             AppendAccepted: self._got_acknowledgement,
-            HeartbeatEcho: self._got_echo,
+            HeartbeatEcho: self._got_heartbeat_response,
             ReadReply: self._got_read_reply,
             VoteRequest: self._got_vote_request,
         }
@@ -108,7 +108,7 @@ class Evidence:
                     "R2", f"{host.id} acknowledges entries to {receiver}, which did not lead term {message.term}"
                 )
         elif type(message) is ReadReply:
-            self._count_echoes(host, run)
+            self._count_heartbeat_responses(host, run)
             self._replies[_key(message)] = run.confirmed_us
         elif type(message) is TimeoutNow:
             term = run.terms[message.term]
@@ -137,7 +137,7 @@ class Evidence:
         _raise_to(term.acknowledged_by, (message.sender, message.incarnation), message.match_index)
         run.acknowledgers.append(message.sender)
 
-    def _got_echo(self, run: _Run, message: HeartbeatEcho) -> None:
+    def _got_heartbeat_response(self, run: _Run, message: HeartbeatEcho) -> None:
         term = run.terms[message.term]
         sent_us = term.rounds.get(message.round)
         if sent_us is None:
@@ -166,7 +166,7 @@ class Evidence:
             reply(error, result)  # reply first: a stale result is a clearer failure than a missing proof
             if error is not None:
                 return
-            self._count_echoes(host, run)
+            self._count_heartbeat_responses(host, run)
             if arrived_us <= run.confirmed_us or (consistency == LEASE and arrived_us <= run.leased_us):
                 return
             unconfirmed = f"{host.id} serves a read, but no quorum has echoed a round that was sent after it arrived"
@@ -176,7 +176,7 @@ class Evidence:
 
         return answered
 
-    def _count_echoes(self, host: Host, run: _Run) -> None:
+    def _count_heartbeat_responses(self, host: Host, run: _Run) -> None:
         now_us = self._now_us()
         for term in _terms_led(host, run):
             run.confirmed_us = max(run.confirmed_us, min(now_us, _reached(host, run, term.echoed)))
@@ -189,7 +189,7 @@ class Evidence:
         node = host.node
         log_end = (node.log.last_term, node.log.last_index)
         if run.open_reads:
-            self._count_echoes(host, run)
+            self._count_heartbeat_responses(host, run)
         if run.acknowledgers:
             _check_matches(host, run)
         if node.log.commit_index > run.may_commit:

@@ -30,7 +30,7 @@ from raft.messages import (
 from transport_sim.world.checker_state import CheckerState, InvariantError
 from transport_sim.world.membership import Membership, MembershipHistory
 
-from .committed import CommittedLog, Heritage
+from .committed import CommittedLog, InheritedState
 from .durability import Durability, Election
 from .failover import check_campaign_slot
 from .parts import (
@@ -75,7 +75,7 @@ class Checker:
         election_timeout_ms: int,
         longest_pause_ms: int,
         sessions: SessionModel,
-        heritage: Heritage,
+        heritage: InheritedState,
         heartbeat_interval_ms: int = 0,
     ) -> None:
         self.elections = 0
@@ -121,7 +121,7 @@ class Checker:
         node = host.node
         self._hosts[host.id] = host
         if host.starts == 1:
-            self._durability.began(host, self._known_at_first(host))
+            self._durability.began(host, self._initial_membership(host))
         if node.term != state.disk_term or node.vote != state.disk_vote:
             raise InvariantError(
                 "S6", f"{host.id} restarts with term {node.term} and vote {node.vote}, unlike on its disk"
@@ -149,7 +149,7 @@ class Checker:
         state.granted.clear()
         check_finishes_removal(host, state)
 
-    def _known_at_first(self, host: Host) -> MembershipHistory | None:
+    def _initial_membership(self, host: Host) -> MembershipHistory | None:
         """Return the membership that a node with a new disk starts with; None if the node is joining."""
         return None if host.joins else MembershipHistory(0, self._first)
 
@@ -436,11 +436,11 @@ class Checker:
 
     def disk_lost(self, host: Host) -> None:
         """Record that a node's disk was replaced, which erases its votes."""
-        self._durability.lost(host, self._known_at_first(host))
+        self._durability.lost(host, self._initial_membership(host))
         self._votes = {key: vote for key, vote in self._votes.items() if key[0] != host.id}
 
-    def check_somebody_may_lead(self) -> None:
-        self._durability.check_somebody_may_lead()
+    def check_electable_member_exists(self) -> None:
+        self._durability.check_electable_member_exists()
 
     def configurations(self) -> list[Membership]:
         return self._durability.configurations()

@@ -24,7 +24,7 @@ from .situations import Situations
 STEPS = 10
 """Time limit for progress, in multiples of an election timeout plus a write to the slowest disk."""
 
-LOOKS = 4  # samples per election timeout
+SAMPLES_PER_TIMEOUT = 4  # samples per election timeout
 
 
 class Liveness:
@@ -48,7 +48,7 @@ class Liveness:
         self._situations = situations
         self._timeout_us = timeout_us
         self._conditions = Conditions(network, hosts, timeout_us)
-        self._pause_us = timeout_us // LOOKS
+        self._pause_us = timeout_us // SAMPLES_PER_TIMEOUT
         self._state = (-1, 0)
         self._able: list[Host] = []
         self._since_us = 0  # when the conditions last changed
@@ -74,14 +74,16 @@ class Liveness:
         if not able:
             return
         grace_us = self._grace_us()
-        self._look_at_elections(self._periods > 0)
+        self._check_elections(self._periods > 0)
         if self._periods < 2 and now_us - self._since_us > (self._periods + 1) * grace_us:
             self._periods += 1
             self._count()
-        if self._gets_on():
+        if self._is_progressing():
             self._advanced_us = now_us
         elif now_us - self._advanced_us > grace_us:
-            raise InvariantError("P1", f"{self._told()}: {self._standstill()}, for {self._seconds(self._advanced_us)}")
+            raise InvariantError(
+                "P1", f"{self._describe_conditions()}: {self._standstill()}, for {self._seconds(self._advanced_us)}"
+            )
 
     def _begin(self, now_us: int) -> None:
         self._since_us = self._advanced_us = now_us
@@ -123,7 +125,7 @@ class Liveness:
 
     # P1: progress
 
-    def _gets_on(self) -> bool:
+    def _is_progressing(self) -> bool:
         """Whether there was progress since the last sample, or nothing is left to do."""
         committed, self._committed = self._committed, len(self._checker.committed)
         leader = self._leading()
@@ -137,10 +139,10 @@ class Liveness:
             return is_done or self._applied > applied
         if self._committed > committed or log.commit_index == log.last_index:
             return True
-        further = [self._got_further(host, leader) for host in self._able]
+        further = [self._is_catching_up(host, leader) for host in self._able]
         return any(further)
 
-    def _got_further(self, host: Host, leader: Host) -> bool:
+    def _is_catching_up(self, host: Host, leader: Host) -> bool:
         """Whether a member is closer to catching up than ever before in this term.
 
         Only snapshot data and entries up to the term's first entry count as catching up, because new entries may keep
@@ -158,7 +160,7 @@ class Liveness:
 
     # P2: stable leadership
 
-    def _look_at_elections(self, is_settled: bool) -> None:
+    def _check_elections(self, is_settled: bool) -> None:
         elections, self._elections = self._elections, self._checker.elections
         leader = self._leading()
         before, self._leader = self._leader, leader or self._leader
@@ -170,11 +172,13 @@ class Liveness:
                 return
         who = "a leader" if leader is None else f"{leader.id}, in term {leader.node.term},"
         ago = self._seconds(self._since_us)
-        raise InvariantError("P2", f"{self._told()}: {who} was elected, although nothing has changed for {ago}")
+        raise InvariantError(
+            "P2", f"{self._describe_conditions()}: {who} was elected, although nothing has changed for {ago}"
+        )
 
     # Error messages
 
-    def _told(self) -> str:
+    def _describe_conditions(self) -> str:
         slowest_us = max(host.disk.delays.slowest_us for host in self._able)
         disks = f" with disks that take up to {slowest_us // 1000} ms" if slowest_us > self._pause_us else ""
         return f"{', '.join(host.id for host in self._able)} should be able to make progress{disks}"

@@ -53,7 +53,7 @@ class MembershipRequests:
         self._memberships = memberships
         self._seen = memberships.newest
         self._open: list[MembershipRequest] = []
-        self._told: list[tuple[Host, Sequence[Change], MembershipRequest, int]] = []  # successes in this batch
+        self._successes: list[tuple[Host, Sequence[Change], MembershipRequest, int]] = []  # successes in this batch
 
     def asked(self, host: Host, changes: Sequence[Change]) -> MembershipRequest:
         request = MembershipRequest(changes, host, self._memberships.newest_index)
@@ -66,7 +66,7 @@ class MembershipRequests:
         request.waits = False
         if error is None:
             assert isinstance(index, int)
-            self._told.append((host, changes, request, index))
+            self._successes.append((host, changes, request, index))
         elif isinstance(error, (NotCaughtUp, MemberTooOld, SilentVoters)):  # the member may have become a learner
             request.parts = {member: LEARNER for member, part in request.parts.items() if part == VOTER}
         elif isinstance(error, ProposalRefused):
@@ -80,13 +80,13 @@ class MembershipRequests:
             for membership in self._memberships.behind(self._seen):
                 self._check_asked_for(self._seen, membership)
                 self._seen = membership
-        for host, changes, request, index in self._told:
+        for host, changes, request, index in self._successes:
             self._check_done(host, changes, index)
             if index > request.since and request in self._open:
                 # Earlier requests that are no longer pending have taken effect by now, or never will.
                 asked = self._open.index(request)
                 self._open = [one for one in self._open[:asked] if not one.is_over] + self._open[asked:]
-        self._told.clear()
+        self._successes.clear()
 
     def _check_asked_for(self, before: Membership, after: Membership) -> None:
         for member in {*before.members, *after.members}:

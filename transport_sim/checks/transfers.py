@@ -30,12 +30,13 @@ class Transfers:
         self._timeout_ms = timeout_ms
         self._begun: dict[str, Begun] = {}  # by node
         self._ended: dict[str, tuple[Begun, TransferEnded]] = {}  # by node, in the current batch
-        self._told: dict[str, tuple[object, Exception | None, object]] = {}  # target and reply, in the current batch
+        # target and reply, in the current batch
+        self._batch_replies: dict[str, tuple[object, Exception | None, object]] = {}
 
     def started(self, host: Host) -> None:
         self._begun.pop(host.id, None)
         self._ended.pop(host.id, None)
-        self._told.pop(host.id, None)
+        self._batch_replies.pop(host.id, None)
 
     def won(self, host: Host, event: CampaignWon) -> None:
         self._leaders[event.term] = host.id
@@ -51,24 +52,24 @@ class Transfers:
 
     def answered(self, host: Host, target: object, error: Exception | None, leader: object) -> None:
         if error is None or isinstance(error, TransferFailed):
-            self._told[host.id] = (target, error, leader)
+            self._batch_replies[host.id] = (target, error, leader)
 
     def turn_ended(self, host: Host) -> None:
         if host.id not in self._begun and host.id not in self._ended:
-            if host.id in self._told:
-                self._check_told(host, None, *self._told.pop(host.id))
+            if host.id in self._batch_replies:
+                self._check_reply(host, None, *self._batch_replies.pop(host.id))
             return
-        told = self._told.pop(host.id, None)
+        told = self._batch_replies.pop(host.id, None)
         ended = self._ended.pop(host.id, None)
         if told is not None:
-            self._check_told(host, ended, *told)
+            self._check_reply(host, ended, *told)
         if ended is not None:
             self._check_end(host, *ended)
         begun = self._begun.get(host.id)
         if begun is not None and host.node.now >= begun.until_ms:
             raise InvariantError("L3", f"{host.id} is still transferring to {begun.target} after an election timeout")
 
-    def _check_told(
+    def _check_reply(
         self,
         host: Host,
         ended: tuple[Begun, TransferEnded] | None,

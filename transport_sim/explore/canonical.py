@@ -196,8 +196,8 @@ def _plan(value: Any, kind: type) -> list[tuple[str, Callable[[_Encoder, Any], o
             plan.append((name, _Encoder.moment))
         elif name in WRITE_NUMBERS.get(kind, ()):
             plan.append((name, _Encoder.write_number))
-        elif (kind, name) in _BY_HAND:
-            plan.append((name, _BY_HAND[kind, name]))
+        elif (kind, name) in _CUSTOM_ENCODERS:
+            plan.append((name, _CUSTOM_ENCODERS[kind, name]))
         elif name not in left_out:
             plan.append((name, None))
     return plan
@@ -228,7 +228,7 @@ def _completed(encoder: _Encoder, completed: set[int]) -> object:
     return tuple(sorted([encoder.write_number(number) for number in completed]))
 
 
-_BY_HAND: dict[tuple[type, str], Callable[[_Encoder, Any], object]] = {
+_CUSTOM_ENCODERS: dict[tuple[type, str], Callable[[_Encoder, Any], object]] = {
     (Outbox, "_held"): _held,
     (Progress, "_flights"): _flights,
     (Writes, "_pending"): _pending,

@@ -43,9 +43,9 @@ def _clone(value: Any, copies: _Copies) -> Any:
     kind = type(value)
     if kind in UNCHANGING:
         return value
-    way = _WAYS.get(kind)
+    way = _CLONERS.get(kind)
     if way is None:
-        way = _WAYS[kind] = _cloner(kind)
+        way = _CLONERS[kind] = _cloner(kind)
     return way(value, copies)
 
 
@@ -103,4 +103,4 @@ def _tuple(value: tuple[Any, ...], copies: _Copies) -> tuple[Any, ...]:
 
 
 # Dict keys and set elements are immutable, so they need no copying.
-_WAYS: dict[type, Callable[[Any, _Copies], Any]] = {tuple: _tuple, list: _list, dict: _dict, set: _set}
+_CLONERS: dict[type, Callable[[Any, _Copies], Any]] = {tuple: _tuple, list: _list, dict: _dict, set: _set}

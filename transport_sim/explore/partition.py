@@ -115,14 +115,14 @@ class Partition:
             space.transition(worked_out[position], worked_out[position + 1])
         for history in remembered:
             space.add_history(History.of_object(history))
-        self._published = [len(space.worked_out), len(space.remembered)]
+        self._published = [len(space.computed), len(space.remembered)]
 
     def _unpublished(self) -> tuple[array[int], list[Any]]:
         """Return the transitions and histories that the other partitions do not know yet."""
         space = self._space
-        pairs = space.worked_out[self._published[0] :]
+        pairs = space.computed[self._published[0] :]
         histories = space.remembered[self._published[1] :]
-        self._published = [len(space.worked_out), len(space.remembered)]
+        self._published = [len(space.computed), len(space.remembered)]
         worked_out = array("Q", [number for pair in pairs for number in pair])
         return worked_out, [space.histories[number].history.as_object() for number in histories]
 
@@ -182,7 +182,7 @@ class Partition:
 
     def saved(self) -> bytes:
         """Return the state of this share; no worlds may be in flight between shares."""
-        worked_out = array("Q", [number for pair in self._space.worked_out for number in pair])
+        worked_out = array("Q", [number for pair in self._space.computed for number in pair])
         remembered = [self._space.histories[number].history.as_object() for number in self._space.remembered]
         return packed(
             {"transitions": self.transitions, "next": self._next, "remembered": remembered},

@@ -101,7 +101,7 @@ class Paths:
             raise InvalidPath(0, f"{first!r} is not one of the {len(worlds)} initial states")
         return worlds[number]
 
-    def said(self, path: Sequence[int]) -> list[dict[str, Any]]:
+    def to_json(self, path: Sequence[int]) -> list[dict[str, Any]]:
         """Return a path in JSON form."""
         return [{"past": path[0]}, *[step.said for step in self.steps(path)]]
 
@@ -119,7 +119,7 @@ class Paths:
         code: int | None
         if action < DELIVER:
             position, code = divmod(action, INPUTS)
-            said = _said(space.ids[position], code)
+            said = _input_as_json(space.ids[position], code)
         else:
             message = world[nodes + 1 :][action % DELIVER]
             position, content = space.messages[message]
@@ -134,7 +134,7 @@ class Paths:
         return Step(world, after[0] if after else None, action, said, position, code, message, *errors or (None,))
 
 
-def _said(id: str, code: int) -> dict[str, Any]:
+def _input_as_json(id: str, code: int) -> dict[str, Any]:
     for smallest, name, argument in _INPUTS:
         if code >= smallest:
             return {"do": name, "node": id, argument: code - smallest} if argument else {"do": name, "node": id}

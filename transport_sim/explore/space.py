@@ -98,7 +98,7 @@ class Space:
         hashes: the symmetry hash of every part, by its number.
         members, histories: the parts, by number.
         messages: by number, the position of the receiver and the message.
-        worked_out: the members and inputs whose transitions created new parts, in order; another process replays them
+        computed: the members and inputs whose transitions created new parts, in order; another process replays them
             to obtain the same parts.
         remembered: the numbers of all histories, in order.
         elections: the highest number of elections in one world.
@@ -113,7 +113,7 @@ class Space:
         self.members: dict[int, MemberPart] = {}
         self.messages: dict[int, tuple[int, Message]] = {}
         self.histories: dict[int, HistoryPart] = {}
-        self.worked_out: list[tuple[int, int]] = []
+        self.computed: list[tuple[int, int]] = []
         self.remembered: list[int] = []
         self._config = bounds.config
         self._limits = bounds.limits
@@ -195,7 +195,7 @@ class Space:
         after = self.add_member(turn.after)
         sent = tuple([self.add_message(receiver, message) for receiver, message in turn.sent])
         if len(self.hashes) > known:
-            self.worked_out.append((number, code))
+            self.computed.append((number, code))
         given = self.hashes[after] + sum([self.hashes[one] for one in sent])
         taken = self.hashes[number] + (0 if message is None else self.hashes[code])
         noted = turn if turn.won is not None or turn.committed is not None else None

@@ -41,7 +41,7 @@ def header_of(bounds: Bounds, violation: Violation) -> dict[str, Any]:
         "kind": "explore",
         "nodes": bounds.nodes,
         "bounds": bounds.as_object(),
-        "path": Paths(Space(bounds, symmetric=False)).said(violation.path),
+        "path": Paths(Space(bounds, symmetric=False)).to_json(violation.path),
         "members": [{"id": id, "part": "voter"} for id in bounds.members],
         "election_timeout_ms": ELECTION_TIMEOUT_MS,
     }

@@ -94,7 +94,7 @@ class Injector:
             if network.places is not None:
                 self._actions += [self._move] * _WEIGHTS["crash"]
             if "crash" in profile.struck and isinstance(hosts[0].disk, StoredDisk):
-                self._actions += [self._crash_at_work] * _WEIGHTS["crash"]
+                self._actions += [self._crash_during_io] * _WEIGHTS["crash"]
             self._again()
 
     def stop(self, configurations: Sequence[Membership], is_changing: bool = False) -> None:
@@ -213,18 +213,18 @@ class Injector:
     def _partition(self) -> None:
         leader = self._leader()
         links = partitions.split(self._rng, self._ids, self._victim().id, None if leader is None else leader.id)
-        self._cut_if_it_strikes("partition", links)
+        self._maybe_cut("partition", links)
 
     def _one_way(self) -> None:
-        self._cut_if_it_strikes("one-way", partitions.one_way(self._rng, self._ids, self._victim().id))
+        self._maybe_cut("one-way", partitions.one_way(self._rng, self._ids, self._victim().id))
 
     def _bridge(self) -> None:
-        self._cut_if_it_strikes("bridge", partitions.bridge(self._rng, self._ids))
+        self._maybe_cut("bridge", partitions.bridge(self._rng, self._ids))
 
     def _ring(self) -> None:
-        self._cut_if_it_strikes("ring", partitions.ring(self._rng, self._ids))
+        self._maybe_cut("ring", partitions.ring(self._rng, self._ids))
 
-    def _cut_if_it_strikes(self, kind: str, links: partitions.Links) -> None:
+    def _maybe_cut(self, kind: str, links: partitions.Links) -> None:
         duration_us = self._duration()
         if self._rng.strikes(kind):
             self._cut(links, duration_us)
@@ -264,7 +264,7 @@ class Injector:
         for host, duration_us in zip(hosts, durations_us, strict=True):
             self._scheduler.after(duration_us, self._restart, host)
 
-    def _crash_at_work(self) -> None:
+    def _crash_during_io(self) -> None:
         """Crash a machine in the middle of its next file sync, directory sync or rename."""
         victim = self._victim()
         kind = self._rng.pick((SYNC, SYNC_DIRECTORY, RENAME))

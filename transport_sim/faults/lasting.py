@@ -57,7 +57,15 @@ class Lasting:
         self._slowed: set[Host] = set()
         self._speeds = {host.id: host.disk.speed for host in hosts}
         self._conditions = network.network_conditions
-        self._troubles = (self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop)
+        self._fault_actions = (
+            self._fill,
+            self._hang,
+            self._slow,
+            self._cut_off,
+            self._silence,
+            self._deafen,
+            self._stop,
+        )
         self._again()
 
     def stop(self) -> None:
@@ -101,8 +109,8 @@ class Lasting:
                 host.disk.speed = replace(host.disk.speed, stall=0.0)
         if not (self._rng.happens(0.5) and self._strand_favourite()):
             for host in self._victims():
-                self._rng.pick(self._troubles)(host)
-        self._scheduler.after(LASTS * (self._timeout_us + slowest_us), self._go_on)
+                self._rng.pick(self._fault_actions)(host)
+        self._scheduler.after(LASTS * (self._timeout_us + slowest_us), self._end_unless_stopped)
 
     def _victims(self) -> list[Host]:
         """Return a minority of the voters, often including the leader. Full voters are chosen before witnesses."""
@@ -117,7 +125,7 @@ class Lasting:
             victims.insert(0, leader)
         return victims[: self._rng.between(min(1, (len(voters) - 1) // 2), (len(voters) - 1) // 2)]
 
-    def _go_on(self) -> None:
+    def _end_unless_stopped(self) -> None:
         if not self._stopped:
             self._end()
             self._again()

@@ -85,7 +85,7 @@ class LeaseAttack:
             self._await_order(leader, usurper, self._scheduler.now_us + self._timeout_us)
             return
         self._network.cut = {(leader.id, usurper.id), (usurper.id, leader.id)}
-        least_us, max_us = self._promises_are_over(leader, usurper)
+        least_us, max_us = self._lease_expiry_times(leader, usurper)
         if self._rng.happens(0.5):
             least_us //= 2  # so early that only a restarted voter that forgot its promise would vote
         aim_us = self._rng.between(least_us, max_us)
@@ -106,7 +106,7 @@ class LeaseAttack:
         else:
             self._scheduler.after(LOOK_US, self._await_campaign, leader, usurper, aim_us, grace_us - LOOK_US)
 
-    def _promises_are_over(self, leader: Host, usurper: Host) -> tuple[int, int]:
+    def _lease_expiry_times(self, leader: Host, usurper: Host) -> tuple[int, int]:
         """Return how long it takes for enough lease promises to expire, and how long the leader may rely on them.
 
         The second duration is always a little longer than the first, because messages may be delayed.

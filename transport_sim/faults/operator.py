@@ -10,7 +10,7 @@ from transport_sim.world.repeated import Repeated
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
-BREAKS_DOWN = 0.1  # probability that a joining machine crashes at once, so that it never catches up
+JOIN_CRASH_PROBABILITY = 0.1  # probability that a joining machine crashes at once, so that it never catches up
 
 
 class Operator(Repeated):
@@ -123,7 +123,7 @@ class Operator(Repeated):
                 host.prepare_to_join()
                 if host.actor is None:
                     continue  # its disk is corrupt
-                if self._rng.happens(BREAKS_DOWN) and not host.disk.forgets:
+                if self._rng.happens(JOIN_CRASH_PROBABILITY) and not host.disk.forgets:
                     host.crash()
             changes.append(self._change_of(host, part))
         return changes

@@ -60,7 +60,7 @@ class Refusals:
             return
         if leader.actor is not None:
             self._network.changes += 1  # a false refusal counts as a link fault, so it may cause an election (P2)
-        host.learn_of_end(leader.id)
+        host.report_peer_down(leader.id)
 
 
 def _follows(host: Host, leader: Host) -> bool:

@@ -16,7 +16,7 @@ class RollingRestart:
         self._hosts = hosts
         self._timeout_us = timeout_us
         self._left: list[Host] = []
-        self._in_good_order = True
+        self._is_graceful = True
         self._down_us = 0
         self._pause_us = 0
         self._stopped = False
@@ -36,7 +36,7 @@ class RollingRestart:
         """
         self.is_in_flight = True
         self._left = list(order)
-        self._in_good_order = in_good_order
+        self._is_graceful = in_good_order
         self._down_us = down_us
         self._pause_us = pause_us
         self._next()
@@ -48,7 +48,7 @@ class RollingRestart:
             self.is_in_flight = False
             return
         host = self._left.pop(0)
-        if self._in_good_order and host.node.leading is not None:
+        if self._is_graceful and host.node.leading is not None:
             host.transfer(None, lambda error, result: None)
             self._scheduler.after(self._timeout_us, self._take_down, host)
         else:
@@ -57,7 +57,7 @@ class RollingRestart:
     def _take_down(self, host: Host) -> None:
         if self._stopped:
             return
-        if self._in_good_order:
+        if self._is_graceful:
             host.stop()
         else:
             host.crash()

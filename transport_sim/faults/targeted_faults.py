@@ -97,10 +97,10 @@ class TargetedFaults:
         self._starved: dict[str, Hold] = {}  # the appends last withheld from each follower
         races = [
             Race("joint", self._partition_voter_sets, likely=profile.worst_moments),
-            Race("download", self._hold_up_install, likely=profile.worst_moments),
+            Race("download", self._stall_install, likely=profile.worst_moments),
             Race("overtaken", injector.switch_off, likely=profile.worst_moments),
             Race("quiescent", injector.switch_off, likely=profile.worst_moments),
-            Race("lease ends", self._read_at_its_end, likely=profile.worst_moments),
+            Race("lease ends", self._read_until_lease_expires, likely=profile.worst_moments),
         ]
         if profile.themes:
             races.append(Race("elected", self._write, rest=4, likely=1))
@@ -117,10 +117,10 @@ class TargetedFaults:
             return partial(self._replay, types)
 
         def hold_to(*types: type[Message]) -> Callable[[Host], None]:
-            return lambda host: self._hold([(other, host.id) for other in self._some_but(host)], types)
+            return lambda host: self._hold([(other, host.id) for other in self._some_except(host)], types)
 
         def hold_from(*types: type[Message]) -> Callable[[Host], None]:
-            return lambda host: self._hold([(host.id, other) for other in self._some_but(host)], types)
+            return lambda host: self._hold([(host.id, other) for other in self._some_except(host)], types)
 
         transfer = partial(self._operator.prompt, "transfer")
         change = partial(self._operator.prompt, "membership")
@@ -150,7 +150,7 @@ class TargetedFaults:
             "snapshots": [
                 Race("uncommitted", self._starve, rest=4),
                 Race("uncommitted", self._strand, rest=10),
-                Race("download", self._hold_up_install, rest=10),
+                Race("download", self._stall_install, rest=10),
                 Race("download", hold_to(SnapshotChunk), rest=4),
                 Race("download", self._feed, likely=0.3),
                 Race("install", self._feed, likely=1),
@@ -246,7 +246,7 @@ class TargetedFaults:
     def _all_but(self, host: Host) -> list[str]:
         return [other.id for other in self._cluster.hosts if other is not host]
 
-    def _some_but(self, host: Host) -> list[str]:
+    def _some_except(self, host: Host) -> list[str]:
         """Return the ids of all other hosts, or of a random half of them."""
         share = self._rng.pick((0.5, 1))
         return [other for other in self._all_but(host) if self._rng.happens(share)]
@@ -314,10 +314,10 @@ class TargetedFaults:
 
     def _delay_confirmation(self, host: Host) -> Steps:
         """Delay the messages that would confirm a read, while more reads arrive."""
-        self._hold([(other, host.id) for other in self._some_but(host)], (ReadReply, HeartbeatEcho), 0.2, 1)
+        self._hold([(other, host.id) for other in self._some_except(host)], (ReadReply, HeartbeatEcho), 0.2, 1)
         return self._read_for_a_while([host])
 
-    def _read_at_its_end(self, host: Host) -> Steps:
+    def _read_until_lease_expires(self, host: Host) -> Steps:
         """Send lease reads until the lease has expired, at most once per term."""
         self._read_in = host.node.term
         for _ in range(LEASE_READS):
@@ -385,7 +385,7 @@ class TargetedFaults:
         """Crash a machine, and restart it while messages to its previous process are still in flight."""
         self._injector.switch_off(host, self._lasts_us(0.01, 0.2))
 
-    def _hold_up_install(self, host: Host) -> Steps:
+    def _stall_install(self, host: Host) -> Steps:
         """Stall the disk long enough for the leader to change, and possibly crash the current leader."""
         host.disk.stall(self._lasts_us(0.5, 4))
         leader = self._cluster.leader()

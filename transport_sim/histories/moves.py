@@ -105,7 +105,7 @@ class Moves:
 
     def hopeless(self) -> Step | None:
         """Return the first step, in response order, that provably can never be taken, or None."""
-        return self._pruning.never_met()
+        return self._pruning.first_impossible_step()
 
     def beginning(self) -> Configuration:
         """Return the initial configuration, in which only reads that are possible at once are taken."""
@@ -207,7 +207,7 @@ class Moves:
                     continue
                 used = (*spent[:kind], spent[kind] + 1, *spent[kind + 1 :])
                 alike = fewest.setdefault(state, [])
-                if any(is_no_more(other, used) for other in alike):
+                if any(uses_no_more(other, used) for other in alike):
                     continue
                 is_wanted = self._is_wanted(state, goals, steps)
                 may_go_on = self._chains_on(state) and (anywhere or self._within(state, goals))
@@ -219,7 +219,7 @@ class Moves:
                 if may_go_on:
                     chains.append((longer, state, used))
                 for index, last in zip(wanting, steps, strict=True):
-                    if last.accepts(state) and not self._is_vain(configuration, state, index, used):
+                    if last.accepts(state) and not self._is_redundant(configuration, state, index, used):
                         yield self._moved(configuration, longer, index, self._left_by(last, state), used)
 
     def _is_wanted(self, state: State, goals: frozenset[State], wanting: list[Step]) -> bool:
@@ -241,7 +241,7 @@ class Moves:
             )
         return does
 
-    def _is_vain(self, configuration: Configuration, found: State, index: int, used: Used) -> bool:
+    def _is_redundant(self, configuration: Configuration, found: State, index: int, used: Used) -> bool:
         """Whether it is useless to take a known step right after the unknown steps that produced `found`."""
         step = self.steps[index]
         left = self._left_by(step, found)
@@ -253,7 +253,7 @@ class Moves:
         )
 
 
-def is_no_more(one: Used, other: Used) -> bool:
+def uses_no_more(one: Used, other: Used) -> bool:
     """Whether `one` uses no more unknown steps of any kind than `other`."""
     return all(map(le, one, other))
 

@@ -42,7 +42,7 @@ class Pruning:
         """Return the state that a step needs, or the set if there are several."""
         return next(iter(finds)) if len(finds) == 1 else finds
 
-    def never_met(self) -> Step | None:
+    def first_impossible_step(self) -> Step | None:
         """Return the first step, in response order, that can never be taken, or None."""
         impossible = [
             step

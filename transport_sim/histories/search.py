@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from .budget import Budget
-from .moves import Configuration, Moves, is_no_more
+from .moves import Configuration, Moves, uses_no_more
 from .problem import Problem
 from .steps import State, Step
 
@@ -40,9 +40,9 @@ class _Seen:
     def admit(self, configuration: Configuration) -> bool:
         """Add a configuration; return False if one that dominates it was visited before."""
         alike = self.alike[configuration.key]
-        if any(is_no_more(other.used, configuration.used) for other in alike):
+        if any(uses_no_more(other.used, configuration.used) for other in alike):
             return False
-        alike[:] = [other for other in alike if not is_no_more(configuration.used, other.used)]
+        alike[:] = [other for other in alike if not uses_no_more(configuration.used, other.used)]
         alike.append(configuration)
         return True
 

@@ -37,7 +37,7 @@ class OutlivingVariables:
         return sorted(set(found))
 
     @contextmanager
-    def as_before(self) -> Iterator[None]:
+    def initial_values(self) -> Iterator[None]:
         """Temporarily restore the initial values of the variables."""
         present = [(container, _contents(container)) for _, container, _ in self._containers]
         cells = [(cell, cell.cell_contents) for _, cell, _ in self._cells]

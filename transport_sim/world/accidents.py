@@ -15,7 +15,7 @@ from .rng import RandomSource
 if TYPE_CHECKING:
     from .faulty_disk import FaultyDisk
 
-LEAST_POWER_LOSS = 0.5
+MIN_POWER_LOSS_SHARE = 0.5
 """Minimum fraction of crashes that are power losses, because the real storage must be tested against torn writes."""
 
 MAX_START = 12
@@ -29,7 +29,7 @@ def end_process(files: FaultyDisk, rng: RandomSource) -> None:
             files.drop_cache(name, rng.unit())
 
 
-def suppose_stop(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSource) -> bool:
+def simulate_crash(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSource) -> bool:
     """Crash a disk copy in a random way just before `operation`; return whether unsynced data may be lost."""
     if rng.happens(0.5):
         files.crash(rng, rng.pick((0.0, rng.unit(), 1.0)))

@@ -70,7 +70,7 @@ class Application:
         kept_as_log = self._makes != () and not (self._can("snapshot") and self._can("restore"))
         self._machine = Machine if kept_as_log else SnapshotMachine
 
-    def anew(self) -> Application:
+    def fresh_copy(self) -> Application:
         """Return a copy for use in another cluster. Replicas are not compared across clusters."""
         return Application(self._makes or None)
 
@@ -83,7 +83,7 @@ class Application:
         return len(self._makes) or MACHINES
 
     @property
-    def founding(self) -> bytes | None:
+    def bootstrap_command(self) -> bytes | None:
         """The command that bootstraps a new cluster, if the machine's first version needs one."""
         version = MachineVersion(self.machine(agrees=False, version=1))
         return version.command(version.newest) if version.newest > 1 else None

@@ -29,7 +29,7 @@ from raft.storage.snapshots import PART
 from raft.storage.snapshots import file_name as snapshot_name
 from raft.storage.store import Store
 
-from .accidents import LEAST_POWER_LOSS, end_process, stop_while_starting, suppose_stop
+from .accidents import MIN_POWER_LOSS_SHARE, end_process, simulate_crash, stop_while_starting
 from .checker_state import InvariantError
 from .disk import DiskSpeed, SimDisk
 from .disk_worker import DiskWorker, Job
@@ -44,7 +44,7 @@ SEGMENT_BYTES = (4_096, 8_192, 16_384)
 SECTOR_BYTES = 16
 """The unit of atomic writes. It is smaller than on real disks so that small writes can be torn too."""
 
-SUPPOSED = 0.002
+TRIAL_CRASH_SHARE = 0.002
 """Minimum fraction of operations before which a crash is simulated on a copy of the disk."""
 
 
@@ -70,7 +70,7 @@ class ByteDisk(SimDisk):
     ) -> None:
         self._owner = owner
         self._segment_bytes = rng.fork(" segments").pick(SEGMENT_BYTES)
-        self._supposed = rng.fork(" supposed")
+        self._trial_rng = rng.fork(" supposed")
         self._cache = rng.fork(" cache")
         self._shapes: Counter[tuple[object, ...]] = Counter()
         self._worker = DiskWorker(scheduler, self._lasts_us, self._carry_out, self._break)
@@ -84,7 +84,7 @@ class ByteDisk(SimDisk):
         self.files = FaultyDisk(SECTOR_BYTES)
         self._left = Job([])  # the job that a process crash interrupted, until the storage reopens
         self._may_fail_again = False
-        self._is_shaken = False  # whether acknowledged entries that were not synced may be lost
+        self._may_lose_unsynced = False  # whether acknowledged entries that were not synced may be lost
         self._fell_back_from = (0, 0)  # the base of the log before a corrupt snapshot was dropped
 
     @property
@@ -108,11 +108,11 @@ class ByteDisk(SimDisk):
 
     def _carry_out(self, operation: tuple[Any, ...]) -> None:
         """Execute an operation. A failing disk raises `OSError` at its next sync, or possibly at an earlier write."""
-        self._suppose_crash(operation)
+        self._trial_crash(operation)
         kind = operation[0]
         if self.fails and (kind in (SYNC, SYNC_DIRECTORY) or (kind == WRITE and self._rng.happens(0.5))):
             if kind == SYNC:
-                self._is_shaken = True
+                self._may_lose_unsynced = True
                 self.files.fail_to_sync(operation[1], self._cache)
             raise OSError(errno.EIO, f"a {kind} failed")
         try:
@@ -158,12 +158,12 @@ class ByteDisk(SimDisk):
         opened = self._store = Store(self.files, self._segment_bytes)
         self._take(outcome)
         self._left = Job([])
-        self._may_fail_again = self._is_shaken = False
+        self._may_fail_again = self._may_lose_unsynced = False
         self._unsynced = 0  # at startup, the storage rewrites the data that it has read
         return opened
 
     def _stop_while_starting(self, rng: RandomSource, loses_power: bool) -> None:
-        self._is_shaken = True
+        self._may_lose_unsynced = True
         stop_while_starting(self.files, self._segment_bytes, rng, loses_power)
         self._find_outcome()
 
@@ -234,7 +234,7 @@ class ByteDisk(SimDisk):
         self._left = jobs[0] if jobs else Job([])
         self._may_fail_again = self.has_failed
         in_flight = sum(len(job.writes) for job in jobs)
-        if loses_power and self._power.strikes("power-loss", max(self.power_loss, LEAST_POWER_LOSS)):
+        if loses_power and self._power.strikes("power-loss", max(self.power_loss, MIN_POWER_LOSS_SHARE)):
             kept = self._switch_off()
         else:
             end_process(self.files, self._cache)
@@ -249,28 +249,28 @@ class ByteDisk(SimDisk):
         is_torn = bool(self._left.operations) and self._rng.strikes("torn-write", self.tearing)
         kept = self._rng.unit() if is_torn else self._rng.pick((0.0, 1.0))
         self.files.crash(self._rng, 0.0 if self.takes_all and self.policy.interval_ms else kept)
-        self._is_shaken = True
+        self._may_lose_unsynced = True
         outcome = self._find_outcome()
         self._take(outcome)
         self._left = Job([])
-        self._is_shaken = False
+        self._may_lose_unsynced = False
         self._unsynced = 0
         return len(outcome.writes)
 
-    def _suppose_crash(self, operation: tuple[Any, ...]) -> None:
+    def _trial_crash(self, operation: tuple[Any, ...]) -> None:
         """Occasionally crash a copy of the disk, and check that the storage recovers and remains usable.
 
         Unfamiliar sequences of operations are checked often, and common sequences rarely.
         """
-        rng = self._supposed
+        rng = self._trial_rng
         job = self._worker.jobs[0]
         shape = (min(len(job.writes), 3), *[operation[0] for operation in job.operations])
         self._shapes[shape] += 1
-        if not rng.happens(max(SUPPOSED, 0.5 / self._shapes[shape])):
+        if not rng.happens(max(TRIAL_CRASH_SHARE, 0.5 / self._shapes[shape])):
             return
         files = self.files.copy()
         files.capacity = None
-        is_shaken = suppose_stop(files, operation, rng)
+        is_shaken = simulate_crash(files, operation, rng)
         opened = started(self._owner, Store, files, self._segment_bytes)
         self._outcome(opened.recovered, files, job, is_shaken)
         problem = goes_on(opened, files, rng, self._segment_bytes)
@@ -278,7 +278,7 @@ class ByteDisk(SimDisk):
             raise InvariantError("D5", f"{self._owner} recovers from a crash, writes an entry, and {problem}")
 
     def _find_outcome(self) -> CrashState:
-        return self._outcome(started(self._owner, recover, self.files), self.files, self._left, self._is_shaken)
+        return self._outcome(started(self._owner, recover, self.files), self.files, self._left, self._may_lose_unsynced)
 
     def _outcome(self, found: Recovered, files: FaultyDisk, job: Job, is_shaken: bool) -> CrashState:
         """Return the permitted crash state that matches `found`; raise `InvariantError` if there is none."""

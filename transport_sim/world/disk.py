@@ -152,7 +152,7 @@ class SimDisk(Storage):
         """
         if self.is_damaged:
             raise DamagedStorage("the checksum of an entry does not match its content")
-        self._take_what_is_shown()
+        self._adopt_exposed_writes()
         snapshot = self.snapshots[-1][0] if self.snapshots else None
         return Restored(
             self.term,
@@ -166,7 +166,7 @@ class SimDisk(Storage):
             self.download,
         )
 
-    def _take_what_is_shown(self) -> None:
+    def _adopt_exposed_writes(self) -> None:
         shown, self._shown = self._shown, []
         for write in shown:
             if write.entries and self._hole is None:
@@ -229,11 +229,11 @@ class SimDisk(Storage):
         for _ in self._waiting:
             self._in_flight.pop()
         if self.has_failed and self._cache.happens(0.7):
-            self._show_what_failed()
+            self._expose_failed_writes()
         else:
-            self._keep_some()
+            self._persist_some_writes()
         if self._hole is not None and loses_power:
-            self._fall_into_hole(self._hole)
+            self._truncate_at_hole(self._hole)
         if loses_power and self._unsynced and self._power.strikes("power-loss", self.power_loss):
             self._lose_power()
         self.fails = self.has_failed = self.has_just_failed = False
@@ -247,7 +247,7 @@ class SimDisk(Storage):
         self._last_done_us = 0
         return lost
 
-    def _keep_some(self) -> None:
+    def _persist_some_writes(self) -> None:
         """Let some pending writes reach the disk, and possibly a part of the next one."""
         for _ in range(self._rng.between(0, len(self._in_flight))):
             self._make_durable(self._in_flight.popleft())
@@ -256,14 +256,14 @@ class SimDisk(Storage):
         if part is not None and self._rng.strikes("torn-write", self.tearing):
             self._make_durable(part)
 
-    def _show_what_failed(self) -> None:
+    def _expose_failed_writes(self) -> None:
         """Keep some failed writes readable after the restart, although none of them has reached the disk."""
         for _ in range(self._cache.between(0, len(self._in_flight))):
             if self._in_flight[0].install is not None:
                 break  # the snapshot content that this write needs may have been lost
             self._shown.append(self._in_flight.popleft())
 
-    def _fall_into_hole(self, first: int) -> None:
+    def _truncate_at_hole(self, first: int) -> None:
         """Lose the entries that were never written, and everything after them."""
         self._hole = None
         if first <= self.end[1] and first > self.base[0]:

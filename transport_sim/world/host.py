@@ -35,8 +35,8 @@ from .delays import DiskSpeed
 from .disk import DamagedStorage, SimDisk
 from .machine import Machine, Query, SnapshotMachine
 from .network import Network
-from .places import first_place
-from .programs import Programs
+from .places import initial_address
+from .programs import InstalledReleases
 from .restorer import SimRestorer
 from .rng import RandomSource
 from .runtime import SimActor
@@ -91,7 +91,7 @@ class World:
     levels: Levels
     audit: Audit
     configuration: Configuration
-    programs: Programs
+    programs: InstalledReleases
     disk_speed: DiskSpeed
     reserve_bytes: int
     policy: SyncPolicy
@@ -188,7 +188,7 @@ class Host:
     @property
     def address(self) -> str:
         places = self._world.network.places
-        return first_place(self.id) if places is None else places.of(self.id)
+        return initial_address(self.id) if places is None else places.of(self.id)
 
     def lasts_us(self, milliseconds: int) -> int:
         """Return how much virtual time passes while the host's clock advances by `milliseconds`."""
@@ -209,7 +209,7 @@ class Host:
         self.disk.delays.forget()
         seed = self._rng.between(0, (1 << 30) - 1)
         known = None if self.joins else world.configuration
-        self._try_older_program(restored, known)
+        self._check_downgrade_refused(restored, known)
         self.node = Node(self.id, known, world.programs.config(self.id), restored, seed, self._clock.now_ms())
         self._latest_ms = self.node.now
         self.machine = world.application.machine(self.id, version=world.programs.machine(self.id))
@@ -221,7 +221,7 @@ class Host:
             machine.state.every_entries = COMPARE_ENTRIES
             machine.state.every_ms = world.compare_ms
         self._timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
-        self._restorer = SimRestorer(world.scheduler, self._restoring_lasts_us, self.machine, self.tell)
+        self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
         behaviour = RaftActor(*ports) if world.boards else server_actor(*ports, self._restorer, self._is_late)
         world.checker.started(self)
@@ -237,7 +237,7 @@ class Host:
         world.leadership.begin(self.id, self.node.configuration)
         self.actor.launch()
 
-    def _try_older_program(self, restored: Restored, known: Configuration | None) -> None:
+    def _check_downgrade_refused(self, restored: Restored, known: Configuration | None) -> None:
         """Check that a release too old for the data on the disk refuses to start (contract M10)."""
         if not self._world.programs.differ:
             return
@@ -345,7 +345,7 @@ class Host:
         if self.actor is not None:
             self.actor.actor_ref.tell(message)
 
-    def learn_of_end(self, member: str) -> None:
+    def report_peer_down(self, member: str) -> None:
         """Notify the node that a peer's process seems to have died. The report may be false (contract E13)."""
         if self.actor is not None and not self._world.boards:  # boards use datagrams, which are never refused
             self._world.checker.reported_down(self, member)
@@ -484,7 +484,7 @@ class Host:
             raise InvariantError("D2", f"{self.id} keeps running although its disk has failed")
         self._world.turn_ended(self)
 
-    def _restoring_lasts_us(self) -> int:
+    def _restore_duration_us(self) -> int:
         if self.is_witness or self.restoring_us is not None:
             return self.restoring_us or 0
         rng = self._restores
@@ -505,7 +505,7 @@ class Host:
             return content
         if rng.happens(0.5):
             raise SnapshotError
-        return _broken_off(content, rng.between(0, len(content)))
+        return _failing_snapshot(content, rng.between(0, len(content)))
 
     def _failed(self, error: Exception) -> None:
         self.actor = None
@@ -538,7 +538,7 @@ class Host:
             self.start()
 
 
-def _broken_off(content: Sequence[bytes], after: int) -> Iterator[bytes]:
+def _failing_snapshot(content: Sequence[bytes], after: int) -> Iterator[bytes]:
     yield from content[:after]
     raise SnapshotError
 

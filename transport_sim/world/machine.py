@@ -171,7 +171,7 @@ class Machine:
         try:
             self._measure(TIME, self.inner.pass_time, now_ms)
         except Exception as error:
-            raise self._raised(error, f"raises {_told(error)} when time passes, on every member") from error
+            raise self._raised(error, f"raises {_format_error(error)} when time passes, on every member") from error
         if self.typed is not None and self.typed.failures > failures:  # no client would ever see this exception
             raise self._broken(f"raises {self.typed.inner.last_failure} when time passes, on every member")
         if self._journal is not None:
@@ -193,7 +193,7 @@ class Machine:
         except Exception as error:
             command_text = text_of(self.inner, payload)
             raise self._raised(
-                error, f"raises {_told(error)} when it applies {command_text}, on every member"
+                error, f"raises {_format_error(error)} when it applies {command_text}, on every member"
             ) from error
         answer = self._answer(value)
         if self._journal is not None:
@@ -213,7 +213,7 @@ class Machine:
         try:
             lost = self._measure(SNAPSHOT, self.typed.lost_by_restore)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot, it raises {_told(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot, it raises {_format_error(error)}") from error
         if lost:
             raise self._broken(f"differs from its restored copy after {text_of(self.inner, command)}: {lost}")
 
@@ -224,7 +224,7 @@ class Machine:
         except result_codec.UnsupportedResult as error:
             return Answer(position, value, None, str(error))
         except Exception as error:
-            raise self._raised(error, f"raises {_told(error)} when it encodes a result") from error
+            raise self._raised(error, f"raises {_format_error(error)} when it encodes a result") from error
         if type(encoded) is not bytes:
             return Answer(position, value, None, f"encode_result returned a {type(encoded).__name__}, not bytes")
         return Answer(position, value, encoded)
@@ -358,7 +358,7 @@ class SnapshotMachine(Machine):
         try:
             self._measure(SNAPSHOT, self.inner.restore, _in_pieces(contents))
         except Exception as error:
-            raise self._raised(error, f"raises {_told(error)} when it restores a snapshot") from error
+            raise self._raised(error, f"raises {_format_error(error)} when it restores a snapshot") from error
         self.is_changed = True
         self._agree(self._inner_snapshot(), restored=True)
 
@@ -388,7 +388,7 @@ class SnapshotMachine(Machine):
         try:
             snapshot: bytes | Iterable[bytes] = self._measure(SNAPSHOT, self.inner.snapshot)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot, it raises {_told(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot, it raises {_format_error(error)}") from error
         return (snapshot,) if isinstance(snapshot, bytes) else snapshot
 
     def _contents(self, snapshot: Iterable[bytes]) -> bytes:
@@ -397,7 +397,7 @@ class SnapshotMachine(Machine):
             if hasattr(snapshot, "__iter__"):
                 chunks = self._measure(SNAPSHOT, list, snapshot)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot, it raises {_told(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot, it raises {_format_error(error)}") from error
         try:
             return b"".join(chunks)
         except TypeError as error:
@@ -413,5 +413,5 @@ def _in_pieces(contents: bytes) -> Iterator[bytes]:
         size *= 2
 
 
-def _told(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     return f"{type(error).__name__}: {error}"

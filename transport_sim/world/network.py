@@ -15,12 +15,12 @@ from .scheduler import Scheduler
 if TYPE_CHECKING:
     from transport_sim.traces.recording import Recorder
 
-    from .places import Places
+    from .places import HostAddresses
 
 STRAY = 0.5
 """Probability that a duplicate is delayed and arrives much later, if reordering is enabled."""
 
-LARGE_TWICE = 0.5
+CHUNK_DUPLICATION = 0.5
 """Probability that a snapshot chunk is duplicated, if duplication is enabled: large messages are resent most often."""
 
 REMEMBERED = 32
@@ -95,7 +95,7 @@ class Network:
         self.holds: list[Hold] = []
         self.changes = 0
         self.delivered = 0
-        self.places: Places | None = None
+        self.places: HostAddresses | None = None
         self.trace: Recorder | None = None
         self._strays_until_us: dict[str, int] = {}  # by sender: arrival time of its last reordered message
         self._conditions_until_us: dict[float, int] = {}  # the same, by reorder probability
@@ -149,7 +149,7 @@ class Network:
 
     def _duplicate_of(self, message: Message) -> float:
         duplicate = self.network_conditions.duplicate
-        return max(duplicate, LARGE_TWICE) if duplicate and isinstance(message, SnapshotChunk) else duplicate
+        return max(duplicate, CHUNK_DUPLICATION) if duplicate and isinstance(message, SnapshotChunk) else duplicate
 
     def _rng_of(self, link: tuple[str, str]) -> RandomSource:
         rng = self._rngs.get(link)

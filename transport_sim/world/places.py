@@ -23,12 +23,12 @@ if TYPE_CHECKING:
 GREETING_US = 20_000  # time to connect to a newly learned address
 
 
-def first_place(id: str) -> str:
+def initial_address(id: str) -> str:
     """Return a host's initial address."""
     return f"{id}:7000"
 
 
-class Places:
+class HostAddresses:
     """The addresses of all hosts.
 
     Args:
@@ -68,7 +68,7 @@ class Places:
 
     def of(self, id: str) -> str:
         """Return a host's current address."""
-        return self._at.get(id, first_place(id))
+        return self._at.get(id, initial_address(id))
 
     def move(self, hosts: Sequence[Host], swap: bool) -> None:
         """Move stopped hosts to new addresses, or with `swap`, rotate their addresses among them."""
@@ -82,7 +82,7 @@ class Places:
         """Move stopped hosts back to their initial addresses, where those are free."""
         taken = {self.of(host.id) for host in self._hosts}
         for host in hosts:
-            if first_place(host.id) not in taken:
+            if initial_address(host.id) not in taken:
                 del self._at[host.id]
         self.announce_addresses(hosts)
 

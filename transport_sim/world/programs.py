@@ -18,13 +18,13 @@ MACHINES = 3
 """The highest version of the state machine in a simulation."""
 
 
-class ProgramConfig(Config):
+class FutureReleaseConfig(Config):
     """The config of a future release."""
 
     program_level = LATEST
 
 
-class Programs:
+class InstalledReleases:
     """The release installed on each host.
 
     Args:
@@ -43,7 +43,7 @@ class Programs:
         if self.differ:
             settings = {name: value for name, value in vars(config).items() if name != "feature_level"}
             self._configs = {
-                level: ProgramConfig(**settings, feature_level=level) for level in range(BASE_LEVEL, LATEST + 1)
+                level: FutureReleaseConfig(**settings, feature_level=level) for level in range(BASE_LEVEL, LATEST + 1)
             }
         self._first = dict(levels)
         self._levels = dict(levels)

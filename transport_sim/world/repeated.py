@@ -14,14 +14,14 @@ class Repeated:
         self._scheduler = scheduler
         self._rng = rng
         self._mean_pause_us = mean_pause_us
-        self._least_pause_us = least_pause_us
+        self._min_pause_us = least_pause_us
         self._stopped = False
 
     def stop(self) -> None:
         self._stopped = True
 
     def _again(self) -> None:
-        self._scheduler.after(self._rng.long_tailed(self._least_pause_us, self._mean_pause_us), self._turn)
+        self._scheduler.after(self._rng.long_tailed(self._min_pause_us, self._mean_pause_us), self._turn)
 
     def _turn(self) -> None:
         if self._stopped:

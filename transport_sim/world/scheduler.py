@@ -21,7 +21,7 @@ class Scheduler:
         self.events = 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
         self._scheduled = 0
-        self._sequels: deque[Callable[[], None]] = deque()
+        self._follow_ups: deque[Callable[[], None]] = deque()
 
     def at(self, time_us: int, action: Callable[..., None], *args: Any) -> None:
         """Run `action(*args)` at a virtual time, or now if that has passed."""
@@ -34,7 +34,7 @@ class Scheduler:
 
     def next(self, action: Callable[[], None]) -> None:
         """Run `action()` at the end of the current event, before any other event."""
-        self._sequels.append(action)
+        self._follow_ups.append(action)
 
     def run_until(self, time_us: int, done: Callable[[], bool] | None = None) -> bool:
         """Run all events up to and including `time_us`, then advance the clock to that time.
@@ -42,9 +42,9 @@ class Scheduler:
         `done` is called after every event, and stops the run by returning True. Returns whether `done` stopped the run.
         """
         heap = self._heap
-        sequels = self._sequels
+        sequels = self._follow_ups
         if sequels:  # scheduled between two runs
-            self._run_sequels()
+            self._run_follow_ups()
             if done is not None and done():
                 return True
         while heap and heap[0][0] <= time_us:
@@ -52,12 +52,12 @@ class Scheduler:
             self.events += 1
             action(*args)
             if sequels:
-                self._run_sequels()
+                self._run_follow_ups()
             if done is not None and done():
                 return True
         self.now_us = max(self.now_us, time_us)
         return False
 
-    def _run_sequels(self) -> None:
-        while self._sequels:
-            self._sequels.popleft()()
+    def _run_follow_ups(self) -> None:
+        while self._follow_ups:
+            self._follow_ups.popleft()()
