@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from ..leader import Leader
     from ..node import Node
 
-SHORT = 4  # a stall shorter than election timeout / SHORT goes unnoticed
-ENOUGH = 5  # threshold multiple that ends deferral; slots add up to 50%, which stays below `PATIENCE`
+SHORT_STALL_DIVISOR = 4  # a stall shorter than election timeout / SHORT_STALL_DIVISOR goes unnoticed
+MAX_THRESHOLD_MULTIPLE = 5  # threshold multiple that ends deferral; slots add up to 50%, which stays below `PATIENCE`
 
 
 class SnapshotAborted:
@@ -114,7 +114,7 @@ class SnapshotScheduler:
         self.failure = error
         node.log.applied_bytes += self._covered_bytes
         self._retries.attempted(now)
-        node.tracer.snapshot_failed(_told(error), self._retries.due_ms - now)
+        node.tracer.snapshot_failed(_format_error(error), self._retries.due_ms - now)
 
     # Large snapshots
 
@@ -142,7 +142,7 @@ class SnapshotScheduler:
         node = self._node
         log = node.log
         is_small = 100 * log.applied_bytes < node.config.snapshot_growth_percent * self.size_bytes
-        if is_small and not self._has_grown(ENOUGH):
+        if is_small and not self._has_grown(MAX_THRESHOLD_MULTIPLE):
             return False
         members = node.configuration.members
         if node.id not in members:
@@ -176,7 +176,7 @@ class SnapshotScheduler:
     @property
     def is_long(self) -> bool:
         """Whether a snapshot is expected to block the node long enough for others to notice."""
-        return SHORT * max(self._lasted_ms, self._expected_ms) >= self._node.config.election_timeout_ms
+        return SHORT_STALL_DIVISOR * max(self._lasted_ms, self._expected_ms) >= self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:
         """Whether to defer: it is another member's slot, or this node should transfer leadership first."""
@@ -233,7 +233,7 @@ class SnapshotScheduler:
         return reached(heard, self._node.configuration.voter_sets) > 0
 
 
-def _told(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     name = type(error).__name__
     try:
         return f"{name}: {error}"

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 MAX_DEPTH = 16  # so that a self-referential result raises an error here instead of overflowing the stack
 TEXT_BYTES = 256  # see `Budget`
 DIGITS = 32
-MAX_ALIKE = 16  # limit on a dict's keys with the same hash, since comparing them takes quadratic time
+MAX_HASH_COLLISIONS = 16  # limit on a dict's keys with the same hash, since comparing them takes quadratic time
 
 _CONSTANTS = {b"n": None, b"t": True, b"f": False}
 _CONTAINERS = frozenset((b"u", b"l", b"m"))
@@ -203,7 +203,7 @@ def _decode_container(
         try:
             if budget is not None:
                 hashes.add(hash(key))
-                if number - len(hashes) >= MAX_ALIKE:
+                if number - len(hashes) >= MAX_HASH_COLLISIONS:
                     raise TooManyValues("the keys of a dict are hard to tell apart")
             items[key] = item
         except TypeError:

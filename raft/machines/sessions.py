@@ -251,7 +251,7 @@ class SnapshotSessionMachine(SessionMachine):
     def snapshot(self) -> "Iterable[bytes]":
         """Return what `restore` needs to reproduce the current state."""
         snapshot = chunks_of(self._snapshots.snapshot())
-        return _one_after_the_other(self.version.snapshot(), self._table.snapshot(), snapshot)
+        return _chain(self.version.snapshot(), self._table.snapshot(), snapshot)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
         """Restore the state from the output of `snapshot`.
@@ -271,6 +271,6 @@ class SnapshotSessionMachine(SessionMachine):
             self._level = 0  # unknown, since the snapshot has set the machine's level
 
 
-def _one_after_the_other(*parts: "Iterable[bytes]") -> "Iterator[bytes]":
+def _chain(*parts: "Iterable[bytes]") -> "Iterator[bytes]":
     for part in parts:
         yield from part

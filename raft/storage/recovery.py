@@ -18,7 +18,7 @@ from .disk import DELETE, SYNC_DIRECTORY
 from .errors import DamagedStorage
 from .identity import read_identity
 from .log import Segment
-from .scan import SegmentScan, end_of, was_never_begun
+from .scan import SegmentScan, end_of, is_empty_segment
 from .segment import BASE, HEADER_BYTES, RESET, damaged, file_name, number_of, read_header
 
 
@@ -178,7 +178,7 @@ def _replay(disk, found: Recovered) -> Replayed:
     numbers = sorted([number for number in [number_of(name) for name in disk.names()] if number is not None])
     incarnation = found.identity.incarnation
     headers = [_header(disk, number, incarnation) for number in numbers]
-    if len(numbers) > 1 and headers[-1] is None and was_never_begun(disk, numbers[-1], incarnation):
+    if len(numbers) > 1 and headers[-1] is None and is_empty_segment(disk, numbers[-1], incarnation):
         found.repairs += [(DELETE, file_name(numbers.pop())), (SYNC_DIRECTORY,)]
         headers.pop()
     if not numbers:
@@ -199,7 +199,7 @@ def _replay(disk, found: Recovered) -> Replayed:
             chain = header.chain
         elif scanned is not None and (header.chain != chain or header.previous_end != scanned.end):
             is_newest = position + 1 == len(numbers)
-            if is_newest and header.previous_end < scanned.end and was_never_begun(disk, number, incarnation):
+            if is_newest and header.previous_end < scanned.end and is_empty_segment(disk, number, incarnation):
                 # A crash undid a rename to this segment's name; the previous segment then grew, and the name was
                 # reused.
                 found.repairs += [(DELETE, file_name(number)), (SYNC_DIRECTORY,)]

@@ -12,7 +12,7 @@ Older segments and finished snapshots were synced before anything referred to th
 
 from .disk import CREATE, DELETE, RENAME, SYNC, SYNC_DIRECTORY, WRITE, perform
 from .log import SPARE, Segment
-from .scan import Window, look_behind
+from .scan import Window, find_later_batches
 from .segment import HEADER_BYTES, SegmentHeader, encode_again, encode_batch, place
 from .snapshots import AGAIN_PART as NEW_FILE
 
@@ -40,7 +40,7 @@ def renew(disk, found) -> None:
     is_moved_on = _renew_log(disk, found)
     perform(disk, [(SYNC_DIRECTORY,)])  # the renames cannot be undone, so any failure here is fatal
     if len(found.segments) > 1:
-        _clear_behind(disk, found, is_moved_on)
+        _zero_after_end(disk, found, is_moved_on)
 
 
 def _renew_received(disk, found) -> None:
@@ -64,7 +64,7 @@ def _renew_log(disk, found) -> bool:
             if _has_space(disk, _moving(disk, found, begin)):
                 found.end = end, disk.size(name), chain
                 return False
-        elif _goes_on_in_next(disk, found):
+        elif _move_tail_to_next_segment(disk, found):
             return True
     # The disk is completely full, so rewrite in place. That is enough unless a writeback has failed as well.
     if found.torn_tail is not None:
@@ -115,7 +115,7 @@ def _writing(found, name: str):
     yield (SYNC, name)
 
 
-def _goes_on_in_next(disk, found) -> bool:
+def _move_tail_to_next_segment(disk, found) -> bool:
     """Begin the next segment with the newest segment's unsynced tail; return whether there was space for it."""
     newest = found.segments[-1]
     _, size, chain = found.end
@@ -144,7 +144,7 @@ def _goes_on_in_next(disk, found) -> bool:
     return True
 
 
-def _clear_behind(disk, found, is_new: bool) -> None:
+def _zero_after_end(disk, found, is_new: bool) -> None:
     """Fill the previous segment with zeros after its end, because earlier releases treat anything else as damage.
 
     The data there was rewritten in the newest segment, possibly by an earlier start that was interrupted before this
@@ -157,7 +157,7 @@ def _clear_behind(disk, found, is_new: bool) -> None:
     before = found.segments[-2]
     window = Window(disk, before.name)
     begin = found.header.previous_end
-    end = look_behind(window, before.number, found.identity.incarnation, begin)[1]
+    end = find_later_batches(window, before.number, found.identity.incarnation, begin)[1]
     if not is_new and found.batches == 1:
         end = window.size
     while begin < end:

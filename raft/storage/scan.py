@@ -122,7 +122,7 @@ class SegmentScan:
             self.end = self.tail = first + size
         else:
             return
-        synced, self.tail = look_behind(window, self._number, self._incarnation, self.end)
+        synced, self.tail = find_later_batches(window, self._number, self._incarnation, self.end)
         if self.end < synced:
             raise damaged(self._number, problem_at, "data that had been synced is corrupt")
 
@@ -176,12 +176,12 @@ def end_of(disk, number: int, incarnation: int) -> "int | None":
     return header.previous_end if header is not None and is_begun else None
 
 
-def was_never_begun(disk, number: int, incarnation: int) -> bool:
+def is_empty_segment(disk, number: int, incarnation: int) -> bool:
     """Whether a segment without a header is empty: the header is durable before the first batch."""
-    return look_behind(Window(disk, file_name(number)), number, incarnation, 0)[0] == 0
+    return find_later_batches(Window(disk, file_name(number)), number, incarnation, 0)[0] == 0
 
 
-def look_behind(window: Window, number: int, incarnation: int, end: int) -> "tuple[int, int]":
+def find_later_batches(window: Window, number: int, incarnation: int, end: int) -> "tuple[int, int]":
     """Search for intact batch headers after the end of the intact content.
 
     Returns:

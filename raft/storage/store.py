@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 KEPT_SNAPSHOTS = 2
 """How many snapshots to keep: the newest, and the previous one, which a follower may still be downloading."""
 
-_LEAST_BALLAST_BYTES = 1 << 16
+_MIN_BALLAST_BYTES = 1 << 16
 
 
 def create(disk, identity: Identity, segment_bytes: int = SEGMENT_BYTES) -> None:
@@ -212,7 +212,7 @@ class Store:
         operations = self._log.reserve()
         if self._wants_ballast:
             # Allocate a little extra, so that the ballast is not recreated each time the snapshot grows.
-            operations.append((CREATE, BALLAST, self._snapshot_bytes * 5 // 4 + _LEAST_BALLAST_BYTES))
+            operations.append((CREATE, BALLAST, self._snapshot_bytes * 5 // 4 + _MIN_BALLAST_BYTES))
         return operations
 
     def reserved(self, operations: "Operations") -> None:
@@ -229,7 +229,7 @@ class Store:
 
     @property
     def _wants_ballast(self) -> bool:
-        return self._ballast_bytes < self._snapshot_bytes + _LEAST_BALLAST_BYTES
+        return self._ballast_bytes < self._snapshot_bytes + _MIN_BALLAST_BYTES
 
     def _vote(self, write: "Write") -> "Operations":
         last = self._hard_state

@@ -1,7 +1,7 @@
 """Iterates over all records of a log, from the first segment to the last, for tools that inspect it."""
 
 from .identity import read_identity
-from .scan import SegmentScan, end_of, was_never_begun
+from .scan import SegmentScan, end_of, is_empty_segment
 from .segment import HEADER_BYTES, damaged, file_name, number_of, read_header
 
 TYPE_CHECKING = False
@@ -31,7 +31,7 @@ def walk(disk: "Any") -> "Iterator[tuple[str, Record]]":
         name = file_name(number)
         header = read_header(disk.read(name, 0, HEADER_BYTES), name)
         if header is None or header.incarnation != incarnation:
-            if position and number == numbers[-1] and was_never_begun(disk, number, incarnation):
+            if position and number == numbers[-1] and is_empty_segment(disk, number, incarnation):
                 return  # the member crashed before using this segment
             raise damaged(number, 0, "its header is corrupt")
         for batch in SegmentScan(disk, number, incarnation, header.chain, end_of(disk, number, incarnation)).batches():

@@ -141,8 +141,8 @@ STORAGE_FILES = (
     in_storage(
         "a segment that was begun twice stops the node",
         "recovery",
-        "if is_newest and header.previous_end < scanned.end and was_never_begun(",
-        "if is_newest and header.previous_end < 0 and was_never_begun(",
+        "if is_newest and header.previous_end < scanned.end and is_empty_segment(",
+        "if is_newest and header.previous_end < 0 and is_empty_segment(",
         CACHE,
     ),
     in_storage(

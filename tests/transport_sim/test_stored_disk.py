@@ -425,7 +425,7 @@ def test_cluster_recovers_from_power_loss_on_all_members():
 @pytest.mark.contract("D2", "N2")
 @pytest.mark.parametrize("seed", range(5))
 def test_member_without_snapshot_space_votes_and_gets_the_snapshot_once_space_is_freed(seed, monkeypatch):
-    monkeypatch.setattr("raft.storage.store._LEAST_BALLAST_BYTES", 0)
+    monkeypatch.setattr("raft.storage.store._MIN_BALLAST_BYTES", 0)
     with Scenario(3, storage="real", seed=seed, snapshot_entries=10, snapshot_tail_entries=0) as cluster:
         leader = cluster.elect("n1")
         cluster.isolate("n3")
