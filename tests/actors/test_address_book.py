@@ -194,7 +194,7 @@ def test_vote_goes_to_the_requesting_incarnation_despite_an_older_binding():
 
 
 @pytest.mark.contract("S1")
-def test_vote_is_never_routed_to_another_incarnation_even_if_heard_from_more_recently():
+def test_vote_is_never_routed_to_another_incarnation_even_one_seen_more_recently():
     found = book()
     hear(found, b="new b")
     found.hear("b", "old b", 99, CLUSTER)  # replaced, and still at the listed address

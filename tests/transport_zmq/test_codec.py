@@ -109,7 +109,7 @@ def test_random_bytes_are_rejected_or_validated_by_the_core():
 @pytest.mark.contract("C4")
 @given(st.binary(max_size=60))
 @settings(max_examples=EXAMPLES // 10)
-def test_small_bodies_are_rejected_or_validated_by_the_core(garbage):
+def test_short_garbage_fails_to_decode_or_reaches_core_validation(garbage):
     judge(read(HEADER.encode() + garbage))
     judge(read(HEADER.encode() + garbage + END))
 
