@@ -48,7 +48,7 @@ def disjoint_groups(groups: Iterable[object], member: Callable[[object], str]) -
         part = list(dict.fromkeys(member(node) for node in group))
         for node in part:
             if node in taken:
-                raise InvalidGroups(f"{node} is in two groups: each node may be in one")
+                raise InvalidGroups(f"{node} is in two groups: a node can be in only one")
         taken.update(part)
         parts.append(part)
     return parts

@@ -202,7 +202,9 @@ class NotWatchable(UsageError):
     """
 
     def __init__(self, machine: str) -> None:
-        super().__init__(f"{machine} has no method watcher(query), so clients cannot wait for its changes; add one")
+        super().__init__(
+            f"{machine} has no method watcher(query), so clients cannot wait for its changes; add the method"
+        )
         self.machine = machine
 
 

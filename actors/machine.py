@@ -75,7 +75,7 @@ def make_machine(factory: object) -> StateMachine:
         if len(there) == 1:
             (has,) = there
             lacks = pair[1 - pair.index(has)]
-            raise InvalidConfig("machine", factory, f"a class that has {lacks} too, or no {has}: one needs the other")
+            raise InvalidConfig("machine", factory, f"a class that defines both {has} and {lacks}, or neither")
     if _is_async(machine, "read"):
         raise InvalidConfig("machine", factory, "a class whose read is not async: it is never awaited")
     if _is_async(machine, "snapshot") or _is_async(machine, "restore"):

@@ -54,7 +54,9 @@ class Aftermath:
         for other in self._cluster.hosts:
             leads = other.starts and other.node.leads(host.node.term)
             if leads and other.node.log.term_at(index) == host.node.log.term_at(index):
-                raise InvariantError("D6", f"{host.id} stops, although {other.id} has all its committed entries")
+                raise InvariantError(
+                    "D6", f"{host.id} stops on a log conflict, although leader {other.id} has all its committed entries"
+                )
 
     def _restart(self, host: Host) -> None:
         host.disk.crash(loses_power=False)

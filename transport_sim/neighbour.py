@@ -230,7 +230,9 @@ class Neighbour:
         for host in recovery.settled:
             commands = host.machine.commands
             if commands[:past] != self._inherited:
-                raise InvariantError("M9", f"{host.id} of the {self._origin} cluster lacks data that it was made from")
+                raise InvariantError(
+                    "M9", f"{host.id} of the {self._origin} cluster lacks data that the cluster was created from"
+                )
             own = [command for command in commands[past:] if command not in self._old_sessions.repeated]
             strange = [command for command in own if not command.startswith(OWN)]
             if strange:
@@ -252,7 +254,8 @@ class Neighbour:
                 start = machine.inner.last_numbers[kind]
                 if start < issued:
                     raise InvariantError(
-                        "M14", f"a second restore continues after {kind} {start}, but {host.id} has issued {issued}"
+                        "M14",
+                        f"a second restore continues after {kind} {start}, but {host.id} has already issued {issued}",
                     )
 
 

@@ -63,7 +63,9 @@ class Recovery:
         deadline_us = scheduler.now_us + HEALING_TIMEOUTS * self._timeout_us
         if not scheduler.run_until(deadline_us, self._majority_has_leader):
             self._cluster.checker.check_electable_member_exists()
-            raise InvariantError("E4", f"no leader within {HEALING_TIMEOUTS} election timeouts of healing")
+            raise InvariantError(
+                "E4", f"no leader within {HEALING_TIMEOUTS} election timeouts after all faults were healed"
+            )
 
     def commit(self) -> None:
         """Run until a new command is committed."""

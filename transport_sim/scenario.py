@@ -263,7 +263,7 @@ class Scenario:
     def run_until(self, condition: Callable[[], bool], timeout_ms: int | None = None, what: str = "") -> None:
         """Run until the condition holds; fail after the timeout."""
         if not self.runs_into(condition, timeout_ms):
-            raise self._failure(f"timed out waiting for {what or 'a condition of the script'}")
+            raise self._failure(f"timed out waiting for {what or 'a condition in the script'}")
 
     def runs_into(self, condition: Callable[[], bool], timeout_ms: int | None = None) -> bool:
         """Run until the condition holds or the timeout expires; return whether it holds."""

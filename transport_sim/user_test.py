@@ -56,8 +56,8 @@ class UserTest:
                 raise InvalidConfig(
                     "machine",
                     self.machine,
-                    f"versions that rise, but {_qualified_name(type(after))} has version {later} and comes after "
-                    f"version {earlier}; raise its `version`",
+                    f"in increasing version order, but {_qualified_name(type(after))} has version {later} "
+                    f"and comes after version {earlier}; raise its `version`",
                 )
 
     @property
@@ -115,7 +115,7 @@ def checked_run(seed: object, nodes: object, seconds: object, climate: object, s
     if type(nodes) is not int or not 1 <= nodes <= MAX_NODES:
         raise InvalidConfig("nodes", nodes, f"an integer from 1 to {MAX_NODES}")
     if not isinstance(seconds, (int, float)) or isinstance(seconds, bool) or not 0 < seconds <= MAX_SECONDS:
-        raise InvalidConfig("seconds", seconds, f"a number above 0, {MAX_SECONDS} at most")
+        raise InvalidConfig("seconds", seconds, f"a number above 0 and at most {MAX_SECONDS}")
     if climate is not None and climate not in tuple(CLIMATES):
         raise InvalidConfig("climate", climate, f"one of {', '.join(CLIMATES)}, or None")
     if storage is not None and storage not in STORAGES:

@@ -280,8 +280,8 @@ class WrongMachine(UsageError):
 
     def __init__(self, machine: str, wanted: str) -> None:
         super().__init__(
-            f"the cluster replicates {machine}, but this client was made for {wanted}; pass the class of the nodes: "
-            "Client(..., machine=...)"
+            f"the cluster replicates {machine}, but this client was made for {wanted}; "
+            "pass the state machine class that the nodes run: Client(..., machine=...)"
         )
         self.machine = machine
 

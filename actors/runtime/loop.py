@@ -154,4 +154,4 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
         result: T = end.value
         return result
     coroutine.close()
-    raise AssertionError("the coroutine suspended instead of waiting by gevent")
+    raise AssertionError("the coroutine suspended instead of blocking in gevent")

@@ -42,7 +42,7 @@ def decode(data: bytes) -> SessionLimits:
     """
     header, body = data[:_HEADER_BYTES], data[_HEADER_BYTES:]
     if len(header) < _HEADER_BYTES or not header.startswith(MAGIC):
-        raise DamagedStorage(FILE, 0, "it is not a file of session limits")
+        raise DamagedStorage(FILE, 0, "it is not a session limits file")
     version = struct.unpack("<I", header[len(MAGIC) :])[0]
     if version > VERSION:
         raise NewerFormat(FILE, version, VERSION)

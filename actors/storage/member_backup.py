@@ -124,7 +124,7 @@ def stored_by(directory: Path) -> tuple[str, Snapshot]:
     if node not in snapshot.configuration.members:
         raise NothingToBackUp(
             f"{node!r} is not a member according to its own log, so its data may be far out of date: name a member's "
-            "directory, or use quorate backup and quorate restore if this is all that is left"
+            "directory, or use quorate backup and quorate restore if no other directory is left"
         )
     return node, snapshot
 

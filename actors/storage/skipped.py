@@ -80,7 +80,7 @@ def skip(directory: Path, receipts: Sequence[str], without: Collection[str] = ()
 def _entry_of(found: Recovered, receipts: Sequence[str]) -> Entry:
     member, restored = found.identity.node, found.restored
     if found.identity.is_witness:
-        raise CannotSkip(f"{member} is a witness and applies no commands; start it as it is")
+        raise CannotSkip(f"{member} is a witness and applies no commands; start it without skipping")
     number = receipts[0].rpartition(":")[0].rpartition(":")[2]
     if not (number.isascii() and number.isdigit() and len(number) < 20):
         raise CannotSkip(f"{receipts[0]!r} is not a receipt; copy it from the log of the stopped member")
@@ -90,7 +90,8 @@ def _entry_of(found: Recovered, receipts: Sequence[str]) -> Entry:
     entry = next((each for each in restored.entries if each.index == index and each.kind == COMMAND), None)
     if entry is None:
         raise CannotSkip(
-            f"the log of {member} has no command at entry {index}; start it, and wait until it stops there"
+            f"the log of {member} has no command at entry {index}; "
+            "start the member and wait until it stops at that entry"
         )
     return entry
 

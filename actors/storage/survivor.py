@@ -44,7 +44,7 @@ class AssumedStore(KeyValue):
     def snapshot(self) -> Iterable[bytes]:
         """Return the snapshot, or raise `MalformedCommand` if every command was malformed."""
         if self._malformed and not self._understood:
-            raise MalformedCommand(f"the key-value store understands none of {self._malformed:,} commands")
+            raise MalformedCommand(f"the key-value store cannot decode any of the {self._malformed:,} commands")
         return super().snapshot()
 
 

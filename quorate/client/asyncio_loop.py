@@ -35,7 +35,7 @@ class AsyncioLoop(Loop):
         try:
             self._loop = asyncio.get_running_loop()
         except RuntimeError:
-            raise WrongLoop("made where none runs") from None
+            raise WrongLoop("created outside a running loop") from None
 
     def check_runs_here(self) -> None:
         """Raise `WrongLoop` unless the caller runs on this loop."""
@@ -43,8 +43,8 @@ class AsyncioLoop(Loop):
             if asyncio.get_running_loop() is self._loop:
                 return
         except RuntimeError:
-            raise WrongLoop("used where none runs") from None
-        raise WrongLoop("used in another one")
+            raise WrongLoop("used outside a running loop") from None
+        raise WrongLoop("used in a different loop")
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

@@ -40,7 +40,7 @@ async def back_up(
                 raise BackupCutOff(member, error) from None
             await loop.in_thread(writer.add, data)
         if end != writer.fingerprint:
-            raise BackupCutOff(member, "what has arrived is not what was sent; try again")
+            raise BackupCutOff(member, "the received data does not match the sender's fingerprint; try again")
         return await loop.in_thread(writer.finish)
 
 

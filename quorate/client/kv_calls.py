@@ -334,7 +334,7 @@ class AsyncKeyValueCalls:
         deadline = Deadline(timeout)
         if ttl is not None:
             if lease:
-                raise OutOfBounds("ttl", "given with a lease", "given alone: a lease has its own")
+                raise OutOfBounds("ttl", "given with a lease", "omitted, because the lease already has a TTL")
             lease = await self.grant(ttl, deadline.left_s)
         await self.txn().put(key, value, lease=lease).commit(deadline.left_s)
 
@@ -509,7 +509,11 @@ class AsyncKeyValueCalls:
         self, kind: type[W], key: bytes | str | None, prefix: bytes | str | None, start: int | None, timeout: float
     ) -> W:
         if (key is None) == (prefix is None):
-            raise OutOfBounds("key", "given twice" if key is not None else "not given", "given, or else a prefix")
+            raise OutOfBounds(
+                "key",
+                "given with a prefix" if key is not None else "missing",
+                "given if and only if there is no prefix",
+            )
         is_prefix = key is None
         watched = as_bytes("key", prefix if is_prefix else key)
         kv_history.changes(watched, is_prefix, 1 if start is None else start)  # validates before anything is sent

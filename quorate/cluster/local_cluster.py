@@ -127,7 +127,7 @@ class LocalCluster(KeyValueCalls):
         if limits is not None and not isinstance(limits, SessionLimits):
             raise InvalidConfig("limits", limits, "a SessionLimits or None")
         if watch is not None and not callable(watch):
-            raise InvalidConfig("watch", watch, "a function of one event, or None")
+            raise InvalidConfig("watch", watch, "a function that takes an event, or None")
         if directory is not None and not isinstance(directory, (str, Path)):
             raise InvalidConfig("directory", directory, "a path or None")
         if metrics is not None and not isinstance(metrics, Metrics):
@@ -321,7 +321,7 @@ class LocalCluster(KeyValueCalls):
         id = node if member is None else member
         id = self._nodes.new_id() if id is None else id
         if id in self._nodes:
-            raise InvalidChange(id, "there is such a node; leave the id out, or remove that node first")
+            raise InvalidChange(id, "a node with this id already exists; omit the id, or remove that node first")
         self._admin.add_member(id, learner=learner, witness=witness, priority=priority, timeout=timeout)
         return id
 

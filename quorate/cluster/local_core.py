@@ -255,7 +255,7 @@ class LocalCore:
         if change.part == REMOVED and id not in self.nodes:
             raise UnknownNode(id, self.nodes.ids)
         if id in self.nodes and change.witness not in (None, self.nodes[id].witness):
-            raise InvalidChange(id, "a witness never becomes a full member, nor the other way round; remove it first")
+            raise InvalidChange(id, "a witness cannot become a full member, nor the reverse; remove it first")
 
     def _prepared(self, change: Change, new: list[str]) -> Change:
         """If the member is new, start it and record it in `new`. Return the change with its incarnation filled in."""

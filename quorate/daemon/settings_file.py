@@ -68,7 +68,7 @@ def _check_is_flat(file: Path, text: str) -> None:
             raise SettingsFileError(file, f"arrays and tables must be nested at most {MAX_NESTED} deep")
     for word in re.findall(r"[^=,\[\]{}\n]+", bare):
         if word.count(".") > MAX_DOTS:
-            raise SettingsFileError(file, f"a name must have at most {MAX_DOTS} dots; no option has any")
+            raise SettingsFileError(file, f"a name must have at most {MAX_DOTS} dots; option names contain none")
         if len(word.strip()) > MAX_TOKEN_LENGTH:
             raise SettingsFileError(file, f"a name or number must have at most {MAX_TOKEN_LENGTH} characters")
 

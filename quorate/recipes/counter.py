@@ -76,7 +76,9 @@ class AsyncCounter:
                 return number
             found = outcome.results[0]
             if not deadline.left_s:
-                raise Unavailable("other clients were always quicker", deadline.timeout_s, {}, "allow more time")
+                raise Unavailable(
+                    "the update lost every race with other clients", deadline.timeout_s, {}, "allow more time"
+                )
 
     def _number(self, value: bytes) -> int:
         try:

@@ -42,7 +42,7 @@ class AlreadyHeld(UsageError):
     """
 
     def __init__(self, name: bytes) -> None:
-        super().__init__(f"this object already holds {name!r} or waits for it; release it, or use another object")
+        super().__init__(f"this object already holds {name!r} or is waiting for it; release it, or use another object")
         self.name = name
 
 

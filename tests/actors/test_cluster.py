@@ -132,7 +132,7 @@ def test_a_dead_node_cannot_be_killed_nor_a_running_one_restarted(cluster):
     [
         (["n1"], "'n1' is not a group: each group must be a list of nodes, as in partition(['n1'], ['n2', 'n3'])"),
         ([0], "0 is not a group: each group must be a list of nodes, as in partition(['n1'], ['n2', 'n3'])"),
-        ([["n1"], [0, "n2"]], "n1 is in two groups: each node may be in one, as in partition(['n1'], ['n2', 'n3'])"),
+        ([["n1"], [0, "n2"]], "n1 is in two groups: a node can be in only one, as in partition(['n1'], ['n2', 'n3'])"),
     ],
 )
 def test_invalid_partition_groups_raise_a_clear_error_and_change_nothing(cluster, groups, problem):
@@ -183,8 +183,8 @@ class AsyncRestore(SavedOnly):
         (5, "a class with a method apply(command)"),
         (NoMachine, "a class with a method apply(command)"),
         (AsyncMachine, "a class with a method apply(command) that is not async: it is never awaited"),
-        (SavedOnly, "a class that has restore(chunks) too, or no snapshot(): one needs the other"),
-        (RestoredOnly, "a class that has snapshot() too, or no restore(chunks): one needs the other"),
+        (SavedOnly, "a class that defines both snapshot() and restore(chunks), or neither"),
+        (RestoredOnly, "a class that defines both restore(chunks) and snapshot(), or neither"),
         (AsyncRestore, "a class whose snapshot and restore are not async: they are never awaited"),
     ],
 )

@@ -104,7 +104,9 @@ def test_node_can_be_added_with_an_explicit_id_and_priority():
         wait_until(lambda: voters(cluster) == ("n1", "spare"))
         wait_until(lambda: cluster.leader() == "spare")  # wanted more, so it is handed leadership
         assert cluster.members == ("n1", "spare")
-        with pytest.raises(InvalidChange, match="there is such a node; leave the id out, or remove that node first"):
+        with pytest.raises(
+            InvalidChange, match="a node with this id already exists; omit the id, or remove that node first"
+        ):
             cluster.add("n1")
 
 

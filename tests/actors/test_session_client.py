@@ -407,7 +407,7 @@ class Halfway(KeyValue):
 
 
 def test_machine_with_a_result_encoder_must_also_have_a_decoder():
-    with pytest.raises(InvalidConfig, match="a class that has decode_result too, or no encode_result"):
+    with pytest.raises(InvalidConfig, match="a class that defines both encode_result and decode_result, or neither"):
         LocalCluster(machine=Halfway)
 
 

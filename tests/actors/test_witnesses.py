@@ -68,7 +68,7 @@ def test_added_witness_remains_a_witness():
 
 
 def test_witness_cannot_become_a_full_member(cluster):
-    with pytest.raises(InvalidChange, match="a witness never becomes a full member"):
+    with pytest.raises(InvalidChange, match="a witness cannot become a full member"):
         cluster.change(Change("n3", VOTER, witness=False), timeout=T)
 
 

@@ -160,7 +160,9 @@ def test_space_is_reserved_before_use_unless_the_disk_is_full():
 def test_command_without_reserved_space_is_detected():
     node = Node(reserve_bytes=200, hasty=0.0)
     node.write(1, *[entry(index) for index in range(1, 7)])
-    with pytest.raises(InvariantError, match="D2: with command 7 the log needs 231 bytes, but 200 were reserved"):
+    with pytest.raises(
+        InvariantError, match="D2: the command at entry 7 grows the log to 231 bytes, but only 200 were reserved"
+    ):
         node.write(2, entry(7))
 
 

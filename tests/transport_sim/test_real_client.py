@@ -64,7 +64,7 @@ def test_unacknowledged_reply_must_stay_cached(monkeypatch):
         return propose(self, data, answer)
 
     monkeypatch.setattr(Host, "propose", forgetful)
-    assert "while its client waits for it" in simulate(1, "none").run().violation.message
+    assert "while its client waits for the result" in simulate(1, "none").run().violation.message
 
 
 def link_faults(simulation):

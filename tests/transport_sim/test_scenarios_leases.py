@@ -16,7 +16,7 @@ from transport_sim.world.checker_state import InvariantError
 
 E = 1000
 DRIFT_PPM = 200_000
-STALE = "(a lease read at n1 sees|n1 serves a read, .* the lease is over)"
+STALE = "(a lease read at n1 sees|n1 serves a read, .* the lease has expired)"
 
 
 def read_by_lease_until_another_leads(cluster, old):

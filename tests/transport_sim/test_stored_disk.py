@@ -228,7 +228,7 @@ def test_full_disk_accepts_reserved_writes_and_resumes_when_space_is_freed(seed)
 @pytest.mark.contract("D2")
 def test_command_without_reserved_space_is_detected():
     node = Node()
-    with pytest.raises(InvariantError, match="D2: with command 1 the log needs"):
+    with pytest.raises(InvariantError, match="D2: the command at entry 1 grows the log"):
         node.write(1, entry(1, size=max(SEGMENT_BYTES)))
 
 

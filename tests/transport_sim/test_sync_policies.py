@@ -125,7 +125,9 @@ def test_checker_detects_a_member_that_stops_after_a_loss_without_a_real_conflic
         aftermath = lose_commands_of_n1(cluster, 1)
         cluster.node("n2").log.confirm = confirm
 
-        with pytest.raises(InvariantError, match="n2 stops, although n3 has all its committed entries"):
+        with pytest.raises(
+            InvariantError, match="n2 stops on a log conflict, although leader n3 has all its committed entries"
+        ):
             aftermath.check()
 
 
@@ -527,7 +529,7 @@ def test_configuration_entry_is_synced_with_all_earlier_writes(make):
 
 def test_checker_detects_power_loss_discarding_a_synced_entry():
     with (
-        pytest.raises(InvariantError, match=r"D6: power loss took entry \d of n2, which was synced"),
+        pytest.raises(InvariantError, match=r"D6: a power failure lost entry \d of n2, although it was synced"),
         Scenario(sync=LONG) as cluster,
     ):
         cluster.elect("n1")

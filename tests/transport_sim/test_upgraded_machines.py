@@ -112,7 +112,7 @@ def test_machines_without_versions_must_behave_alike():
 
 @pytest.mark.parametrize("versions", [(First, First), (Second, First), (First, Second, Forgets)])
 def test_versions_must_increase(versions):
-    with pytest.raises(InvalidConfig, match=r"versions that rise, but .*; raise its `version`"):
+    with pytest.raises(InvalidConfig, match=r"in increasing version order, but .*; raise its `version`"):
         Simulation(1, machine=versions, clients=[count])
 
 

@@ -171,18 +171,18 @@ def test_calls_in_flight_at_close_have_an_unknown_outcome(front):
 
 
 def test_client_rejects_use_outside_its_event_loop(front):
-    with pytest.raises(WrongLoop, match="made where none runs"):
+    with pytest.raises(WrongLoop, match="created outside a running loop"):
         AsyncClient("127.0.0.1:1")
 
     async def elsewhere():
-        with pytest.raises(WrongLoop, match="used in another one"):
+        with pytest.raises(WrongLoop, match="used in a different loop"):
             await front.client.put("k", "1")
         with pytest.raises(WrongLoop):
             await front.client.close()
 
     gevent.get_hub().threadpool.apply(asyncio.run, (elsewhere(),))
     coroutine = front.client.put("k", "1")
-    with pytest.raises(WrongLoop, match="used where none runs"):
+    with pytest.raises(WrongLoop, match="used outside a running loop"):
         coroutine.send(None)
 
 

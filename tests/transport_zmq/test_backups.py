@@ -110,7 +110,7 @@ def test_incomplete_backup_leaves_no_file(tmp_path, closing, monkeypatch):
         client.backup(folder / "backup")
     monkeypatch.setattr(backups, "extended", lambda fingerprint, data: 7)
     monkeypatch.setattr(Failing, "snapshot", lambda self: b"whole")
-    with pytest.raises(BackupCutOff, match="what has arrived is not what was sent"):
+    with pytest.raises(BackupCutOff, match="the received data does not match the sender's fingerprint"):
         client.backup(folder / "backup")
     begin = backups.Backups.begin
     monkeypatch.setattr(backups.Backups, "begin", lambda self, _, reply: begin(self, b"another connection", reply))

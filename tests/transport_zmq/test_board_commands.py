@@ -105,7 +105,7 @@ def test_boards_for_a_running_cluster_wait_to_be_added(files):
 @pytest.mark.parametrize(
     ("arguments", "why"),
     [
-        (["a=192.168.1.14"], "exists, and nothing is overwritten"),
+        (["a=192.168.1.14"], "already exists and will not be overwritten"),
         (["d=192.168.1.11"], "is the address of several members"),
         (["d=192.168.1.14", "--server", "n1=192.168.1.2"], "can only be a witness"),
         (["d=192.168.1.14", "--witness", "e"], "not one of the boards being created"),

@@ -116,7 +116,7 @@ class Ages:
         """Check that a node has applied every entry that its heartbeat rounds cover as of `moment_ms`."""
         position = bisect_right(known.moments_ms, moment_ms) - 1
         if position < 0:
-            raise InvariantError("L5", f"{host.id} reports its staleness without having heard a leader")
+            raise InvariantError("L5", f"{host.id} reports its staleness without having heard from a leader")
         since_us = known.since_us[position] + host.lasts_us(moment_ms - known.moments_ms[position])
         since_us = min(since_us, self._now_us())  # a clock jump can push this into the future
         owed = bisect_left(self._committed_us, since_us) - 1

@@ -159,7 +159,8 @@ class Durability:
             if not membership.is_that_of(write.install.configuration):
                 raise InvariantError(
                     "N4",
-                    f"the snapshot of entry {index} has {write.install.configuration!r}, the log {membership!r}",
+                    f"the snapshot of entry {index} has {write.install.configuration!r}, "
+                    f"but the log has {membership!r}",
                 )
             state.disk_memberships = MembershipHistory(index, membership)
             lost, state.disk_chain = state.disk_chain[index + 1 :], self._committed[: index + 1]
@@ -197,9 +198,11 @@ class Durability:
         """Check a power loss that truncated a disk's log after `index`."""
         state = self._states[host.id]
         if host.disk.policy is ALWAYS:
-            raise InvariantError("D1", f"entry {index + 1} of {host.id} was not on the disk and is lost with the power")
+            raise InvariantError(
+                "D1", f"entry {index + 1} of {host.id} was not on disk and was lost in a power failure"
+            )
         if index < state.synced_index:
-            raise InvariantError("D6", f"power loss took entry {index + 1} of {host.id}, which was synced")
+            raise InvariantError("D6", f"a power failure lost entry {index + 1} of {host.id}, although it was synced")
         taken = state.disk_chain[index + 1 :]
         del state.disk_chain[index + 1 :]
         state.lost_power.update(taken)

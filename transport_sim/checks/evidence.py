@@ -169,9 +169,11 @@ class Evidence:
             self._count_heartbeat_responses(host, run)
             if arrived_us <= run.confirmed_us or (consistency == LEASE and arrived_us <= run.leased_us):
                 return
-            unconfirmed = f"{host.id} serves a read, but no quorum has echoed a round that was sent after it arrived"
+            unconfirmed = (
+                f"{host.id} serves a read, but no quorum has acknowledged a heartbeat sent after the read arrived"
+            )
             if consistency == LEASE and host.node.leading is not None and host.node.config.lease_promise_ms:
-                raise InvariantError("L2", f"{unconfirmed}, and the lease is over")
+                raise InvariantError("L2", f"{unconfirmed}, and the lease has expired")
             raise InvariantError("L1", unconfirmed)
 
         return answered
@@ -266,9 +268,13 @@ def _check_installation(host: Host, run: _Run, log_end: tuple[int, int]) -> None
     snapshot = host.node.snapshots.installing
     assert snapshot is not None
     if snapshot is run.installing and log_end != run.log_end:
-        raise InvariantError("N3", f"{host.id} appends to a log that the snapshot of entry {snapshot.index} replaces")
+        raise InvariantError(
+            "N3", f"{host.id} appends to its log while installing the snapshot of entry {snapshot.index}"
+        )
     if host.node.log.term_at(snapshot.index) == snapshot.term:
-        raise InvariantError("N3", f"{host.id} installs a snapshot of entry {snapshot.index}, which its log has")
+        raise InvariantError(
+            "N3", f"{host.id} installs a snapshot of entry {snapshot.index}, although its log already has that entry"
+        )
 
 
 def _terms_led(host: Host, run: _Run) -> list[_Term]:

@@ -30,5 +30,7 @@ def check_campaign_slot(host: Host, down: str) -> None:
     left_ms = role.deadline - node.eligibility.promised_until_ms
     if ahead and left_ms < len(ahead) * node.config.heartbeat_interval_ms:
         raise InvariantError(
-            "E13", f"{host.id} plans to campaign without leaving a slot to {', '.join(ahead)} after the promises end"
+            "E13",
+            f"{host.id} plans to campaign too soon after the lease promises expire, "
+            f"leaving no slot for {', '.join(ahead)}",
         )

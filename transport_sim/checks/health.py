@@ -149,7 +149,9 @@ class Health:
             follower.advanced_ms = now_ms
         if not follower.is_stuck and now_ms - follower.advanced_ms >= self._grace_ms:
             raise InvariantError(
-                "R8", f"{host.id} does not report {id}, which made no progress for {now_ms - follower.advanced_ms} ms"
+                "R8",
+                f"{host.id} does not report {id} as stuck, "
+                f"although it made no progress for {now_ms - follower.advanced_ms} ms",
             )
         if follower.is_stuck and follower.seen_index >= host.node.log.last_index:
             raise InvariantError("R8", f"{host.id} reports {id} as stuck, but it has every entry")

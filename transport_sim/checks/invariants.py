@@ -124,7 +124,7 @@ class Checker:
             self._durability.began(host, self._initial_membership(host))
         if node.term != state.disk_term or node.vote != state.disk_vote:
             raise InvariantError(
-                "S6", f"{host.id} restarts with term {node.term} and vote {node.vote}, unlike on its disk"
+                "S6", f"{host.id} restarts with term {node.term} and vote {node.vote}, which do not match its disk"
             )
         state.memberships = (
             MembershipHistory(0, Membership()) if state.disk_memberships is None else state.disk_memberships.copy()
@@ -261,7 +261,7 @@ class Checker:
         if node.term < state.term:
             raise InvariantError("S6", f"{host.id} went back from term {state.term} to {node.term}")
         if node.term == state.term and state.vote is not None:
-            raise InvariantError("S6", f"{host.id} took back its vote for {state.vote} in term {node.term}")
+            raise InvariantError("S6", f"{host.id} retracted its vote for {state.vote} in term {node.term}")
         if node.term != state.term:
             self._check_raise(host, state)
             state.heard_ms = None
@@ -280,9 +280,13 @@ class Checker:
         replied, state.replied = {host.id, *state.replied}, set()
         quorums = [state.membership.voter_sets, voter_sets_of(node.configuration)]
         if node.term not in told and not any(is_quorum(replied, voter_sets) for voter_sets in quorums):
-            raise InvariantError("L3", f"{host.id} raises its term for a campaign, but reaches only {sorted(replied)}")
+            raise InvariantError(
+                "L3", f"{host.id} raises its term for a campaign, but reaches only {sorted(replied)}, not a quorum"
+            )
         if not campaigned and not state.other_terms and state.leads is None and self._hears_leader(host, state):
-            raise InvariantError("E6", f"{host.id} follows a candidate into term {node.term} while it hears its leader")
+            raise InvariantError(
+                "E6", f"{host.id} adopts a candidate's term {node.term} while still in contact with its leader"
+            )
 
     def _hears_leader(self, host: Host, state: CheckerState) -> bool:
         if state.heard_ms is None or host.node.identity.removal.is_removed:  # a removed node has no leader (M13)
@@ -375,7 +379,7 @@ class Checker:
             return
         heard = [voter for voter in self._states if now - state.echoes.get(voter, 0) <= grace_ms or voter == host.id]
         if not is_quorum(heard, state.membership.voter_sets):
-            raise InvariantError("E5", f"{host.id} still leads term {state.leads}, but is heard only by {heard}")
+            raise InvariantError("E5", f"{host.id} still leads term {state.leads}, but is in contact only with {heard}")
 
     def _check_commit(self, host: Host, state: CheckerState, led: int | None) -> None:
         log = host.node.log
@@ -400,7 +404,7 @@ class Checker:
             raise InvariantError("R2", f"follower {host.id} commits {index} before any leader")
         if log.term_at(index) != led:
             raise InvariantError(
-                "R3", f"leader {host.id} of term {led} commits an entry of an earlier term by counting"
+                "R3", f"leader {host.id} of term {led} commits an entry of an earlier term by counting replicas"
             )
         for missing in range(len(self.committed), index + 1):
             entry = state.entries[missing - 1]
@@ -422,7 +426,7 @@ class Checker:
             return
         new = self._commands[state.applied_commands : self._commands_at[applied]]
         if host.machine.commands[state.applied_commands :] != new:
-            raise InvariantError("S5", f"{host.id} applied other commands than those in the log up to entry {applied}")
+            raise InvariantError("S5", f"{host.id} applied commands that differ from the log up to entry {applied}")
         state.applied_index = applied
         state.applied_commands = len(host.machine.commands)
 
@@ -478,26 +482,30 @@ class Checker:
         elif isinstance(message, PreVoteReply) and message.granted and message.campaign in state.asked:
             self._check_stickiness(host, state, receiver)
         elif isinstance(message, WrongIncarnation) and receiver not in state.refusable:
-            raise InvariantError("E5", f"{host.id} refuses a request of {receiver}, which is of its own cluster")
+            raise InvariantError(
+                "E5", f"{host.id} refuses a request from {receiver}, although both are in the same cluster"
+            )
 
     def _check_vote(self, host: Host, state: CheckerState, candidate: str, message: VoteReply) -> None:
         voted = state.disk_term == message.term and state.disk_vote == candidate
         if not message.granted:
             if voted:
                 raise InvariantError(
-                    "E2", f"{host.id} refuses {candidate} the vote of term {message.term} that it has cast for it"
+                    "E2", f"{host.id} denies {candidate} its vote in term {message.term} after already voting for it"
                 )
             return
         if not voted:
             raise InvariantError(
-                "E1", f"{host.id} grants its vote of term {message.term} to {candidate} before it is durable"
+                "E1", f"{host.id} grants its vote in term {message.term} to {candidate} before the vote is durable"
             )
         if self._votes.setdefault((host.id, message.term), candidate) != candidate:
             raise InvariantError("E1", f"{host.id} votes twice in term {message.term}")
 
     def _check_stickiness(self, host: Host, state: CheckerState, candidate: str) -> None:
         if host.node.term == state.term and self._hears_leader(host, state):
-            raise InvariantError("E6", f"{host.id} grants {candidate} a pre-vote although it hears its leader")
+            raise InvariantError(
+                "E6", f"{host.id} grants {candidate} a pre-vote while still in contact with its leader"
+            )
 
     def _check_reported(self, host: Host, state: CheckerState) -> None:
         for commit, held in state.reported:

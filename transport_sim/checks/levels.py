@@ -32,7 +32,7 @@ class Levels:
         if newest.feature_level > node.config.feature_level:
             raise InvariantError(
                 "M10",
-                f"{host.id} has level {newest.feature_level} in its log, but its program supports only "
+                f"{host.id} has feature level {newest.feature_level} in its log, but its release supports only "
                 f"{node.config.feature_level}",
             )
         seen = self._seen.get(host.id)
@@ -41,13 +41,15 @@ class Levels:
         in_force = node.features.level
         agreed = self._committed[log.appliable_index]
         if agreed is not None and in_force > agreed:
-            raise InvariantError("M10", f"{host.id} uses level {in_force}, which is not committed")
+            raise InvariantError("M10", f"{host.id} uses feature level {in_force}, which is not committed")
         if seen is not None and seen[0] is node and in_force < seen[1]:
-            raise InvariantError("M10", f"the current level of {host.id} decreased from {seen[1]} to {in_force}")
+            raise InvariantError("M10", f"the feature level of {host.id} decreased from {seen[1]} to {in_force}")
         committed = log.configurations.at(log.commit_index)
         if committed.members and self._committed[log.commit_index] not in (None, committed.feature_level):
             raise InvariantError(
-                "M10", f"at entry {log.commit_index}, {host.id} has level {committed.feature_level}, unlike others"
+                "M10",
+                f"at entry {log.commit_index}, {host.id} has feature level {committed.feature_level}, "
+                "unlike other members",
             )
         if seen is None or seen[2] is not newest:
             self._check_raise(host)
@@ -60,7 +62,9 @@ class Levels:
         ]
         stored += [snapshot.configuration.feature_level for snapshot, _ in host.disk.snapshots]
         if any(held >= level for held in stored):
-            raise InvariantError("M10", f"{host.id} stops because of level {level}, but has stored data of that level")
+            raise InvariantError(
+                "M10", f"{host.id} stops on unsupported feature level {level}, but has stored data of that level"
+            )
 
     def _follow_commit(self, host: Host) -> None:
         log = host.node.log
@@ -78,7 +82,7 @@ class Levels:
                 level = Membership.read(log.entry(index).data).feature_level
             if level < self._highest:
                 raise InvariantError(
-                    "M10", f"the level decreases from {self._highest} to {level} with the committed entry {index}"
+                    "M10", f"the feature level decreases from {self._highest} to {level} at committed entry {index}"
                 )
             self._highest = level
             self._committed.append(level)
@@ -96,6 +100,6 @@ class Levels:
             if not other.starts or other.node.config.feature_level < newest.feature_level:
                 raise InvariantError(
                     "M10",
-                    f"{host.id} raises the level to {newest.feature_level}, which the program of {other.id} does not "
-                    "support",
+                    f"{host.id} raises the feature level to {newest.feature_level}, "
+                    f"which the release on {other.id} does not support",
                 )

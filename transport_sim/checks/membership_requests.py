@@ -72,7 +72,7 @@ class MembershipRequests:
         elif isinstance(error, ProposalRefused):
             self._open.remove(request)
         elif not isinstance(error, OutcomeUnknown):
-            raise InvariantError("M2", f"a change at {host.id} ends with {error!r}")
+            raise InvariantError("M2", f"a membership change at {host.id} fails unexpectedly with {error!r}")
 
     def turn_ended(self) -> None:
         """Check the changes that were committed or reported in this batch."""
@@ -92,7 +92,9 @@ class MembershipRequests:
         for member in {*before.members, *after.members}:
             part = part_of(after, member)
             if part != part_of(before, member) and not any(one.allows(member, part) for one in self._open):
-                raise InvariantError("M2", f"{member} becomes {part} by {after!r}, which nobody requested")
+                raise InvariantError(
+                    "M2", f"{member} becomes {part} in {after!r}, although nobody requested that change"
+                )
 
     def _check_done(self, host: Host, changes: Sequence[Change], index: int) -> None:
         membership = self._memberships.at(index)
@@ -100,7 +102,11 @@ class MembershipRequests:
             is_bound = change.part == REMOVED or not change.incarnation
             is_bound = is_bound or membership.incarnations.get(change.member) == change.incarnation
             if membership.outgoing or part_of(membership, change.member) != change.part or not is_bound:
-                raise InvariantError("M1", f"{host.id} reports {change!r} as done with entry {index}: {membership!r}")
+                raise InvariantError(
+                    "M1",
+                    f"{host.id} reports {change!r} as done at entry {index}, "
+                    f"but the membership there is {membership!r}",
+                )
 
 
 def part_of(membership: Membership, member: str) -> str:

@@ -45,7 +45,7 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
         )
     if state.memberships.index_before(index) > log.commit_index:
         raise InvariantError(
-            "M2", f"{host.id} changes the members with entry {index} before the last change is committed"
+            "M2", f"{host.id} changes the members with entry {index} before the previous change is committed"
         )
 
 
@@ -77,7 +77,7 @@ def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHis
     node must not know of a committed demotion (M5).
     """
     if host.disk.is_witness:
-        raise InvariantError("M8", f"{host.id} campaigns with the disk of a witness")
+        raise InvariantError("M8", f"{host.id} campaigns, although its disk belongs to a witness")
     incarnation = host.disk.incarnation
     own = state.memberships.newest
     history = (
@@ -86,9 +86,11 @@ def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHis
         else [own]
     )
     if not any(membership.may_lead(host.id, incarnation) for membership in history):
-        raise InvariantError("M4", f"{host.id} campaigns, but its disk was never made a voter: {own!r}")
+        raise InvariantError("M4", f"{host.id} campaigns, but this incarnation was never made a voter: {own!r}")
     if state.memberships.newest_index <= state.commit_index and not own.may_lead(host.id, incarnation):
-        raise InvariantError("M5", f"{host.id} campaigns, although it knows that {own!r} is committed")
+        raise InvariantError(
+            "M5", f"{host.id} campaigns, although it knows that {own!r} is committed and bars it from leading"
+        )
 
 
 def check_finishes_removal(host: Host, state: CheckerState) -> None:
@@ -113,7 +115,9 @@ def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout
     since_ms = host.node.now - timeout_ms
     heard = [id for id in after.voters if id == host.id or state.echoes.get(id, since_ms - 1) >= since_ms]
     if not is_quorum(heard, (after.voters,)) or all(id in after.witnesses for id in heard):
-        raise InvariantError("M17", f"{host.id} changes the voters to {after.voters}, of which it hears only {heard}")
+        raise InvariantError(
+            "M17", f"{host.id} changes the voters to {after.voters}, but is in contact only with {heard}"
+        )
 
 
 def check_takes_part(host: Host, state: CheckerState) -> None:

@@ -31,5 +31,6 @@ class Removals:
         ):
             raise InvariantError(
                 "M13",
-                f"{host.id} considers itself removed, but is a member in everything committed since entry {since}",
+                f"{host.id} considers itself removed, "
+                f"but is a member in every configuration committed since entry {since}",
             )

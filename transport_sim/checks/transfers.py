@@ -47,7 +47,9 @@ class Transfers:
     def ended(self, host: Host, event: TransferEnded) -> None:
         begun = self._begun.pop(host.id, None)
         if begun is None or begun.target != event.target:
-            raise InvariantError("L3", f"{host.id} reports the end of a transfer that has not begun: {event!r}")
+            raise InvariantError(
+                "L3", f"{host.id} reports the end of a leadership transfer that never began: {event!r}"
+            )
         self._ended[host.id] = (begun, event)
 
     def answered(self, host: Host, target: object, error: Exception | None, leader: object) -> None:
@@ -67,7 +69,9 @@ class Transfers:
             self._check_end(host, *ended)
         begun = self._begun.get(host.id)
         if begun is not None and host.node.now >= begun.until_ms:
-            raise InvariantError("L3", f"{host.id} is still transferring to {begun.target} after an election timeout")
+            raise InvariantError(
+                "L3", f"{host.id} is still transferring leadership to {begun.target} after an election timeout"
+            )
 
     def _check_reply(
         self,
@@ -79,9 +83,13 @@ class Transfers:
     ) -> None:
         """Check that a reply matches the transfer that ended in this batch."""
         if ended is None or ended[1].succeeded != (error is None):
-            raise InvariantError("L3", f"{host.id} answers {error or leader!r}, but its transfer ended differently")
+            raise InvariantError(
+                "L3", f"{host.id} answers {error or leader!r}, but its leadership transfer had a different outcome"
+            )
         if error is None and (leader != ended[0].target or target not in (None, leader)):
-            raise InvariantError("L3", f"{host.id} reports {leader} as the new leader, but was asked for {target}")
+            raise InvariantError(
+                "L3", f"{host.id} reports {leader} as the new leader, but the requested target was {target}"
+            )
 
     def _check_end(self, host: Host, begun: Begun, event: TransferEnded) -> None:
         node = host.node
@@ -91,4 +99,6 @@ class Transfers:
                 "L3", f"{host.id} reports that {begun.target} took over from term {begun.term}, but it did not"
             )
         if not event.succeeded and node.term in led and node.role.leader == begun.target:
-            raise InvariantError("L3", f"{host.id} reports that {begun.target} did not take over, but follows it")
+            raise InvariantError(
+                "L3", f"{host.id} reports that {begun.target} did not take over, but follows it as leader"
+            )

@@ -130,7 +130,9 @@ class Bounds:
         names = [field.name for field in fields(cls)]
         for name in given:
             if name not in names:
-                raise InvalidBounds(str(name), given[name], f"omitted: the bounds are {', '.join(names)}")
+                raise InvalidBounds(
+                    str(name), given[name], f"omitted, as it is not a known bound: the bounds are {', '.join(names)}"
+                )
         for name in names:
             if name not in given:
                 raise InvalidBounds(name, None, "an integer")

@@ -68,7 +68,9 @@ def _in_common(log: Log, other: Log) -> int:
 def _check_restart(node: Node, disk: Disk) -> None:
     """Check that a restarted node has the term and vote stored on its disk (S6)."""
     if node.term != disk.term or node.vote != disk.vote:
-        raise InvariantError("S6", f"{node.id} restarts with term {node.term} and vote {node.vote}, unlike on its disk")
+        raise InvariantError(
+            "S6", f"{node.id} restarts with term {node.term} and vote {node.vote}, which do not match its disk"
+        )
 
 
 def _check_progress(before: Member, old: Node, after: Member, new: Node) -> None:
@@ -77,7 +79,7 @@ def _check_progress(before: Member, old: Node, after: Member, new: Node) -> None
     if new.term < old.term:
         raise InvariantError("S6", f"{id} went back from term {old.term} to {new.term}")
     if new.term == old.term and old.vote not in (None, new.vote):
-        raise InvariantError("S6", f"{id} took back its vote for {old.vote} in term {new.term}")
+        raise InvariantError("S6", f"{id} retracted its vote for {old.vote} in term {new.term}")
     if new.log.commit_index < old.log.commit_index:
         raise InvariantError("S6", f"the commit index of {id} decreased to {new.log.commit_index}")
     if new.log.applied_index < old.log.applied_index:
@@ -93,7 +95,9 @@ def _check_progress(before: Member, old: Node, after: Member, new: Node) -> None
     if after.leads and new.log.commit_index > old.log.commit_index:
         term = new.log.term_at(new.log.commit_index)
         if term != new.term:
-            raise InvariantError("R3", f"leader {id} of term {new.term} commits an entry of term {term} by counting")
+            raise InvariantError(
+                "R3", f"leader {id} of term {new.term} commits an entry of term {term} by counting replicas"
+            )
 
 
 def _check_applied(turn: Turn, node: Node) -> None:
@@ -129,11 +133,11 @@ def _check_sent(id: str, disk: Disk, receiver: str, message: Message) -> None:
     if isinstance(message, VoteReply):
         if message.granted and voted != receiver:
             raise InvariantError(
-                "E1", f"{id} grants its vote of term {message.term} to {receiver} before it is durable"
+                "E1", f"{id} grants its vote in term {message.term} to {receiver} before the vote is durable"
             )
         if not message.granted and voted == receiver:
             raise InvariantError(
-                "E2", f"{id} refuses {receiver} the vote of term {message.term} that it has cast for it"
+                "E2", f"{id} denies {receiver} its vote in term {message.term} after already voting for it"
             )
     elif isinstance(message, VoteRequest):
         if voted != id:

@@ -154,7 +154,10 @@ def _check_values(operation: Operation, model: str) -> None:
     result = operation.result
     if operation.end is None and result is not None:
         raise InvalidHistory(
-            line, "result", "there is a result without an end", "null if there was no answer; otherwise add the end"
+            line,
+            "result",
+            "the operation has a result but no end time",
+            "null if there was no answer; otherwise add the end",
         )
     if operation.end is None:
         return

@@ -192,7 +192,10 @@ class Links:
         """Check that a command's retries get the same result, until the client confirms the reply (contract C1)."""
         session, sequence = key
         if reply.outcome == ANSWERED and sequence >= self._lowest[session]:
-            raise InvariantError("C1", f"{data[HEADER_BYTES:]!r} got the reply {reply!r} while its client waits for it")
+            raise InvariantError(
+                "C1",
+                f"{data[HEADER_BYTES:]!r} got the reply {reply!r} while its client waits for the result",
+            )
         if reply.outcome == APPLIED:
             first = self._replies.setdefault(key, reply)
             if reply != first:

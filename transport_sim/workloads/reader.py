@@ -58,7 +58,8 @@ class Readings:
                 if result < seen:
                     raise InvariantError(
                         "L2" if consistency == LEASE else "L1",
-                        f"a {consistency} read at {host.id} sees {result} commands; {seen} were acknowledged before",
+                        f"a {consistency} read at {host.id} sees {result} commands, "
+                        f"but {seen} were acknowledged before it began",
                     )
             elif not isinstance(error, (ReadFailed, OutcomeUnknown)):
                 raise InvariantError("L1", f"a read at {host.id} failed with {error!r}")

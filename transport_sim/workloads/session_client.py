@@ -136,7 +136,7 @@ class SessionClient(Repeated):
         elif error is None:
             assert isinstance(reply, Reply)
             if reply.outcome not in (REGISTERED, CROWDED):
-                raise InvariantError("C1", f"a registration got the reply {reply!r}")
+                raise InvariantError("C1", f"a session registration got the unexpected reply {reply!r}")
             if reply.outcome == REGISTERED and self._session is None:
                 assert isinstance(reply.value, int)
                 self._session = _Session(reply.value)

@@ -269,7 +269,10 @@ def _check_changes(state: State, query: Command, result: Result | None) -> None:
     elif result.outcome == DONE:
         stop, found = result.value
         if not start < stop <= end:
-            raise InvariantError("C7", f"at revision {state.revision}, {query} returns the next revision {stop}")
+            raise InvariantError(
+                "C7",
+                f"at revision {state.revision}, {query} returns {stop} as the next revision, which is out of range",
+            )
         expected = state.changes_of(key, is_prefix, start, stop)
     else:
         found = [result.outcome, result.value]

@@ -171,7 +171,7 @@ def _check_queries_are_current(host: Host) -> None:
     if queries is None or queries.unchecked or not host.has_machine:
         return
     if not all(watcher.is_current for _, watcher in queries._waiting.values()):
-        raise InvariantError("C7", f"the state machine of {host.id} has changed, and a blocking query sleeps on")
+        raise InvariantError("C7", f"the state machine of {host.id} has changed, but a blocking query was not woken")
 
 
 def _hold(what: str, condition: Callable[[Any], object], host: Host) -> None:

@@ -251,7 +251,7 @@ class Host:
             assert error.level == level
             return
         raise InvariantError(
-            "M10", f"a program that is too old starts on the disk of {self.id}, which needs level {level}"
+            "M10", f"a release that is too old starts on the disk of {self.id}, which needs feature level {level}"
         )
 
     def upgrade(self) -> None:

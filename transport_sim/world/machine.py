@@ -213,7 +213,7 @@ class Machine:
         try:
             lost = self._measure(SNAPSHOT, self.typed.lost_by_restore)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot, it raises {_format_error(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot: it raises {_format_error(error)}") from error
         if lost:
             raise self._broken(f"differs from its restored copy after {text_of(self.inner, command)}: {lost}")
 
@@ -388,7 +388,7 @@ class SnapshotMachine(Machine):
         try:
             snapshot: bytes | Iterable[bytes] = self._measure(SNAPSHOT, self.inner.snapshot)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot, it raises {_format_error(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot: it raises {_format_error(error)}") from error
         return (snapshot,) if isinstance(snapshot, bytes) else snapshot
 
     def _contents(self, snapshot: Iterable[bytes]) -> bytes:
@@ -397,7 +397,7 @@ class SnapshotMachine(Machine):
             if hasattr(snapshot, "__iter__"):
                 chunks = self._measure(SNAPSHOT, list, snapshot)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot, it raises {_format_error(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot: it raises {_format_error(error)}") from error
         try:
             return b"".join(chunks)
         except TypeError as error:

@@ -22,10 +22,14 @@ class MachineVersions:
         known, other = self._known.setdefault(position, (version, owner))
         if known != version:
             raise InvariantError(
-                "M15", f"{owner} applies command {position} under version {version}, and {other} under {known}"
+                "M15",
+                f"{owner} applies command {position} under state machine version {version}, "
+                f"but {other} applied it under version {known}",
             )
         before, other = self._known.get(position - 1, (version, owner))
         if before > version:
             raise InvariantError(
-                "M15", f"the version falls from {before} on {other} to {version} on {owner} at command {position}"
+                "M15",
+                f"the state machine version went backwards: {owner} applies command {position} under version "
+                f"{version}, but {other} applied the previous command under version {before}",
             )

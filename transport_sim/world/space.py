@@ -54,7 +54,8 @@ class Space:
             if entry.kind == COMMAND and self._taken > self._promised:
                 raise InvariantError(
                     "D2",
-                    f"with command {entry.index} the log needs {self._taken} bytes, but {self._promised} were reserved",
+                    f"the command at entry {entry.index} grows the log to {self._taken} bytes, "
+                    f"but only {self._promised} were reserved",
                 )
         return not self.is_full or self._taken <= self._promised + KEPT_BACK_BYTES
 

@@ -69,7 +69,9 @@ class StoredDisk(ByteDisk):
         content = self._contents.get(kept.fingerprint, b"")[: kept.size_bytes]
         found = find_received(self.files, received_part(kept.snapshot, kept.fingerprint))
         if found is None or extended(EMPTY, content) != found.fingerprint:
-            raise InvariantError("N2", f"{self._owner} resumes a snapshot with other bytes than it has received")
+            raise InvariantError(
+                "N2", f"{self._owner} resumes a snapshot download from bytes that differ from those it received"
+            )
         self._received = content
         self.download = kept
 

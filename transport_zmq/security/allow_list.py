@@ -133,7 +133,10 @@ class AllowList:
         if mode & stat.S_IWOTH:
             raise AllowListExposed(self.path, mode)
         if self._grants and not text.strip():
-            raise KeyFileError(self.path, "it is empty, as after a full disk; to let nobody in, leave a comment in it")
+            raise KeyFileError(
+                self.path,
+                "it is empty, possibly because of a full disk; to deny everyone, leave a comment line in it",
+            )
         self.is_shared = bool(mode & stat.S_IWGRP)
         self._grants = grants
 

@@ -54,7 +54,10 @@ class BoardKeys:
         except NotText as error:
             raise KeyFileError(self.path, str(error)) from None
         if self._keys and not text.strip():
-            raise KeyFileError(self.path, "it is empty, as after a full disk; to have no boards, leave a comment in it")
+            raise KeyFileError(
+                self.path,
+                "it is empty, possibly because of a full disk; to list no boards, leave a comment line in it",
+            )
         keys: dict[str, bytes] = {}
         for number, line in enumerate(text.splitlines(), 1):
             if not line.strip() or line.lstrip().startswith("#"):

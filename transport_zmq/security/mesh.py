@@ -87,7 +87,7 @@ class Mesh:
         """
         for id in new:
             if id in self._members or (self._directory / id).exists():
-                raise MeshError(f"{self._directory / id} exists, and nothing is overwritten; choose another id")
+                raise MeshError(f"{self._directory / id} already exists and will not be overwritten; choose another id")
         joins = joins or not self.is_new
         members = self._members | {id: _entry(member, joins) for id, member in new.items()}
         _check(members, joins)
@@ -151,7 +151,7 @@ def _check(members: Mapping[str, Mapping[str, Any]], joins: bool) -> None:
         Configuration(tuple(sorted(members)), witnesses=() if joins else witnesses)
     except InvalidConfig as error:
         if error.field == "witnesses":
-            raise MeshError("at most half of the members can be witnesses, since these hold no data") from None
+            raise MeshError("at most half of the members can be witnesses, since witnesses hold no data") from None
         raise MeshError(f"{error.field} must be {error.bound}") from None
 
 

@@ -78,7 +78,7 @@ def command(
     """
     if (raw or output is not None) and (prefix or as_json):
         flag = "--raw" if raw else "-o"
-        raise click.UsageError(f"{flag} gives the value of one key; remove --prefix and --json")
+        raise click.UsageError(f"{flag} prints the value of a single key; remove --prefix and --json")
     if prefix:
         _print_all(client, timeout, as_json, key, consistency)
         return

@@ -116,7 +116,7 @@ def add(
     """
     if client_endpoint is not None:
         if node_key is None and click.get_current_context().params["key_file"] is not None:
-            raise click.UsageError(f"give --node-key, the public key of {id}, which quorate keys show prints")
+            raise click.UsageError(f"give --node-key, the public key of {id}, as printed by quorate keys show")
         joining = _status_of(client, client_endpoint, node_key, id, timeout)
         _check_node_version(client, min(timeout, LIST_TIMEOUT_S), joining)
         incarnation = incarnation or joining.get("incarnation")

@@ -84,7 +84,7 @@ class BoardProcess:
         except (ValueError, SyntaxError):
             if answer.startswith(REFUSED):
                 raise Refused(answer.removeprefix(REFUSED)) from None
-            raise NoResult(answer or f"{self.id} ended before it answered") from None
+            raise NoResult(answer or f"{self.id} exited before it answered") from None
 
     async def kill(self) -> None:
         """Send SIGKILL if the process is running, and wait for it to exit."""

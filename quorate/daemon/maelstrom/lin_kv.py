@@ -35,7 +35,7 @@ def command_in(body: dict[str, Any]) -> bytes:
     except OutOfBounds as error:
         raise Failure(MALFORMED_REQUEST, f"{error}, when encoded as JSON") from None
     except RecursionError:
-        raise Failure(MALFORMED_REQUEST, "it is nested too deeply") from None
+        raise Failure(MALFORMED_REQUEST, "the request is nested too deeply") from None
 
 
 def answer(body: dict[str, Any], result: Result) -> dict[str, Any]:
@@ -46,7 +46,7 @@ def answer(body: dict[str, Any], result: Result) -> dict[str, Any]:
     """
     kind = body["type"]
     if result.outcome == INVALID:
-        raise Failure(ABORT, f"the store has refused it: {result.problem}")
+        raise Failure(ABORT, f"the store refused the request: {result.problem}")
     if kind == READ:
         if result.value is None:
             raise _absent(body)

@@ -153,7 +153,7 @@ class RequestHandler:
         except OutcomeUnknown as error:
             raise Failure(CRASH, str(error)) from None
         except Timeout:
-            raise Failure(TIMEOUT, "it is in the log, but not known to be committed") from None
+            raise Failure(TIMEOUT, "the command is in the log, but not known to be committed") from None
         assert reply.outcome == APPLIED, reply
         result: Result = reply.value  # type: ignore[assignment]  # without a session this is the result object
         return result
@@ -167,7 +167,7 @@ class RequestHandler:
         try:
             body = future.get(timeout=deadline.left_s)
         except Timeout:
-            raise Failure(TIMEOUT, f"{leader} has received the command, but not answered in time") from None
+            raise Failure(TIMEOUT, f"{leader} received the command but did not answer in time") from None
         finally:
             self._forwarded.pop((leader, number), None)
         if body["type"] == FORWARDED:

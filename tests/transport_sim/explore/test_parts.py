@@ -226,7 +226,7 @@ def test_history_detects_contradictions():
         history._after_commit("n2", (A, B), None)
     with pytest.raises(InvariantError, match="R2: follower n2 commits entry 3"):
         history._after_commit("n2", (A, C, C), None)
-    with pytest.raises(InvariantError, match="S4: entry 3, committed in term 1, is missing at the leader of term 2"):
+    with pytest.raises(InvariantError, match="S4: entry 3, committed in term 1, is missing from the leader of term 2"):
         history._after_commit("n2", (A, C, C), 1)
     assert history._after_election("n2", 3, (A, C)).elected[-1] == Elected(3, "n2", (A, C))
     assert history._after_commit("n1", (A, C, C), 2).committed_in == (1, 2, 2)

@@ -107,7 +107,7 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         ({**PUT, "value": 5}, "value", "5 is not a string; .* --model register"),
         ({**PUT, "expected": "a"}, "expected", "expected null for a put"),
         ({**PUT, "result": "a"}, "result", "expected null for a put, got 'a'"),
-        ({**PUT, "end": None, "result": True}, "result", "there is a result without an end"),
+        ({**PUT, "end": None, "result": True}, "result", "the operation has a result but no end time"),
         ({**GET, "value": "a"}, "value", "expected null for a get"),
         ({**GET, "result": 5}, "result", "5 is not a string"),
         ({**CAS, "result": None}, "result", "None is not a result of cas; true or false"),
