@@ -116,7 +116,7 @@ class Identity:
         # A sender with an empty disk has no cluster id. A member that joined later may be unknown here, but has this
         # node's cluster id.
         is_ours = message.cluster == (self.cluster or configuration.cluster)
-        if is_listed and not bound and message.incarnation and (is_ours or not message.cluster):
+        if is_listed and sender != node.id and not bound and message.incarnation and (is_ours or not message.cluster):
             self.unbound[sender] = message.incarnation
         if not is_member and self.removal.answer(message):
             return False

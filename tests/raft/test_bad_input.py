@@ -267,6 +267,15 @@ def test_message_with_the_nodes_own_id_as_sender_is_dropped_and_counted(role, me
     assert picture(member.node) == before
 
 
+@EVERY_ROLE
+def test_process_with_the_nodes_own_id_is_never_offered_for_binding(role):
+    member = role()
+
+    member.hear(signed(HigherTerm("a", 1), incarnation=7, cluster=0))
+
+    assert member.node.identity.unbound == {}
+
+
 @pytest.mark.parametrize("role", [follower, pre_candidate, candidate], ids=lambda role: role.__name__)
 @pytest.mark.parametrize("command", [b"x", b"", None, "text"], ids=repr)
 def test_proposal_to_a_non_leader_is_rejected(role, command):
