@@ -23,7 +23,7 @@ from transport_sim.traces.writing import trace_file
 JUDGE = """
 import json, sys
 from dataclasses import asdict, replace
-from transport_sim.faults import KINDS
+from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe
 from transport_sim.replay.shrinking import shrink
 
