@@ -71,7 +71,7 @@ def test_terminal_without_utf_8_is_supported(tmp_path):
         assert ran.stdout
 
 
-def test_history_is_written_and_the_command_to_check_it_is_printed(tmp_path):
+def test_history_option_writes_a_file_and_prints_the_check_command(tmp_path):
     history = tmp_path / "history.ndjson"
     ran = quorate("sim", "run", "--seed", "3", "--nodes", "3", "--seconds", "4", "--history", str(history), "--json")
 
@@ -90,7 +90,7 @@ def test_history_requires_a_single_seed_and_a_writable_path(tmp_path):
     assert f"quorate sim run: {place}: cannot be written: No such file or directory; name another" in nowhere.stderr
 
 
-def test_json_is_the_only_thing_on_stdout_and_has_every_key():
+def test_json_output_is_complete_and_alone_on_stdout():
     ran = quorate("sim", "run", "--seeds", "3", "--nodes", "3", "--seconds", "2", "--json")
 
     assert ran.returncode == 0, ran.stderr

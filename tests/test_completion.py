@@ -78,7 +78,7 @@ def test_every_shell_has_a_completion_script(shell):
     assert f"_QUORATE_COMPLETE={shell}_complete" in result.output
 
 
-def test_unknown_shell_is_rejected_and_supported_ones_are_listed():
+def test_unknown_shell_error_lists_the_supported_shells():
     result = CliRunner().invoke(cli, ["completion", "tcsh"])
 
     assert result.exit_code == 2

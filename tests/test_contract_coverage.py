@@ -54,7 +54,7 @@ def test_every_promise_is_tested():
 PROMISES = "- **S1** one leader\n- **S2** append only\n"
 
 
-def test_no_gap_when_each_promise_is_tested():
+def test_no_coverage_gap_is_reported_when_every_promise_is_tested():
     assert gaps(PROMISES, ["S1", "S2"]) == []
 
 

@@ -59,7 +59,7 @@ def test_only_a_changed_peer_entry_overrides_the_stored_address():
     assert places(book(NEW, log=[{}])) == {"b": ["new b"], "c": ["new c"]}, "restored without addresses"
 
 
-def test_changed_peer_entry_applies_until_the_cluster_commits_it():
+def test_changed_peer_entry_applies_until_the_new_address_is_committed():
     first = book(NEW, founding=OLD)
     second = again(first, NEW)
     silent = again(second, None)
@@ -82,7 +82,7 @@ def test_old_peer_entry_is_used_when_the_log_has_no_address():
     assert found.addresses("d") == [], "it is no member"
 
 
-def test_different_address_in_the_log_wins_only_if_the_member_confirms_it():
+def test_conflicting_log_address_wins_only_after_the_member_confirms():
     found = book(NEW, founding=OLD)
     found.follow(configuration(OLD | {"b": "other b"}))
     assert not found.settle(2, configuration(OLD | {"b": "other b"}))
@@ -105,7 +105,7 @@ def test_outdated_peer_list_does_not_mislead_a_joining_member():
     assert places(again(joining, OLD | {"b": "other b"}, [NEW])) == {"b": ["other b"], "c": ["new c"]}
 
 
-def test_member_that_moves_before_first_contact_advertises_its_new_address():
+def test_member_moved_before_first_contact_advertises_its_new_address():
     """It was added at one address, and starts at another one with a log that is still empty."""
     first = AddressBook("c", {"c": "old c"})
     first.begin(Configuration.unknown(), 0)
@@ -124,7 +124,7 @@ def test_member_that_moves_before_first_contact_advertises_its_new_address():
     assert second.own == "new c"
 
 
-def test_member_back_at_its_old_address_ignores_the_address_committed_while_it_was_away():
+def test_member_back_at_its_old_address_ignores_its_interim_address():
     """Its log is behind, so that it receives only now where it was in between."""
     away = book({"a": "new a"}, founding=OLD)
     back = again(away, {"a": "old a"})
@@ -140,7 +140,7 @@ def test_member_back_at_its_old_address_ignores_the_address_committed_while_it_w
     assert not back.entries["a"].counts
 
 
-def test_messages_go_to_all_hinted_addresses_until_one_is_verified():
+def test_unverified_peer_is_contacted_at_every_hinted_address():
     found = book()
     hear(found, b="reported")
     found.passed_on["c"] = {"b": (BOUND["b"], "passed on")}
@@ -173,7 +173,7 @@ def vote_for(incarnation):
     return vote
 
 
-def test_replaced_node_gets_rejections_but_no_messages_meant_for_its_replacement():
+def test_replaced_node_receives_only_rejections():
     found = book()
     found.hear("b", "replaced", 99, CLUSTER, leads=True)
     assert (found.addresses("b"), found.has_heard("b"), found.is_replaced("b")) == (["old b"], False, True)
@@ -194,7 +194,7 @@ def test_vote_goes_to_the_requesting_incarnation_despite_an_older_binding():
 
 
 @pytest.mark.contract("S1")
-def test_vote_is_never_routed_to_another_incarnation_even_one_seen_more_recently():
+def test_vote_is_not_routed_to_a_more_recently_seen_incarnation():
     found = book()
     hear(found, b="new b")
     found.hear("b", "old b", 99, CLUSTER)  # replaced, and still at the listed address
@@ -213,7 +213,7 @@ def test_vote_is_not_sent_to_another_incarnation_at_the_same_address():
     assert found.namesake("b", vote_for(99)) is None
 
 
-def test_replies_reach_the_leader_although_the_log_binds_its_earlier_running_incarnation():
+def test_replies_reach_the_leaders_new_incarnation_despite_an_old_binding():
     found = book()
     found.hear("b", "successor", 99, CLUSTER, leads=True)
     hear(found, b="old b")
@@ -233,7 +233,7 @@ def test_address_reports_from_unknown_nodes_are_bounded_and_expire():
     assert not found.has_heard("n0")
 
 
-def test_lagging_clone_does_not_use_the_original_clusters_address_for_a_later_member():
+def test_lagging_clone_ignores_addresses_later_added_to_the_original_cluster():
     before_c = Configuration(("a", "b"), addresses={"a": "old a", "b": "old b"}, cluster=CLUSTER)
     copy = AddressBook("a", NEW, founding=before_c.addresses)
     copy.begin(before_c, 1)
@@ -246,7 +246,7 @@ def test_lagging_clone_does_not_use_the_original_clusters_address_for_a_later_me
     assert not copy.entries["c"].counts, "c is not a member of the copy"
 
 
-def test_clone_of_a_joining_member_ignores_the_original_clusters_addresses_in_the_log():
+def test_cloned_joining_member_ignores_the_original_clusters_addresses():
     original = AddressBook("a", OLD)
     original.begin(Configuration.unknown(), 0)
     copy = AddressBook("a", NEW, original.entries)
@@ -287,7 +287,7 @@ def test_leader_records_all_moved_addresses_in_one_change():
     assert changes(found, lambda id: "old " + id) == {}, "nobody is reached there, nor does it reach itself"
 
 
-def test_unverified_bootstrap_address_does_not_replace_the_committed_one():
+def test_unverified_bootstrap_address_does_not_replace_the_committed_address():
     """It is down for a moment, and somebody else answers at its first address."""
     found = book(founding=OLD, log=[NEW])
     hear(found, b="old b")

@@ -64,7 +64,7 @@ def test_errors_reach_the_caller(caller):
     assert (type(error), str(error)) == (LookupError, "nothing")
 
 
-def test_timed_out_function_is_cancelled_at_its_wait_point(caller):
+def test_timed_out_function_is_cancelled_while_blocked(caller):
     ended = background.call(gevent.event.Event)
 
     def wait():

@@ -160,7 +160,7 @@ def test_members_of_the_old_cluster_are_refused(tmp_path):
         cluster.put("key", "newer", T)
 
 
-def test_a_restored_cluster_grows_and_is_backed_up_again(tmp_path):
+def test_restored_cluster_can_add_members_and_take_backups(tmp_path):
     with LocalCluster(1) as cluster:
         cluster.put("key", "value", T)
         cluster.backup(tmp_path / "backup")
@@ -267,7 +267,7 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
 
 
 @pytest.mark.contract("M6")
-def test_snapshot_cannot_be_imported_as_one_of_its_own_members(tmp_path):
+def test_snapshot_import_rejects_the_id_of_an_existing_member(tmp_path):
     with LocalCluster(1, directory=tmp_path / "data") as cluster:
         cluster.put("key", "value", T)
         cluster.backup(tmp_path / "backup", T)

@@ -68,7 +68,7 @@ def test_client_returns_the_leaders_reply(leadership):
 
 
 @pytest.mark.contract("D2")
-def test_full_leader_error_names_the_leader_and_does_not_blame_the_network(leadership):
+def test_error_for_a_leader_with_a_full_disk_does_not_blame_the_network(leadership):
     members = Members(n1=[NoSpace(400, 30)])
 
     with pytest.raises(Unavailable) as caught:
@@ -80,7 +80,7 @@ def test_full_leader_error_names_the_leader_and_does_not_blame_the_network(leade
 @pytest.mark.parametrize(
     ("other", "is_lost"), [(NotLeader("n1"), True), (MemberRemoved(), True), (NodeStopped("n3"), False)]
 )
-def test_unresolvable_leader_hint_error_explains_how_to_configure_its_address(leadership, other, is_lost):
+def test_error_for_an_unresolvable_leader_hint_suggests_a_remedy(leadership, other, is_lost):
     members = Members(n2=[NotLeader("n1")], n3=[other])
 
     with pytest.raises(Unavailable) as caught:
@@ -88,7 +88,7 @@ def test_unresolvable_leader_hint_error_explains_how_to_configure_its_address(le
     assert ("no member knows the client address of n1: add its endpoint" in str(caught.value)) == is_lost
 
 
-def test_member_known_by_address_and_by_id_is_listed_once_in_the_error(leadership):
+def test_error_lists_a_member_once_despite_address_and_id_aliases(leadership):
     names = iter([("db2:7201",)] * 3)  # known by address at first
     members = Members(**{"db2:7201": [TermNotCommitted(3)], "n2": [NotLeader("n1")]})
 
@@ -229,7 +229,7 @@ def test_in_doubt_exactly_once_command_times_out_as_unknown_not_unavailable(lead
 
 
 @pytest.mark.contract("C2")
-def test_rejection_does_not_resolve_an_earlier_in_doubt_attempt(leadership):
+def test_later_rejection_leaves_an_earlier_attempt_in_doubt(leadership):
     members = Members(n1=[OutcomeUnknown("it has lost the connection"), LastVoter()])
 
     with pytest.raises(OutcomeUnknown, match="it has lost the connection"):
@@ -275,7 +275,7 @@ def test_client_follows_membership_changes(leadership):
 
 
 @pytest.mark.parametrize("failure", [ReadFailed("no leader"), NodeStopped("n1"), TooManyReads(9, 9)])
-def test_failed_read_is_retried_on_the_next_member_and_in_the_next_round(leadership, failure):
+def test_failed_read_is_retried_across_members_and_rounds(leadership, failure):
     members = Members(n1=[failure, "value"], n2=[failure], n3=[failure])
 
     assert run(Requester(lambda: MEMBERS, members.submit, leadership).read(b"", Deadline(30))) == "value"

@@ -119,7 +119,7 @@ def test_unknown_node_error_names_the_node(cluster, node):
         assert str(caught.value) == f"there is no node {node!r}; the nodes are n1, n2, n3, or their positions 0 to 2"
 
 
-def test_a_dead_node_cannot_be_killed_nor_a_running_one_restarted(cluster):
+def test_killing_a_dead_node_or_restarting_a_running_node_is_rejected(cluster):
     with pytest.raises(AlreadyRunning, match="node n2 is running"):
         cluster.restart("n2")
     cluster.kill(1)
@@ -135,7 +135,7 @@ def test_a_dead_node_cannot_be_killed_nor_a_running_one_restarted(cluster):
         ([["n1"], [0, "n2"]], "n1 is in two groups: a node can be in only one, as in partition(['n1'], ['n2', 'n3'])"),
     ],
 )
-def test_invalid_partition_groups_raise_a_clear_error_and_change_nothing(cluster, groups, problem):
+def test_invalid_partition_groups_are_rejected(cluster, groups, problem):
     with pytest.raises(InvalidGroups) as caught:
         cluster.partition(*groups)
 
@@ -291,7 +291,7 @@ def in_another_thread(*uses):
     return outcomes
 
 
-def test_every_method_raises_without_effect_in_another_thread(cluster):
+def test_calls_from_another_thread_are_rejected(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
 

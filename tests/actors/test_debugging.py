@@ -120,7 +120,7 @@ def test_idle_loop_is_not_reported_as_blocked():
 
 
 @pytest.mark.real_time
-def test_loop_is_polled_rarely_until_it_has_blocked():
+def test_loop_watchdog_polls_rarely_except_after_a_stall():
     watch = LoopWatch()
     assert watch.interval_s(time.monotonic()) == IDLE_POLL_S
     gevent.sleep(0.001)

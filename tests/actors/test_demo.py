@@ -17,7 +17,7 @@ def show(**settings):
     return passed, console.file.getvalue()
 
 
-def test_demo_loses_a_leader_but_no_writes():
+def test_demo_loses_no_write_when_the_leader_fails():
     passed, shown = show()
 
     assert passed is True

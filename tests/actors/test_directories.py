@@ -46,7 +46,7 @@ def closed_in_good_order(directory):
 
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("sync", ["always", "interval(60000)"])
-def test_start_after_a_clean_shutdown_rewrites_nothing(sync, tmp_path):
+def test_start_after_a_clean_shutdown_rewrites_no_data(sync, tmp_path):
     with LocalCluster(3, directory=tmp_path, sync=sync) as cluster:
         cluster.put("key", "value")
         cluster.kill("n1")
@@ -139,7 +139,7 @@ def test_a_directory_belongs_to_one_node(tmp_path):
 
 
 @pytest.mark.contract("D1")
-def test_damaged_directory_stops_its_node_and_reports_the_location(tmp_path):
+def test_damaged_directory_stops_the_node_and_the_error_gives_the_location(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
         for number in range(20):
             cluster.put("key", str(number) * 100)
@@ -166,7 +166,7 @@ def incarnation(directory):
 
 
 @pytest.mark.contract("D6", "M6")
-def test_restarted_node_without_syncs_is_rejected_until_removed_and_re_added(tmp_path):
+def test_restarted_no_sync_node_is_rejected_until_re_added(tmp_path):
     with LocalCluster(3, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", T)
         # Before that it may come back with another directory: nothing that it has promised counts yet.
@@ -189,7 +189,7 @@ def test_restarted_node_without_syncs_is_rejected_until_removed_and_re_added(tmp
 
 
 @pytest.mark.contract("D6")
-def test_without_syncs_a_restarted_sole_member_does_not_bootstrap_a_new_cluster(tmp_path):
+def test_restarted_sole_no_sync_member_does_not_bootstrap_a_new_cluster(tmp_path):
     with LocalCluster(1, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", T)
         cluster.kill("n1")
@@ -201,7 +201,7 @@ def test_without_syncs_a_restarted_sole_member_does_not_bootstrap_a_new_cluster(
 
 
 @pytest.mark.contract("D6")
-def test_without_syncs_a_cluster_starts_fresh_in_an_existing_directory(tmp_path):
+def test_no_sync_cluster_starts_empty_in_an_existing_directory(tmp_path):
     with LocalCluster(2, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", T)
         cluster.add("n3", timeout=T)
@@ -242,7 +242,7 @@ def watching(losses):
 
 @pytest.mark.contract("D6")
 @pytest.mark.parametrize("own", [None, LOCAL_CONFIG])
-def test_with_interval_syncs_a_node_that_lost_entries_is_caught_up(tmp_path, own):
+def test_interval_sync_node_catches_up_after_losing_entries(tmp_path, own):
     losses = []
     with LocalCluster(3, directory=tmp_path, sync="interval(100)", watch=watching(losses)) as cluster:
         for node in cluster.members:

@@ -213,7 +213,7 @@ def test_corrupt_part_of_a_download_is_fetched_again(storage):
 
 
 @pytest.mark.contract("N8")
-def test_error_while_writing_a_snapshot_changes_nothing(storage):
+def test_failed_snapshot_write_leaves_storage_unchanged(storage):
     storage, mailbox = storage
     storage.write(append(1, 1, count=9))
     storage.save_snapshot(NINE, [b"its own"])
@@ -233,7 +233,7 @@ def test_error_while_writing_a_snapshot_changes_nothing(storage):
 
 
 @pytest.mark.contract("N10")
-def test_log_writes_do_not_wait_for_a_large_snapshot_to_sync_completely(storage, monkeypatch):
+def test_log_writes_proceed_while_a_large_snapshot_syncs(storage, monkeypatch):
     storage, mailbox = storage
     monkeypatch.setattr(transfers, "SYNC_BYTES", 300_000)
     unsynced = [0]

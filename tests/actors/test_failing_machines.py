@@ -210,7 +210,7 @@ class Mended(Jobs):
 
 
 @pytest.mark.contract("S5")
-def test_failing_command_is_reported_and_applied_once_the_machine_is_fixed(tmp_path, logged):
+def test_failing_command_is_applied_after_the_machine_is_fixed(tmp_path, logged):
     with LocalCluster(3, machine=Jobs, config=CONFIG, directory=tmp_path) as cluster:
         cluster.propose(b"add washing", T)
         with pytest.raises(OutcomeUnknown, match=r"KeyError: 'secret' \(command take, entry \d+: "):
@@ -313,7 +313,7 @@ def test_a_slow_snapshot_is_logged(logged):
         wait_until(lambda: any("Large of node n1 was slow: snapshot took " in line for line in logged))
 
 
-def test_machine_name_is_used_and_a_command_name_exception_is_tolerated(logged):
+def test_machine_is_logged_by_name_even_if_command_name_raises(logged):
     class Named(Jobs):
         name = "Laundry"
 

@@ -49,7 +49,7 @@ def test_parents_tasks_do_not_run_in_a_forked_child():
         greenlet.join()
 
 
-def test_child_forked_from_a_greenlet_also_leaves_the_parents_loop():
+def test_child_forked_from_a_greenlet_does_not_run_the_parents_loop():
     ran = []
 
     def look():

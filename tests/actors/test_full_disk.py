@@ -119,7 +119,7 @@ def small(tmp_path, monkeypatch):
     small.storage.release()
 
 
-def test_storage_reports_free_space_at_startup_and_again_before_it_runs_out(small):
+def test_free_space_is_reported_at_startup_and_before_exhaustion(small):
     assert isinstance(small.received[0], SpaceLeft)
     limit_bytes, is_full = small.room
     assert 5_000 < limit_bytes < 10_000

@@ -97,7 +97,7 @@ print(gevent.get_hub().loop.default)
 """
 
 
-def test_ctrl_c_reaches_the_main_thread_whichever_thread_imports_the_library():
+def test_ctrl_c_reaches_the_main_thread_after_an_import_in_any_thread():
     """Only the default loop hears of signals."""
     ended = run([sys.executable, "-c", IMPORTED_IN_A_THREAD], 20, None)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("True\n", "", 0)

@@ -81,7 +81,7 @@ def test_cas_writes_only_if_the_expected_value_matches():
     assert store.items() == [(b"a", b"2")]
 
 
-def test_get_is_the_only_command_that_is_also_a_query():
+def test_only_get_is_accepted_as_a_query():
     store = KeyValue()
     store.apply(put(b"key", b"value"))
 
@@ -105,7 +105,7 @@ def test_items_are_sorted_by_key():
     assert [key for key, value in store.items()] == [b"a", b"b", b"c"]
 
 
-def test_invalid_commands_return_an_error_result_and_change_nothing():
+def test_invalid_commands_return_an_error_and_leave_the_store_unchanged():
     store = KeyValue()
     store.apply(put(b"a", b"1"))
 

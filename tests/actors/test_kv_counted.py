@@ -221,7 +221,7 @@ def test_store_matches_the_model_on_every_member(sequence, start, end):
         assert (told.value[1] if told else []) == wanted
 
 
-def test_member_restored_from_an_old_format_snapshot_matches_one_that_replayed_the_log():
+def test_restoring_an_old_format_snapshot_matches_replaying_the_log():
     everything, restored = KeyValue(), KeyValue()
     for command in (put(b"a", b"1"), put(b"a", b"2"), delete(b"a"), put(b"b", b"3")):
         everything.apply(command)
@@ -406,7 +406,7 @@ def test_transaction_round_trips_and_rejects_missing_or_trailing_bytes(asked, th
         b"\x0b",
     ],
 )
-def test_malformed_command_changes_nothing_and_does_not_enable_revisions(command):
+def test_malformed_command_does_not_modify_the_store_or_enable_revisions(command):
     store = KeyValue()
 
     assert store.apply(command).outcome == INVALID
@@ -466,7 +466,7 @@ def test_snapshot_is_a_point_in_time_view():
     assert b"".join(taken) == whole
 
 
-def test_key_inserted_while_a_snapshot_is_read_is_excluded():
+def test_snapshot_excludes_keys_inserted_during_streaming():
     store = KeyValue()
     for number in range(10_000):
         store.apply(put(b"%06d" % number, b"1"))
@@ -564,7 +564,7 @@ def test_per_key_snapshot_memory_and_work_are_bounded(counted):
     assert work.calls < 10_000 * (15 if counted else 10)
 
 
-def test_truncated_snapshot_is_rejected_and_changes_nothing():
+def test_truncated_snapshot_is_rejected_and_leaves_the_store_unchanged():
     full = KeyValue()
     full.apply(kv_leases.grant(100))
     full.apply(encode([], [(PUT, b"a", b"1", 1), (PUT, b"b", b"1", 0)], []))
@@ -623,7 +623,7 @@ def test_watch_reply_is_bounded_and_gives_the_next_revision():
     assert next_revision == changes[0][0] + 1
 
 
-def test_idle_watch_gets_progress_replies_before_it_is_compacted():
+def test_progress_replies_keep_an_idle_watch_ahead_of_compaction():
     store = KeyValue()
     store.apply(BEGIN)
     asked = 0
@@ -715,7 +715,7 @@ def test_out_of_bounds_ttl_is_not_encoded(ttl):
         kv_leases.grant(ttl)
 
 
-def test_queries_change_nothing_and_commands_are_rejected_as_queries():
+def test_queries_are_read_only_and_reject_commands():
     store = KeyValue()
     for query in (BEGIN, kv_leases.grant(100), put(b"k", b"v"), kv_history.changes(b"k", False, 1)):
         assert store.read(query).outcome == INVALID

@@ -48,7 +48,7 @@ def contents(store):
 
 @pytest.mark.parametrize("counts", [False, True])
 @pytest.mark.parametrize("seed", range(8))
-def test_snapshot_excludes_changes_made_while_it_is_read(seed, counts, monkeypatch):
+def test_snapshot_excludes_changes_made_during_streaming(seed, counts, monkeypatch):
     small_parts(monkeypatch)
     chance = random.Random(seed)
     store = KeyValue()
@@ -142,7 +142,7 @@ def test_a_snapshot_copies_large_values_one_by_one(counts):
 
 
 @pytest.mark.contract("M16")
-def test_larger_state_is_compared_less_often(monkeypatch):
+def test_state_comparison_interval_grows_with_state_size(monkeypatch):
     monkeypatch.setattr(state_digest, "EVERY_BYTES", 1000)
     state = state_digest.StateDigest(lambda: [b"x" * 3500])
     assert state.pause_entries == state.every_entries
@@ -203,7 +203,7 @@ def test_queries_soon_stop_scanning_removed_keys():
     assert values.looks == 0
 
 
-def test_store_can_be_copied_while_it_is_being_read_and_sorted():
+def test_store_can_be_copied_during_reads_and_sorting():
     store = KeyValue()
     for number in range(20_000):
         store.apply(put(b"%06d" % number, b"v"))

@@ -26,7 +26,7 @@ def test_single_node_is_its_own_agreed_leader():
     assert watch(("n1", 1, "leader", "n1"), members=("n1",)).leader() == "n1"
 
 
-def test_majority_decides_between_two_claimed_leaders():
+def test_majority_decides_between_two_members_claiming_leadership():
     leadership = watch(
         ("n1", 1, "leader", "n1"), ("n2", 1, "follower", "n1"), ("n2", 2, "leader", "n2"), ("n3", 2, "follower", "n2")
     )

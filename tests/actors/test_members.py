@@ -63,7 +63,7 @@ def test_add_returns_once_the_new_voter_has_caught_up():
 
 
 @pytest.mark.contract("M4")
-def test_learner_receives_the_log_but_does_not_count_for_quorum_until_promoted():
+def test_learner_does_not_count_for_quorum_until_promoted():
     with LocalCluster(1) as cluster:
         assert cluster.add(learner=True, timeout=T) == "n2"
         cluster.put("key", "1", T)
@@ -259,7 +259,7 @@ def test_rejected_change_leaves_no_node_behind(cluster):
 
 
 @pytest.mark.contract("C2")
-def test_in_doubt_add_raises_outcome_unknown_and_keeps_its_node_running(cluster):
+def test_in_doubt_add_raises_outcome_unknown_and_keeps_the_new_node_running(cluster):
     leader = cluster.wait_for_leader(T)
     cluster.put("key", "1", T)
     for other in others(cluster, leader):
@@ -312,7 +312,7 @@ def test_invalid_changes_raise_specific_errors_and_have_no_effect(cluster):
 
 
 @pytest.mark.contract("M6")
-def test_wiped_node_is_rejected_until_it_is_added_again(cluster):
+def test_wiped_node_is_rejected_until_re_added(cluster):
     cluster.put("key", "1", T)
     wait_until(lambda: level(cluster))
     wait_until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)

@@ -130,7 +130,7 @@ def test_crash_loses_only_in_flight_writes(mailbox):
     assert mailbox.persisted == [1]
 
 
-def test_storage_is_reusable_by_the_nodes_next_actor(mailbox):
+def test_storage_is_reusable_after_an_actor_restart(mailbox):
     storage = MemoryStorage()
     storage.open(mailbox.actor_ref)
     storage.close()
@@ -162,7 +162,7 @@ def test_write_compacts_the_log_at_the_given_index(storage):
 
 
 @pytest.mark.parametrize("base", [(3, 2), (9, 1)], ids=["another entry there", "nothing there"])
-def test_log_that_lacks_the_entry_at_the_compaction_index_is_discarded_entirely(storage, base):
+def test_compaction_at_a_missing_entry_discards_the_whole_log(storage, base):
     storage.write(Write(2, None, None, (), base=base))
 
     settle()
@@ -203,7 +203,7 @@ def test_a_crash_loses_the_snapshot_being_saved(storage, mailbox):
 
 
 @pytest.mark.contract("N8")
-def test_snapshot_is_not_saved_if_generating_its_content_raises(storage, mailbox):
+def test_snapshot_is_not_saved_if_serialization_raises(storage, mailbox):
     storage.save_snapshot(snapshot(3), [b"abc"])
     storage.save_snapshot(snapshot(4), (b"%d" % (1 // number) for number in (1, 0)))
 
@@ -251,7 +251,7 @@ def test_write_replaces_the_log_with_the_downloaded_snapshot(storage):
     assert b"".join(storage.read_snapshot(snapshot(9, 2))) == b"abcde"
 
 
-def test_older_snapshot_saved_later_does_not_supersede_the_installed_one(storage, mailbox):
+def test_late_save_of_an_older_snapshot_keeps_the_installed_snapshot(storage, mailbox):
     storage.receive_chunk(chunk(snapshot(9, 2), 0, b"abc", last=True))
     storage.write(Write(2, 2, None, (), install=snapshot(9, 2)))
     storage.save_snapshot(snapshot(4), [b"older"])

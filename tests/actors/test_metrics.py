@@ -118,7 +118,7 @@ def test_cluster_activity_is_reflected_in_metrics(tmp_path):
         assert f'node="{follower}"' not in metrics.text()
 
 
-def test_a_cluster_without_metrics_measures_nothing():
+def test_cluster_collects_no_metrics_when_metrics_are_off():
     with LocalCluster(1) as cluster:
         cluster.put("k", "v", T)
         node = cluster._nodes["n1"].supervisor
@@ -346,7 +346,7 @@ def test_label_values_cannot_inject_a_line(daemon, tags):
 
 
 @pytest.mark.system
-def test_a_cluster_sends_to_statsd_while_it_is_open(daemon):
+def test_open_cluster_sends_metrics_to_statsd(daemon):
     host, port = daemon.getsockname()
     with LocalCluster(1, metrics=Metrics(f"{host}:{port}")), gevent.Timeout(T):
         assert daemon.recv(65536).startswith(b"quorate.")

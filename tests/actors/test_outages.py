@@ -29,7 +29,7 @@ from tests.actors.clusters import (
 
 
 @pytest.mark.contract("S4")
-def test_writes_continue_without_the_old_leader_and_it_catches_up(cluster):
+def test_old_leader_catches_up_on_writes_made_during_its_outage(cluster):
     cluster.put("before", "1", T)
     leader = cluster.wait_for_leader(T)
     term = raft_status(cluster, leader).term
@@ -67,7 +67,7 @@ def test_cluster_keeps_its_data_after_a_full_outage(cluster):
     assert all(member.raft.term >= terms[member.id] for member in cluster.status())
 
 
-def test_write_without_a_majority_is_unavailable_or_unknown_but_never_succeeds(cluster):
+def test_write_without_a_majority_never_succeeds(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     for follower in others(cluster, leader):
@@ -130,7 +130,7 @@ def test_in_flight_disk_write_is_lost_on_power_failure(monkeypatch):
 # The network fails
 
 
-def test_isolated_leader_steps_down_and_its_writes_end_as_unknown_and_are_discarded(cluster):
+def test_isolated_leaders_writes_end_as_unknown_and_are_discarded(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     cluster.partition([leader])
@@ -162,7 +162,7 @@ def test_partitioned_node_does_not_raise_its_term(cluster):
     assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
-def test_follower_that_receives_no_messages_catches_up_later(cluster):
+def test_follower_catches_up_after_inbound_message_loss(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
     deaf = others(cluster, leader)[0]
@@ -253,7 +253,7 @@ def test_unprintable_error_still_stops_its_node(logged):
     assert len(logged) == 1
 
 
-def test_machine_exception_on_every_node_stops_them_all_without_hanging(logged):
+def test_machine_exception_on_every_node_stops_the_cluster_without_hanging(logged):
     # Or the last one might never hear that the command is committed.
     with LocalCluster(3, machine=Counter, config=Config(commit_delay_ms=0)) as cluster:
         cluster.propose(b"1", T)
@@ -304,7 +304,7 @@ def test_node_stopped_through_pykka_is_down_and_can_be_restarted(cluster, logged
     assert logged == []
 
 
-def test_failed_machine_construction_leaves_nothing_behind():
+def test_failed_machine_construction_leaks_no_resources():
     made = []
 
     def machine():

@@ -101,7 +101,7 @@ def test_removing_a_member_deletes_only_its_own_files(sync, tmp_path):
 
 
 @pytest.mark.long
-def test_cluster_without_syncs_deletes_no_directory_if_one_is_in_use(tmp_path):
+def test_no_sync_cluster_deletes_no_directory_while_any_is_in_use(tmp_path):
     with LocalCluster(2, directory=tmp_path) as cluster:
         cluster.put("key", "value", T)
     before = files_in(tmp_path / "n1")
@@ -118,7 +118,7 @@ def test_cluster_without_syncs_deletes_no_directory_if_one_is_in_use(tmp_path):
     assert files_in(tmp_path / "n1") == before
 
 
-def test_resetting_a_member_without_syncs_keeps_foreign_files(tmp_path):
+def test_resetting_a_no_sync_member_keeps_foreign_files(tmp_path):
     for _ in range(2):
         storage = DirectoryStorage(tmp_path, "n1", policy=NEVER)
         storage.load()
@@ -178,7 +178,7 @@ def test_imported_member_directory_survives_failed_adds(tmp_path):
 
 
 @pytest.mark.long
-def test_member_of_another_cluster_is_rejected_and_kept(tmp_path):
+def test_directory_of_another_clusters_member_is_rejected_and_preserved(tmp_path):
     with LocalCluster(2, directory=tmp_path / "other") as other:
         other.put("key", "value", T)
     with LocalCluster(1, directory=tmp_path / "own") as cluster:
@@ -233,7 +233,7 @@ def test_file_created_while_a_backup_is_syncing_is_not_overwritten(tmp_path):
     assert files_in(tmp_path) == {"file": b"mine"}
 
 
-def test_clear_follows_a_symlink_and_keeps_it(tmp_path):
+def test_clear_follows_and_preserves_a_symlink(tmp_path):
     (tmp_path / "volume").mkdir()
     (tmp_path / "n1").symlink_to(tmp_path / "volume")
     storage = DirectoryStorage(tmp_path / "n1", "n1")

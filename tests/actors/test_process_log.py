@@ -178,7 +178,7 @@ log.close(20.0)
 
 
 @pytest.mark.system
-def test_lines_lost_to_a_full_disk_are_counted_after_it_recovers(tmp_path):
+def test_lines_lost_to_a_full_disk_are_counted_after_recovery(tmp_path):
     with open(tmp_path / "log", "wb") as file:
         subprocess.run([sys.executable, "-c", FULL_DISK], stdout=file, check=True, timeout=30)
 

@@ -19,7 +19,7 @@ def lengths(cluster):
 
 
 @pytest.mark.contract("L1")
-def test_read_on_any_member_sees_acknowledged_writes_and_appends_nothing(cluster):
+def test_read_on_any_member_sees_acknowledged_writes_without_appending(cluster):
     cluster.put("key", "0", T)
     wait_until(lambda: level(cluster))
     before = lengths(cluster)[0]

@@ -24,7 +24,7 @@ def durable(monkeypatch):
 
 
 @pytest.mark.contract("D3")
-def test_each_parent_directory_is_durable_before_the_next_is_created(tmp_path, durable):
+def test_nested_directories_are_made_durable_from_the_top_down(tmp_path, durable):
     directory = tmp_path / "a" / "b" / "c"
     RealDisk(directory).close()
     assert [folder for folder, _ in durable[-3:]] == [tmp_path, tmp_path / "a", tmp_path / "a" / "b"]

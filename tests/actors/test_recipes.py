@@ -173,7 +173,7 @@ def test_successor_of_a_dead_lock_holder_gets_a_greater_token(cluster):
     heir.release()
 
 
-def test_partitioned_holder_learns_in_time_that_it_may_have_lost_the_lock(cluster):
+def test_partitioned_holder_is_warned_in_time_of_possible_lock_loss(cluster):
     lock = Lock(cluster, "l", ttl=TTL)
     lock.acquire()
     down = others(cluster, cluster.wait_for_leader(T))
@@ -384,7 +384,7 @@ def test_waiters_on_one_client_share_one_watch(cluster, permits, monkeypatch):
     assert max(most) <= 2, "one that comes first may hear later that it does"
 
 
-def test_earlier_waiter_is_not_blocked_by_a_later_one_that_already_watches(cluster):
+def test_earlier_waiter_is_not_blocked_by_a_later_waiters_watch(cluster):
     held, earlier = Lock(cluster, "l"), Lock(cluster, "l")
     held.acquire()
     front = FrontWaiter.of(cluster._async, b"l/")
@@ -579,7 +579,7 @@ def test_barrier_blocks_enter_and_leave_until_all_parties_arrive(cluster):
     assert places(cluster, "b") == []
 
 
-def test_slow_leaver_does_not_wait_for_a_party_that_re_entered(cluster, monkeypatch):
+def test_slow_party_leaves_the_barrier_although_another_has_re_entered(cluster, monkeypatch):
     first, second = Barrier(cluster, "b", 2), Barrier(cluster, "b", 2)
     entering = begin(first.enter)
     assert second.enter(T)
@@ -629,7 +629,7 @@ def test_recipes_need_the_key_value_store(cluster):
         Lock(other, "l").acquire(T)
 
 
-def test_leftover_key_of_a_failed_enter_is_not_counted_as_a_party(cluster):
+def test_key_left_by_a_failed_barrier_entry_is_not_counted_as_a_party(cluster):
     barrier = Barrier(cluster, "b", 2)
     cluster.put(barrier._barrier._key, b"")
 

@@ -41,7 +41,7 @@ def backed_up(tmp_path, work=lambda cluster: None, lost=lambda cluster: None, ma
 
 
 @pytest.mark.contract("M14")
-def test_restore_notifies_old_lock_holders_and_watchers_and_reuses_no_number(tmp_path):
+def test_restore_invalidates_old_leases_tokens_and_watch_revisions(tmp_path):
     def before(cluster):
         taken = cluster.txn().put("kept", "1", lease=cluster.grant(60, T)).commit(T)
         return taken.revision
@@ -70,7 +70,7 @@ def test_restore_notifies_old_lock_holders_and_watchers_and_reuses_no_number(tmp
 
 
 @pytest.mark.contract("M14")
-def test_store_without_revisions_starts_after_the_gap_if_the_clock_is_behind(tmp_path, set_clock):
+def test_restore_applies_the_revision_gap_to_a_store_without_revisions(tmp_path, set_clock):
     set_clock(bootstrap.EPOCH_S + 1)
 
     def count(cluster):
@@ -89,7 +89,7 @@ def test_store_without_revisions_starts_after_the_gap_if_the_clock_is_behind(tmp
 
 @pytest.mark.contract("M14")
 @pytest.mark.parametrize("how", ["restore", "recover"])
-def test_tokens_and_lease_ids_increase_whichever_backup_is_restored(how, tmp_path):
+def test_tokens_and_lease_ids_increase_after_restoring_any_backup(how, tmp_path):
     def draw(cluster):
         return [(cluster.txn().put("a", "1").commit(T).revision, cluster.grant(60, T).id) for _ in range(3)]
 
@@ -115,7 +115,7 @@ def test_tokens_and_lease_ids_increase_whichever_backup_is_restored(how, tmp_pat
 
 
 @pytest.mark.contract("M14")
-def test_all_restored_members_get_the_same_snapshot_although_the_clock_advances(tmp_path):
+def test_restored_members_get_identical_snapshots_while_the_clock_advances(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
     restore(file, tmp_path / "new", {"n1": "", "n2": "", "n3": ""})
 
@@ -131,7 +131,7 @@ def test_a_clock_that_is_centuries_ahead_is_rejected(tmp_path, set_clock):
     assert not (tmp_path / "new").exists()
 
 
-def test_empty_state_gets_a_gap_only_if_the_machine_is_named(tmp_path, set_clock):
+def test_restore_of_an_empty_state_applies_the_gap_only_if_given_a_machine(tmp_path, set_clock):
     set_clock(0)
     file, _, _ = backed_up(tmp_path)
     for name, machine, revision in (("any", None, 0), ("store", KeyValue, 1 + SKIPPED)):
@@ -172,7 +172,7 @@ class Tickets:
 
 
 @pytest.mark.contract("M14")
-def test_named_custom_machine_skips_its_counters(tmp_path):
+def test_restore_advances_the_counters_of_a_given_custom_machine(tmp_path):
     file, _, last = backed_up(
         tmp_path, lambda cluster: cluster.propose(b""), lambda cluster: cluster.propose(b""), Tickets
     )
@@ -202,7 +202,7 @@ class NarrowTickets(Tickets):
 
 @pytest.mark.contract("M14")
 @pytest.mark.parametrize("machine", [Tickets, TicketsWithFloor])
-def test_custom_machine_reuses_no_number_when_a_backup_is_restored_twice(machine, tmp_path):
+def test_restoring_a_backup_twice_reuses_no_custom_counter_value(machine, tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.propose(b"", T), machine=machine)
     tickets = []
     for name in ("first", "again"):
@@ -213,7 +213,7 @@ def test_custom_machine_reuses_no_number_when_a_backup_is_restored_twice(machine
     assert tickets[0] < tickets[1]
 
 
-def test_a_machine_with_a_32_bit_counter_skips_only_the_gap(tmp_path):
+def test_restore_advances_a_32_bit_counter_by_exactly_the_gap(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.propose(b"", T), machine=NarrowTickets)
     restore(file, tmp_path / "new", ONE, machine=NarrowTickets)
 
@@ -239,7 +239,7 @@ class Words:
 
 
 @pytest.mark.parametrize("words", [b"", b"some words"])
-def test_state_of_another_machine_is_unchanged(words, tmp_path):
+def test_restore_leaves_the_state_of_an_ordinary_custom_machine_unchanged(words, tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.propose(words, T), machine=Words)
     for name, machine in (("unnamed", None), ("named", Words)):
         restore(file, tmp_path / name, ONE, machine=machine)
@@ -247,7 +247,7 @@ def test_state_of_another_machine_is_unchanged(words, tmp_path):
             assert cluster.propose(b"", T) == words
 
 
-def test_restore_with_the_wrong_machine_fails_and_creates_nothing(tmp_path):
+def test_restore_with_the_wrong_machine_fails_and_creates_no_files(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
     with pytest.raises(MachineFailed, match="specify the machine that the cluster runs"):
         restore(file, tmp_path / "new", ONE, machine=Tickets)

@@ -10,7 +10,7 @@ from tests.actors.clusters import T, leader_status, level, raft_status, wait_unt
 
 @pytest.mark.contract("L3")
 @pytest.mark.parametrize(("nodes", "witnesses"), [(3, 0), (5, 0), (3, 1)])
-def test_a_rolling_restart_costs_no_election_timeout(nodes, witnesses):
+def test_rolling_restart_causes_no_election_timeout(nodes, witnesses):
     events = []
     written = []
     handed_over = 0

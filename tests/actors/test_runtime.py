@@ -76,7 +76,7 @@ def test_unresolved_future_times_out(timeout):
         GeventFuture().get(timeout=timeout)
 
 
-def test_outer_timeout_is_not_mistaken_for_the_futures_own():
+def test_outer_timeout_is_not_mistaken_for_a_future_timeout():
     with pytest.raises(gevent.Timeout), gevent.Timeout(0.01):
         GeventFuture().get(timeout=10)
 
@@ -225,7 +225,7 @@ def test_proxies_work(actor):
 # The end
 
 
-def test_stop_handles_messages_queued_before_it_but_not_after(actor):
+def test_stop_handles_only_previously_queued_messages(actor):
     actor.actor_ref.tell("before")
     stopping = actor.actor_ref.stop(block=False)
     after = actor.actor_ref.ask("after", block=False)

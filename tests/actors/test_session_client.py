@@ -191,7 +191,7 @@ def test_idle_session_is_replaced_before_it_expires():
 
 
 @pytest.mark.contract("C5")
-def test_command_moves_to_a_new_session_if_its_first_attempt_finds_the_session_expired():
+def test_unapplied_command_moves_to_a_new_session_after_expiry():
     with LocalCluster(1, machine=SavedCounter, limits=SessionLimits(timeout_ms=200)) as cluster:
         cluster.propose(b"1", T)
         expired = cluster._core.session._session
@@ -236,7 +236,7 @@ def test_in_doubt_command_with_an_expired_session_is_unknown_and_never_resent():
     assert requests == [register(), *[in_session(7, 1, 1, b"1")] * 2, register(), in_session(8, 1, 1, b"2")]
 
 
-def test_command_waiting_for_the_window_moves_to_a_new_session_on_expiry():
+def test_queued_command_moves_to_a_new_session_after_expiry():
     limits = SessionLimits(timeout_ms=200, window=1)
     with LocalCluster(1, machine=SavedCounter, limits=limits) as cluster:
         cluster.propose(b"1", T)
@@ -284,7 +284,7 @@ def test_timeout_after_a_node_accepted_the_command_is_outcome_unknown(lone, monk
     assert lone.propose(b"100", T) == 101
 
 
-def test_no_session_is_opened_and_the_command_has_no_effect_without_a_leader():
+def test_command_has_no_effect_if_no_leader_can_open_a_session():
     with LocalCluster(3, machine=SavedCounter) as cluster:
         cluster.partition([0], [1], [2])
         with pytest.raises(Unavailable):
@@ -336,7 +336,7 @@ def test_session_limit_blocks_new_sessions_until_others_expire():
 
 
 @pytest.mark.real_time
-def test_cached_replies_of_other_sessions_block_a_command_until_expiry_below_level_2():
+def test_full_reply_cache_blocks_commands_until_a_session_expires_at_level_1():
     limits = SessionLimits(reply_bytes=1, timeout_ms=1500)
     level_1 = Config(**{**vars(LOCAL_CONFIG), "feature_level": 1})
     with LocalCluster(1, machine=SavedCounter, limits=limits, config=level_1) as cluster:
@@ -391,7 +391,7 @@ class Rich:
         return self.kept if command == b"object" else {"list": [command, 1.5], "tuple": (None, True)}
 
 
-def test_all_result_types_round_trip_and_unencodable_ones_work_without_a_session():
+def test_results_round_trip_and_need_encoding_only_in_a_session():
     with LocalCluster(3, machine=Rich) as cluster:
         assert cluster.propose(b"dict", T) == {"list": [b"dict", 1.5], "tuple": (None, True)}
         with pytest.raises(

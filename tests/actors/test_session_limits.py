@@ -83,7 +83,7 @@ def test_closed_session_is_freed_and_its_commands_are_rejected():
     assert member.machine.commands == [b"a"]
 
 
-def test_close_keeps_the_session_until_limits_take_effect_as_in_older_versions():
+def test_session_close_is_ignored_until_limits_are_replicated():
     member = Member(is_agreed=False)
     session = member.register()
 
@@ -101,7 +101,7 @@ def test_short_lived_clients_leak_no_memory():
 
 
 @pytest.mark.parametrize("data", [b"\x04", b"\x04" + bytes(47), b"\x04" + bytes(48), b"\x05", b"\x05" + bytes(8)])
-def test_invalid_limits_or_session_changes_nothing(data):
+def test_commands_with_invalid_limits_or_sessions_have_no_effect(data):
     member = Member(sessions=1)
     before = b"".join(member.sessions.snapshot())
 
@@ -114,7 +114,7 @@ def test_invalid_limits_or_session_changes_nothing(data):
 
 
 @pytest.mark.long
-def test_many_unclosed_short_lived_clients_do_not_lock_out_new_ones():
+def test_abandoned_sessions_do_not_lock_out_new_clients():
     """A loop of commands of a client that knows nothing of closing, four a second for three hours."""
     member = Member(KeyValue)
     for number in range(4 * 3 * 3600):
@@ -124,7 +124,7 @@ def test_many_unclosed_short_lived_clients_do_not_lock_out_new_ones():
     assert member.sessions.sessions == SessionLimits().sessions
 
 
-def test_new_session_evicts_the_longest_idle_one():
+def test_new_session_evicts_the_longest_idle_session():
     member = Member(sessions=3, idle_ms=100)
     first, second, third = [member.register() for _ in range(3)]
     for now_ms, session in ((10, second), (20, first), (30, third)):
@@ -177,7 +177,7 @@ def test_large_replies_of_idle_clients_block_no_other_client():
     assert member.apply(in_session(small, 1, 1, put(b"a", b"b"))).outcome == APPLIED, "it had less than its share"
 
 
-def test_command_with_a_dropped_reply_is_not_reapplied_even_after_a_restart():
+def test_command_is_not_reapplied_after_its_cached_reply_is_dropped():
     one = REPLY_OVERHEAD_BYTES + len(result_codec.encode(1))
     member = Member(reply_bytes=4 * one, sessions=2)
     session, other = member.register(), member.register()
@@ -198,7 +198,7 @@ def test_command_with_a_dropped_reply_is_not_reapplied_even_after_a_restart():
     assert member.apply(in_session(session, 4, 4, b"4")) == Reply(UNSUPPORTED, NOT_KEPT)
 
 
-def test_replies_stay_within_their_limit_with_excess_sessions():
+def test_reply_cache_stays_bounded_with_too_many_sessions():
     limits = {"reply_bytes": 10_000, "idle_ms": HOUR_MS}
     member = Member(sessions=100, **limits)
     sessions = [member.register() for _ in range(100)]
@@ -250,7 +250,7 @@ def test_older_snapshot_restores_the_initial_limits():
     assert member.sessions.limits.sessions == SessionLimits().sessions
 
 
-def test_member_proposes_its_limits_once_the_cluster_supports_them_unless_unchanged():
+def test_member_proposes_changed_limits_once_the_feature_level_allows():
     first, wanted = SessionLimits(sessions=5), SessionLimits(sessions=6)
     sessions = with_sessions(Machine(), first, wanted)
 
@@ -312,7 +312,7 @@ def test_new_limits_do_not_affect_commands_applied_earlier(tmp_path):
 
 
 @pytest.mark.long
-def test_backup_replays_the_log_with_its_initial_limits(tmp_path):
+def test_backup_replays_the_log_with_the_initial_session_limits(tmp_path):
     missing = with_a_log_of_level_1(tmp_path / "old", 1100, window=2048)
 
     backup_directory(tmp_path / "old" / "n1", tmp_path / "backup", KeyValue)
@@ -342,7 +342,7 @@ def test_session_with_a_chosen_id_can_be_opened_only_once():
 
 
 @pytest.mark.contract("A2", "M10")
-def test_session_id_is_not_chosen_before_all_members_support_it():
+def test_client_chosen_session_ids_require_support_from_all_members():
     member = Member()
     member.sessions.follow_levels(lambda index: CLOSING_LEVEL - 1)
 

@@ -118,7 +118,7 @@ def test_command_beyond_the_window_is_rejected_until_the_window_advances():
     assert member.machine.commands == [b"c", b"d"]
 
 
-def test_acknowledged_reply_is_dropped_and_its_command_never_reapplied():
+def test_acknowledged_command_is_not_reapplied_after_its_reply_is_dropped():
     member = Member()
     session = member.register()
     member.apply(in_session(session, 1, 1, b"a"))
@@ -172,7 +172,7 @@ def test_expired_session_is_dropped_with_its_replies():
 # Bounds
 
 
-def test_session_over_its_byte_limit_evicts_nothing_and_applies_only_its_lowest_command():
+def test_session_over_its_byte_limit_applies_only_its_oldest_pending_command():
     one = REPLY_OVERHEAD_BYTES + len(result_codec.encode(1))
     member = Member(session_reply_bytes=2 * one)
     session, other = member.register(), member.register()
@@ -187,7 +187,7 @@ def test_session_over_its_byte_limit_evicts_nothing_and_applies_only_its_lowest_
     assert member.apply(in_session(session, 4, 3, b"a")).outcome == APPLIED
 
 
-def test_total_byte_limit_admits_only_commands_that_free_their_own_replies():
+def test_full_reply_cache_admits_only_session_commands_that_free_space():
     member = Member(reply_bytes=1)
     one, other = member.register(), member.register()
     assert member.apply(in_session(one, 1, 1, b"a")).outcome == APPLIED
@@ -198,7 +198,7 @@ def test_total_byte_limit_admits_only_commands_that_free_their_own_replies():
     assert member.machine.commands == [b"a", b"c", b"d"]
 
 
-def test_malformed_command_gets_a_reply_and_changes_nothing():
+def test_malformed_command_gets_a_reply_and_has_no_effect():
     member = Member()
     member.register()
     before = b"".join(member.sessions.snapshot())
@@ -235,7 +235,7 @@ class Returning:
         return self.result
 
 
-def test_unencodable_result_is_reported_to_every_caller_and_stops_no_node():
+def test_unencodable_result_is_reported_without_stopping_the_node():
     member = Member(Returning(object()))
     session = member.register()
 

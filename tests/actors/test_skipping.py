@@ -40,7 +40,7 @@ def skip(directory, *arguments):
     return CliRunner().invoke(wal.command, ["skip", str(directory), *arguments])
 
 
-def test_members_skip_the_command_and_its_retries_and_serve_again(receipts, tmp_path):
+def test_members_resume_after_skipping_a_command_and_its_retries(receipts, tmp_path):
     assert [skip(tmp_path / member, *receipts).exit_code for member in MEMBERS] == [0] * 3
     backup_directory(tmp_path / "n1", tmp_path.with_suffix(".backup"), Jobs)
 
@@ -54,7 +54,7 @@ def test_members_skip_the_command_and_its_retries_and_serve_again(receipts, tmp_
     assert "too late to skip" in skip(tmp_path / "n1", *receipts).output
 
 
-def test_a_missing_or_wrong_receipt_changes_nothing(receipts, tmp_path):
+def test_skip_rejects_missing_or_invalid_receipts(receipts, tmp_path):
     directory = tmp_path / "n1"
     for arguments, problem in (
         (receipts[:2], "no receipt from n3, which may have applied entry"),

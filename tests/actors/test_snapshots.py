@@ -112,7 +112,7 @@ def test_a_machine_without_snapshots_works_and_keeps_its_whole_log():
 @pytest.mark.contract("N2")
 @pytest.mark.parametrize("on_disk", [True, False], ids=["directory", "memory"])
 @pytest.mark.long
-def test_member_killed_during_a_download_resumes_it(on_disk, tmp_path):
+def test_snapshot_download_resumes_after_the_member_is_killed(on_disk, tmp_path):
     events = []
     config = Config(election_timeout_ms=500, snapshot_entries=60, snapshot_tail_entries=0, snapshot_chunk_bytes=5_000)
     with LocalCluster(3, config=config, directory=tmp_path if on_disk else None, watch=events.append) as cluster:

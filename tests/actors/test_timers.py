@@ -80,7 +80,7 @@ def test_past_deadline_fires_immediately(actor):
     wait_for_alarm(actor)
 
 
-def test_new_timer_replaces_the_old_one(actor):
+def test_new_timer_replaces_the_previous_timer(actor):
     timer = GeventTimer(actor.actor_ref, CLOCK)
     timer.set(CLOCK.now_ms() + 10)
     deadline = CLOCK.now_ms() + 60
@@ -114,7 +114,7 @@ class Source:
         return self.ms
 
 
-def test_cluster_clock_follows_its_source_over_short_steps():
+def test_cluster_clock_tracks_the_source_clock_between_pauses():
     source = Source()
     clock = ClusterClock(25, source)
     started = clock.now_ms()
@@ -139,7 +139,7 @@ def test_pause_advances_the_cluster_clock_by_at_most_one_step():
     clock.close()
 
 
-def test_idle_loop_time_counts_fully_without_waking_the_loop():
+def test_cluster_clock_counts_idle_time_without_waking_the_loop():
     readings = []
 
     class Counting(MonotonicClock):

@@ -87,7 +87,7 @@ def test_spans_of_commands_that_share_a_write_are_linked(traced):
         assert dict(sync.attributes) == {"quorate.write": 1, "quorate.entries": 3}
 
 
-def test_rejected_commands_span_records_the_reason(traced):
+def test_span_of_a_rejected_command_records_the_reason(traced):
     traced.propose(b"11").reply(NotLeader("n2"), None)
 
     assert [type(error) for error, _ in traced.replies] == [NotLeader]
@@ -120,7 +120,7 @@ def test_sampling_rate_applies_unless_the_client_decides():
         assert traced.replies == [(None, 7)]
 
 
-def test_follower_keeps_one_span_per_entry_until_it_is_applied(traced):
+def test_follower_keeps_one_span_per_unapplied_entry(traced):
     (entry,) = entries_of(Propose(b"11", None))
     for _ in range(2):
         traced.tracing.follow(5, 2, LEADER)
@@ -286,7 +286,7 @@ def collector(monkeypatch):
 
 
 @pytest.mark.system
-def test_collector_failure_is_reported_once_until_it_recovers(collector, logged, caplog):
+def test_collector_failure_is_reported_once_per_outage(collector, logged, caplog):
     sending = Reporting(endpoint_of(collector.url))
     traced = Traced()
     traced.tracing.snapshot_begins(90)

@@ -79,7 +79,7 @@ def test_a_stale_query_needs_no_majority():
 
 
 @pytest.mark.contract("T2")
-def test_failed_commands_are_logged_once_counted_and_soon_covered_by_one_snapshot(logged):
+def test_failed_commands_are_logged_counted_and_trigger_one_snapshot(logged):
     metrics = Metrics()
     with LocalCluster(1, machine=Faulty, metrics=metrics) as cluster:
         for _ in range(20):
@@ -109,7 +109,7 @@ def test_an_error_in_migrate_stops_the_member(tmp_path):
 
 
 @pytest.mark.contract("M16")
-def test_diverged_members_keep_running_and_the_leader_reports_both():
+def test_leader_reports_divergence_and_both_members_keep_running():
     metrics = Metrics()
     with LocalCluster(2, machine=Stock, metrics=metrics) as cluster:
         Stock.on(cluster).reserve("ann", timeout=T)

@@ -29,7 +29,7 @@ def test_witness_votes_but_stores_no_data(cluster):
     assert all(entry.data != b"2" for entry in cluster._nodes["n3"].storage.load().entries)
 
 
-def test_leader_reports_whether_it_relies_on_its_witness(cluster):
+def test_leader_reports_whether_commits_depend_on_the_witness(cluster):
     wait_until(lambda: leader_status(cluster).witness_mode == "normal")
     other = next(node for node in ("n1", "n2") if node != cluster.leader())
 

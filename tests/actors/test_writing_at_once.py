@@ -86,7 +86,7 @@ def member(tmp_path, monkeypatch):
     member.storage.release()
 
 
-def test_disk_counts_as_fast_after_consecutive_fast_writes_until_the_average_is_slow():
+def test_disk_is_classified_as_fast_or_slow_by_recent_write_latency():
     latency = DiskLatency()
     for _ in range(QUICK_WRITES):
         assert not latency.is_quick
@@ -175,7 +175,7 @@ def test_no_inline_writes_when_the_loop_is_shared_with_other_members(tmp_path, m
 
 @pytest.mark.contract("D6")
 @pytest.mark.parametrize("policy", [NEVER, SyncPolicy("interval(60000)", 60_000)], ids=["never", "interval"])
-def test_unsynced_entries_are_written_inline_and_the_thread_does_every_sync(tmp_path, monkeypatch, policy):
+def test_inline_writes_leave_all_syncs_to_the_disk_thread(tmp_path, monkeypatch, policy):
     member = Member(tmp_path / "data", monkeypatch, policy=policy)
     member.warm_up()
     member.error = errno.EIO  # of any sync
@@ -223,7 +223,7 @@ def test_single_entry_write_tolerates_higher_inline_latency(member):
     assert member.found() == member.last
 
 
-def test_one_slow_write_moves_writes_back_to_the_thread(member):
+def test_one_slow_inline_write_moves_writes_back_to_the_disk_thread(member):
     member.warm_up()
     member.takes_s = 0.51
     member.write()
@@ -317,7 +317,7 @@ def test_no_write_is_attempted_after_a_failure(member):
 
 
 @pytest.mark.contract("D2")
-def test_failed_inline_write_is_the_last_write(member):
+def test_no_write_follows_a_failed_inline_write(member):
     member.warm_up()
     member.error = errno.EIO
 

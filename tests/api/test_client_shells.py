@@ -41,7 +41,7 @@ def test_local_cluster_accepts_the_argument_names_of_client():
 
 
 @pytest.mark.parametrize("keyword", ["member", "node"])
-def test_deprecated_methods_of_local_cluster_take_either_keyword_without_a_warning(keyword, recwarn):
+def test_deprecated_local_cluster_methods_accept_old_and_new_keywords(keyword, recwarn):
     with LocalCluster(1) as cluster:
         assert cluster.add(**{keyword: "new"}, learner=True) == "new"
         cluster.promote(**{keyword: "new"})

@@ -31,7 +31,7 @@ def defined():
     return {error for error in subclasses(BaseException) if error.__module__ in names}
 
 
-def test_exported_errors_are_exactly_the_tree(defined):
+def test_exported_errors_match_the_error_hierarchy(defined):
     exported = {getattr(quorate, name) for name in quorate.__all__ if inspect.isclass(getattr(quorate, name))}
     tree = {error for error in defined if issubclass(error, QuorateError) and not error.__name__.startswith("_")}
 
@@ -39,13 +39,13 @@ def test_exported_errors_are_exactly_the_tree(defined):
     assert {getattr(errors, name) for name in errors.__all__} == tree
 
 
-def test_every_error_is_in_exactly_one_branch():
+def test_every_error_belongs_to_exactly_one_category():
     assert set(QuorateError.__subclasses__()) >= set(BRANCHES)
     for error in {getattr(errors, name) for name in errors.__all__} - {QuorateError}:
         assert sum(issubclass(error, branch) for branch in BRANCHES) == 1, error
 
 
-def test_tracebacks_name_errors_as_users_import_them():
+def test_tracebacks_show_public_error_names():
     class Mine(quorate.Refused):
         pass
 
@@ -63,7 +63,7 @@ def test_every_error_survives_pickling(defined):
         assert (type(again), again.args, vars(again)) == (kind, ("a message",), {"offset": 7}), kind
 
 
-def test_rejected_puts_raise_proposal_refused_as_first_documented():
+def test_rejected_put_still_raises_proposal_refused():
     with LocalCluster(1) as cluster:
         with pytest.raises(quorate.ProposalRefused) as raised:
             cluster.put("", "v")

@@ -27,7 +27,7 @@ def test_every_command_is_applied_and_answered_once(in_flight):
         assert all(number <= applied < number + in_flight for number, applied in enumerate(answers, start=1))
 
 
-def test_commands_on_a_lost_leader_have_unknown_outcome_and_the_load_continues():
+def test_load_continues_with_unknown_outcomes_after_leader_loss():
     answers = []
     with LocalCluster(3) as cluster:
         cut_off = cluster.wait_for_leader(T)

@@ -21,7 +21,7 @@ def disk_work(monkeypatch, loop, folder):
     return len(syncs), len(writes), sum(writes)
 
 
-def test_a_batch_costs_one_write_and_one_sync_like_the_bare_disk(monkeypatch, tmp_path):
+def test_batch_costs_one_write_and_one_sync(monkeypatch, tmp_path):
     assert disk_work(monkeypatch, bare, tmp_path) == (BATCHES, BATCHES, BATCHES * BYTES)
 
     syncs, writes, size = disk_work(monkeypatch, stored, tmp_path)

@@ -57,7 +57,7 @@ def test_member_that_cannot_receive_does_not_raise_the_term(cluster):
 @pytest.mark.contract("E3", "E5")
 @pytest.mark.parametrize("both_ways", [False, True])
 @pytest.mark.needs(Capability.CUTS_LINKS)
-def test_leader_that_reaches_a_majority_stays_despite_one_cut_off_member(cluster, key, both_ways):
+def test_leader_keeps_leadership_when_one_member_is_cut_off(cluster, key, both_ways):
     cluster.wait_until_level()
     before = cluster.leading()
     deaf = cluster.followers()[0]

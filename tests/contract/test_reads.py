@@ -20,7 +20,7 @@ def test_read_on_any_member_sees_the_last_acknowledged_write(cluster, key):
 
 
 @pytest.mark.contract("L1")
-def test_unknowingly_deposed_leader_serves_no_stale_read(cluster, key):
+def test_leader_unaware_of_being_deposed_serves_no_stale_read(cluster, key):
     reader, writer = cluster.client(), cluster.client()
     writer.put(key, "old", T)
     first = cluster.wait_for_leader()
@@ -44,7 +44,7 @@ def test_unknowingly_deposed_leader_serves_no_stale_read(cluster, key):
 
 @pytest.mark.contract("L1")
 @pytest.mark.needs(Capability.ASKS_SILENCED)
-def test_leader_that_cannot_send_serves_no_read_once_replaced(cluster, key):
+def test_replaced_leader_that_cannot_send_serves_no_reads(cluster, key):
     client = cluster.client()
     client.put(key, "old", T)
     first = cluster.wait_for_leader()
@@ -61,7 +61,7 @@ def test_leader_that_cannot_send_serves_no_read_once_replaced(cluster, key):
 
 
 @pytest.mark.contract("L1")
-def test_only_stale_reads_succeed_without_quorum_and_report_their_age(cluster, key):
+def test_only_stale_reads_succeed_without_a_quorum(cluster, key):
     leader = cluster.wait_for_leader()
     client = cluster.client()
     client.put(key, "value", T)

@@ -71,7 +71,7 @@ def test_new_leader_has_all_writes_acknowledged_by_the_killed_leader(cluster, ke
 
 
 @pytest.mark.contract("C2", "S8")
-def test_minority_acknowledges_nothing_and_rejected_writes_never_apply(cluster, key):
+def test_minority_acknowledges_no_write_and_rejected_writes_never_apply(cluster, key):
     client = cluster.client()
     clients = {f"{key} {number}": cluster.client() for number in range(4)}
     for name, one in clients.items():

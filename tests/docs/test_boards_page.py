@@ -112,7 +112,7 @@ def test_documented_steps_add_one_board_and_remove_another(mesh):
     mesh.wait_for("d", "'members': ['a', 'b', 'd']")
 
 
-def test_reads_write_nothing_to_the_flash(mesh):
+def test_reads_do_not_write_to_flash(mesh):
     mesh.type("a", "await put('greeting', 'hello')")
     before = mesh.type("a", "board._files.syncs")
 

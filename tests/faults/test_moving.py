@@ -7,7 +7,7 @@ import sys
 from tests.transport_zmq.daemon.daemons import CHECKOUT
 
 
-def test_members_and_clients_reach_a_member_whose_name_resolves_to_a_new_address(in_namespaces, tmp_path):
+def test_member_is_reachable_after_its_dns_address_changes(in_namespaces, tmp_path):
     command = [*in_namespaces, sys.executable, "-m", "tests.faults.moving", str(tmp_path)]
     done = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=180)
 

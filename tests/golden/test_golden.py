@@ -237,7 +237,7 @@ def test_every_command_rejects_a_newer_format(from_the_future, tmp_path):
         assert not (tmp_path / "n9").exists()
 
 
-def test_one_hard_state_copy_with_a_newer_version_is_treated_as_corrupt(tmp_path):
+def test_single_hard_state_copy_with_a_newer_version_is_treated_as_corrupt(tmp_path):
     folder = tmp_path / "member"
     shutil.copytree(TODAY / "member", folder)
     content = bytearray((folder / "ballot").read_bytes())

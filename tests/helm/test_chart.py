@@ -105,7 +105,7 @@ def test_settings_reach_the_daemon_unchanged():
     assert 'snapshot-entries = "5000000"' in text  # and not 5e+06
 
 
-def test_only_values_that_affect_members_restart_them():
+def test_pods_restart_only_when_member_values_change():
     def template(**values):
         return by_name(read(rendered(values)))[MEMBERS]["spec"]["template"]
 
@@ -122,7 +122,7 @@ def test_immutable_fields_do_not_depend_on_the_chart_version():
     assert "labels" not in claim["metadata"]
 
 
-def test_container_mounts_only_its_own_members_key():
+def test_container_mounts_only_the_key_of_its_member():
     pod = objects("defaults")[MEMBERS]["spec"]["template"]["spec"]
     secrets = {volume["name"] for volume in pod["volumes"] if "secret" in json.dumps(volume)}
     mounts = [mount for mount in pod["containers"][0]["volumeMounts"] if mount["name"] in secrets]

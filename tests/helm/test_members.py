@@ -82,7 +82,7 @@ def test_initial_pods_bootstrap_the_cluster_with_their_own_keys(kubernetes):
     assert len(for_clients["QUORATE_SERVER_KEY"].split()) == 3
 
 
-def test_later_pods_wait_to_be_added_and_leave_keys_and_allow_list_unchanged(kubernetes):
+def test_later_pods_wait_to_be_added_without_changing_keys(kubernetes):
     members.prepare(release(), kubernetes)
     kubernetes.scale(3)
     start = kubernetes.data("ConfigMap", "q-cluster")
@@ -114,7 +114,7 @@ def test_leftover_volume_claims_prevent_bootstrapping_a_second_cluster(kubernete
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "true"
 
 
-def test_restored_cluster_gets_a_volume_claim_for_its_first_member_and_the_others_join(kubernetes):
+def test_restore_creates_a_volume_claim_for_the_first_member_only(kubernetes):
     members.prepare(release(claim={"spec": {}}), kubernetes)
     assert kubernetes.get("PersistentVolumeClaim", "data-q-0")["spec"] == {}
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "true"
@@ -183,7 +183,7 @@ def test_bootstrap_stays_enabled_until_one_pod_is_ready(kubernetes):
     assert kubernetes.data("ConfigMap", "q-cluster")["join"] == "false"
 
 
-def test_late_job_does_not_undo_the_changes_of_its_successor(kubernetes):
+def test_outdated_job_does_not_undo_a_newer_jobs_changes(kubernetes):
     members.prepare(release(), kubernetes)
     get = kubernetes.get
 
@@ -200,7 +200,7 @@ def test_late_job_does_not_undo_the_changes_of_its_successor(kubernetes):
     assert members.next_step(release(), kubernetes, cluster("q-0", "q-1", "q-2")).kind == "done"
 
 
-def test_new_change_deletes_the_job_of_the_previous_one(kubernetes):
+def test_new_change_deletes_the_previous_job(kubernetes):
     kubernetes.apply("Job", "q-settle", {})
     members.prepare(release(), kubernetes)
     assert kubernetes.get("Job", "q-settle") is None
@@ -222,7 +222,7 @@ def test_new_change_deletes_the_job_of_the_previous_one(kubernetes):
         ({}, ("wait", "no member leads")),
     ],
 )
-def test_scale_down_removes_highest_ordinals_first_if_the_rest_stay_available(nodes, step):
+def test_scale_down_removes_highest_ordinals_first_and_preserves_availability(nodes, step):
     found = members.next_removal(release(3), nodes)
     assert found.kind == step[0]
     assert found.what.startswith(step[1])
@@ -266,7 +266,7 @@ class Client:
         self.nodes = cluster("q-0", "q-1", "q-2")
 
 
-def test_member_that_lost_its_disk_is_removed_and_added_again_despite_failures(monkeypatch, capsys):
+def test_replacing_a_member_after_disk_loss_tolerates_failures(monkeypatch, capsys):
     monkeypatch.setattr(members, "LOOK_S", 0)
     without_disk = cluster("q-0", "q-1", "q-2", away=("q-2",)) | {"q-2": {**node("q-2"), "address": "q-2:7101"}}
     client = Client(without_disk, [InvalidChange("q-2", "its id is bound"), Unavailable("nobody answers", 1, {})])

@@ -12,7 +12,7 @@ from raft.ready import Restored
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 
-def test_largest_value_replicates_and_a_larger_one_is_rejected_immediately(micropython, tmp_path):  # noqa: F811
+def test_largest_value_replicates_and_an_oversized_value_is_rejected(micropython, tmp_path):  # noqa: F811
     command = [*micropython.argv, "-X", "heapsize=8m", "-m", "tests.micro.large_values", str(tmp_path)]
     ran = subprocess.run(
         command, cwd=Path(__file__).parents[2], capture_output=True, text=True, timeout=60, check=False

@@ -43,7 +43,7 @@ def test_strip_removes_unused_definitions_and_keeps_line_numbers():
     assert features.check.__code__.co_firstlineno == 14
 
 
-def test_errors_that_no_module_imports_are_split_off():
+def test_unimported_error_classes_are_split_off():
     def classes(source):
         return [node.name for node in ast.parse(source).body if isinstance(node, ast.ClassDef)]
 

@@ -54,7 +54,7 @@ def test_cluster_under_load_and_faults_makes_progress_without_overflow(boards, t
 
 
 @pytest.mark.contract("D2")
-def test_follower_whose_log_is_full_of_stale_entries_accepts_entries_from_the_new_leader(boards):
+def test_follower_with_a_log_full_of_stale_entries_accepts_new_entries(boards):
     old = boards.leader()
     others = [board for board in boards.running.values() if board is not old]
     boards.cut = {pair for other in others for pair in ((old.id, other.id), (other.id, old.id))}
@@ -85,7 +85,7 @@ def test_board_without_snapshot_space_rejects_commands_until_space_is_freed(boar
     assert boards.outcomes[None] > 50
 
 
-def test_too_many_terms_without_a_commit_fill_the_log_and_a_larger_log_recovers(boards, monkeypatch):
+def test_log_filled_by_repeated_elections_recovers_with_a_larger_capacity(boards, monkeypatch):
     with monkeypatch.context() as broken:
         carry = boards.carry
         broken.setattr(
@@ -111,7 +111,7 @@ def test_too_many_terms_without_a_commit_fill_the_log_and_a_larger_log_recovers(
     assert boards.outcomes[None] > 200
 
 
-def test_witness_accepts_all_entries_that_busy_servers_had_in_flight(tmp_path, monkeypatch):
+def test_witness_log_holds_all_in_flight_entries_of_busy_servers(tmp_path, monkeypatch):
     monkeypatch.setattr(micro.files, "_fsync", None)
     usual = {"window_messages": 64, "window_bytes": 1 << 22, "max_append_entries": 1024, "max_append_bytes": 1 << 18}
     servers = Boards(str(tmp_path), witnesses="c", capacity_bytes=1 << 20, snapshot_entries=10_000, **usual)

@@ -127,7 +127,7 @@ def test_large_append_is_split_into_consecutive_appends(size, commands):
     assert arrived == entries
 
 
-def test_oversized_chunk_is_truncated_to_its_first_part():
+def test_oversized_snapshot_chunk_is_truncated_to_fit():
     snapshot = Snapshot(5, 2, 9, Configuration(("n1", "n2")))
     chunk = SnapshotChunk("n1", 3, snapshot, 11, 100, bytes(range(256)) * 4, True)
 

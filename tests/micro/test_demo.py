@@ -24,7 +24,7 @@ def demo(tmp_path):
     return start
 
 
-def test_demo_loses_two_of_five_boards_but_no_writes(demo, tmp_path):
+def test_demo_loses_no_write_when_two_of_five_boards_fail(demo, tmp_path):
     process = demo("--json")
     out, errors = process.communicate(timeout=90)
 

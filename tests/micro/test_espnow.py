@@ -16,7 +16,7 @@ MAC = address_of("espnow://a4:cf:12:0b:5e:01")
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_five_boards_elect_and_commit_while_40_percent_is_lost(seed):
+def test_five_boards_elect_and_commit_under_40_percent_packet_loss(seed):
     mesh = Mesh(Air(seed, lost_percent=40))
     commands = [b"%d" % number for number in range(10)]
 

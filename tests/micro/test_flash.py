@@ -48,7 +48,7 @@ def run(interpreter, script, *arguments):
 
 
 @pytest.mark.contract("D5")
-def test_power_loss_at_any_flash_write_loses_nothing(micropython, file_of_acts):
+def test_power_loss_at_any_flash_write_loses_no_data(micropython, file_of_acts):
     done = run(micropython, "power_cuts", file_of_acts)
 
     assert done.returncode == 0, done.stderr or done.stdout
@@ -110,7 +110,7 @@ class PowerCuts(micro.files.Files):
 
 @pytest.mark.contract("D5")
 @pytest.mark.parametrize("seed", [SEED, 18])
-def test_power_loss_at_any_sync_of_a_real_directory_loses_nothing(tmp_path, monkeypatch, seed):
+def test_power_loss_at_any_sync_of_a_real_directory_loses_no_data(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(micro.flash, "Files", PowerCuts)
     monkeypatch.setattr(micro.files, "_fsync", None)  # what it would do is simulated
     life = Life(str(tmp_path / "raft"))
@@ -168,7 +168,7 @@ def test_snapshot_never_uses_space_reserved_for_the_log(tmp_path, monkeypatch):
     assert not receive(member, 5, bytes(101))
 
 
-def test_a_snapshot_that_waits_for_space_does_not_replace_a_newer_one(tmp_path, monkeypatch):
+def test_snapshot_delayed_by_a_full_flash_does_not_replace_a_newer_snapshot(tmp_path, monkeypatch):
     member = Member(str(tmp_path))
     with monkeypatch.context() as full:
         full.setattr(micro.files.Files, "free_bytes", 0)
@@ -210,7 +210,7 @@ def stored(folder):
     return folder / "log", last
 
 
-def test_each_flipped_byte_is_detected_unless_in_the_last_write(tmp_path):
+def test_flipped_byte_before_the_last_write_is_always_detected(tmp_path):
     file, last = stored(tmp_path)
     intact = file.read_bytes()
     for at in range(0, len(intact), 7):

@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 
-def test_last_of_three_boards_rejects_requests_within_the_timeout(micropython, tmp_path):  # noqa: F811
+def test_sole_surviving_board_rejects_requests_within_the_timeout(micropython, tmp_path):  # noqa: F811
     command = [*micropython.argv, "-m", "tests.micro.last_board", str(tmp_path)]
     ran = subprocess.run(
         command, cwd=Path(__file__).parents[2], capture_output=True, text=True, timeout=60, check=False

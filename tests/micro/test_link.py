@@ -174,7 +174,7 @@ def test_datagram_exposes_its_claimed_sender():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_large_message_arrives_although_half_of_its_parts_are_lost(seed):
+def test_large_message_arrives_despite_50_percent_fragment_loss(seed):
     network = Network(seed, datagram_bytes=250)
     network.run(200)
     network.loss = 0.5

@@ -6,7 +6,7 @@ import sys
 from tests.micro.test_codec import CHECKOUT
 
 
-def test_fuzzing_gives_the_same_result_for_every_datagram_kind_on_every_interpreter(micropython):
+def test_fuzz_results_match_across_interpreters(micropython):
     said = [
         subprocess.run(
             [*argv, "-m", "tests.micro.fuzz_link", "1", "50"], cwd=CHECKOUT,

@@ -67,7 +67,7 @@ def sizes(interpreter, folder, modules):
     return {module: int(size) for module, size in (line.split() for line in lines)}
 
 
-def test_everything_a_member_loads_in_its_first_hour_fits_in_memory(board, compiled, tmp_path):
+def test_modules_loaded_in_the_first_hour_fit_in_memory(board, compiled, tmp_path):
     needed = run(board, "-X", "heapsize=32m", "-m", "tests.micro.first_hour", tmp_path, folder=compiled).split()
     assert "raft.leader" in needed
     assert "raft.events.observer" not in needed

@@ -15,7 +15,7 @@ from tests.transport_zmq.conftest import closing, nothing_left_behind  # noqa: F
 from tests.transport_zmq.daemon.daemons import free_ports, leader_of, quorate, until
 
 
-def test_two_daemons_and_a_board_survive_the_loss_of_any_one(interpreter, tmp_path, closing):  # noqa: F811
+def test_two_daemons_and_a_board_survive_the_loss_of_any_member(interpreter, tmp_path, closing):  # noqa: F811
     ports = free_ports(9)
     create(tmp_path / "mesh", f"b=127.0.0.1:{ports[8]}", "--witness", "b", *addresses(ports))
     peers = f"n1=127.0.0.1:{ports[0]},n2=127.0.0.1:{ports[4]},b=udp://127.0.0.1:{ports[8]}"
@@ -45,7 +45,7 @@ def test_two_daemons_and_a_board_survive_the_loss_of_any_one(interpreter, tmp_pa
     assert "Traceback" not in board.told
 
 
-def test_a_board_is_added_to_a_cluster_that_runs(interpreter, tmp_path, closing):  # noqa: F811
+def test_board_is_added_to_a_running_cluster(interpreter, tmp_path, closing):  # noqa: F811
     ports = free_ports(9)
     address = f"127.0.0.1:{ports[8]}"
     create(tmp_path / "mesh", f"b={address}", "--witness", "b", "--join", *addresses(ports))

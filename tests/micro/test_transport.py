@@ -106,7 +106,7 @@ def test_datagrams_from_unknown_peers_change_nothing():
     assert len(wire.arrived["at a"]) == 1
 
 
-def test_busy_carrier_sends_the_newest_messages_once_it_has_capacity():
+def test_congested_carrier_sends_the_newest_messages_when_capacity_returns():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     meet(a, b)

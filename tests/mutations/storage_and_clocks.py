@@ -137,8 +137,7 @@ STORAGE_AND_CLOCKS = (
                 "        if False:\n",
             ),
         ),
-        "tests/transport_sim/test_stored_disk.py"
-        "::test_member_without_snapshot_space_votes_and_gets_the_snapshot_once_space_is_freed",
+        "tests/transport_sim/test_stored_disk.py::test_member_without_snapshot_space_votes_and_catches_up_later",
     ),
     in_core("restart forgets the vote", "node", "        self.vote = restored.vote\n", "        self.vote = None\n"),
     in_core(

@@ -28,7 +28,7 @@ def hunted(monkeypatch, tmp_path):
 @pytest.mark.parametrize(
     ("known", "most", "tried", "found"), [(30, 200, 8, 30), (7, 200, 32, 25), (7, 20, 20, 7), (5, 200, 8, 700)]
 )
-def test_recording_tries_the_known_seed_then_similar_ones_then_the_rest(hunted, known, most, tried, found):
+def test_recording_tries_the_known_seed_first_and_similar_seeds_next(hunted, known, most, tried, found):
     run.REMEMBERED.write_text(json.dumps({NAME: known}))
 
     lost = run.record([mutation for mutation in MUTATIONS if mutation.name == NAME], most)

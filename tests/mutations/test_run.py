@@ -10,7 +10,7 @@ PLACE = "        if node.snapshots.installing is not None:\n            return  
 
 
 @pytest.mark.system
-def test_mutation_that_crashes_by_itself_does_not_count_as_found():
+def test_mutant_that_crashes_on_its_own_does_not_count_as_found():
     catch = hunt(in_core("misspelt", "follower", PLACE, "        node.misspelt()\n" + PLACE), [0])
 
     assert catch.seed is None

@@ -310,7 +310,7 @@ def test_single_voter_replies_only_after_its_write_is_durable():
 # A disk that is waited for
 
 
-def test_follower_with_a_synchronous_write_acknowledges_in_the_same_batch_before_applying():
+def test_follower_acknowledges_a_synchronous_write_before_applying():
     stage = Stage(ports=QuickDisk())
     stage.turn(Append("b", 1, 0, 0, 0, entries(1)))
     stage.ports.calls.clear()
@@ -333,7 +333,7 @@ def test_leader_sends_entries_before_writing_them():
 
 
 @pytest.mark.contract("M8")
-def test_degraded_leader_sends_synchronously_written_entries_to_the_witness_in_the_same_batch():
+def test_degraded_leader_sends_synchronous_writes_to_the_witness_immediately():
     stage = Stage(ports=QuickDisk(), witnesses=("c",))
     stage.lead()
     stage.tick_when_due()
@@ -356,7 +356,7 @@ def test_single_voter_with_a_synchronous_write_replies_in_the_same_batch():
 
 
 @pytest.mark.contract("C1")
-def test_proposal_overwritten_and_committed_in_one_batch_ends_with_outcome_unknown():
+def test_proposal_overwritten_by_a_committed_entry_ends_with_outcome_unknown():
     stage = Stage(ports=QuickDisk())
     stage.lead()
     stage.turn(stage.propose(b"x"))
@@ -415,7 +415,7 @@ def test_leader_that_loses_its_quorum_notifies_pending_proposers():
     assert [type(error) for _, error, _ in stage.replies] == [OutcomeUnknown]
 
 
-def test_proposal_from_a_lost_term_is_not_confused_with_one_from_the_next():
+def test_proposals_from_different_terms_are_not_confused():
     # x is proposed in term 1 and lost; y takes its index in term 3, under the same leader.
     stage = Stage()
     stage.lead()
@@ -438,7 +438,7 @@ def test_proposal_from_a_lost_term_is_not_confused_with_one_from_the_next():
     assert stage.replies == [(b"y", None, b"done: y")]
 
 
-def test_losing_and_regaining_leadership_in_one_batch_notifies_the_earlier_proposers():
+def test_proposers_are_notified_when_leadership_is_lost_and_regained_in_one_batch():
     stage = Stage("a")
     stage.lead()
     stage.turn(stage.propose(b"x"))
@@ -634,7 +634,7 @@ def test_batched_commands_get_their_own_results():
     assert stage.replies == [(b"4", None, b"done: 4")]
 
 
-def test_rejected_command_does_not_affect_later_ones_in_the_batch():
+def test_rejected_command_does_not_affect_the_rest_of_the_batch():
     stage = Stage(max_entry_bytes=10)
     stage.lead()
     replies = replies_together(stage, b"1", b"2" * 11, b"3", "4", b"5")
@@ -663,7 +663,7 @@ def test_overrunning_batch_defers_remaining_proposals():
     assert replies[2:] == [(b"3", "OutcomeUnknown")]
 
 
-def test_commands_applied_before_a_failing_one_are_answered():
+def test_commands_applied_before_a_machine_failure_are_answered():
     stage = Stage()
     stage.lead()
     replies = replies_together(stage, b"1", b"explode", b"3")

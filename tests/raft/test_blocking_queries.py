@@ -64,7 +64,7 @@ def commit(stage, *commands):
 # Waiting
 
 
-def test_blocking_query_is_answered_as_soon_as_it_has_a_result():
+def test_blocking_query_is_answered_as_soon_as_a_result_exists():
     stage = leading(Told())
     commit(stage, b"1", b"2")
 
@@ -129,7 +129,7 @@ def test_stopping_the_node_ends_all_blocking_queries():
     assert "the power went" in str(stage.replies[0][1])
 
 
-def test_machine_error_reaches_only_the_query_that_caused_it():
+def test_machine_error_fails_only_the_offending_query():
     stage = leading(Told())
     wait(stage, None)
     assert isinstance(stage.replies[0][1], ValueError)
@@ -151,7 +151,7 @@ def test_number_of_blocking_queries_is_bounded():
     assert (error.pending, error.limit) == (2, 2)
 
 
-def test_blocking_query_fails_on_a_machine_that_does_not_support_it():
+def test_blocking_query_fails_without_machine_support():
     stage = leading(Surroundings())
     wait(stage, 1)
     assert "does not support blocking queries" in str(stage.replies[0][1])

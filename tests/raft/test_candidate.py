@@ -178,7 +178,7 @@ def test_pre_candidate_yields_to_the_leader_of_its_term():
     assert sent == [("b", HeartbeatEcho("a", 2, 5, 0))]
 
 
-def test_pre_candidate_yields_to_a_candidate_it_votes_for():
+def test_pre_candidate_becomes_follower_after_granting_a_vote():
     member, campaign = pre_candidate()
 
     member.hear(VoteRequest("b", 3, 2, 2))
@@ -188,7 +188,7 @@ def test_pre_candidate_yields_to_a_candidate_it_votes_for():
     assert member.role == "follower"
 
 
-def test_pre_candidate_yields_to_a_same_term_candidate_it_votes_for():
+def test_pre_candidate_becomes_follower_after_granting_a_same_term_vote():
     member, _ = pre_candidate()
 
     member.hear(VoteRequest("b", 2, 2, 2))
@@ -275,7 +275,7 @@ def test_candidates_own_vote_counts_only_once_durable():
     assert member.role == "leader"
 
 
-def test_completion_of_an_earlier_write_does_not_count_the_candidates_own_vote():
+def test_earlier_write_completion_does_not_make_the_self_vote_count():
     member = Member("a", voters="a", learners="l")
     member.lead()
     member.stalled = True
@@ -360,7 +360,7 @@ def test_repeated_request_from_the_same_candidate_is_granted_again():
     assert member.hear(VoteRequest("c", 3, 2, 2)) == [("c", VoteReply("a", 3, False))]
 
 
-def test_campaign_ends_once_it_cannot_be_won():
+def test_campaign_ends_once_a_majority_is_impossible():
     member = candidate("abcde")
 
     member.hear(VoteReply("b", 3, False), VoteReply("c", 3, False))
@@ -382,7 +382,7 @@ def test_a_split_vote_is_followed_by_pre_votes_in_the_same_term():
     assert [message.term for message in only(PreVoteRequest, sent)] == [4, 4]
 
 
-def test_candidate_repeats_its_requests_in_the_same_term_until_rejected():
+def test_candidate_repeats_vote_requests_without_raising_its_term():
     # A disk may take several election timeouts to store a vote; another term would only give it more to write.
     member = candidate("abcde")
     member.hear(VoteReply("b", 3, True))
@@ -395,7 +395,7 @@ def test_candidate_repeats_its_requests_in_the_same_term_until_rejected():
     assert (member.role, member.node.term) == ("leader", 3)
 
 
-def test_voter_campaigns_only_after_its_vote_is_durable_and_a_timeout_passes():
+def test_voter_campaigns_no_sooner_than_a_timeout_after_persisting_its_vote():
     # The candidate may be unable to hear.
     member = Member("b", term=2, log=(1, 2), stalled=True)
     for _ in range(10):
@@ -422,7 +422,7 @@ def test_no_pre_vote_is_granted_while_a_vote_is_being_written():
 
 
 @pytest.mark.contract("D4")
-def test_a_candidate_does_not_give_up_while_its_own_vote_is_being_written():
+def test_candidate_keeps_campaigning_while_its_vote_is_being_written():
     member = Member("a", stalled=True)
     member.campaign()
     assert member.role == "candidate"
@@ -487,7 +487,7 @@ def test_vote_reply_waits_until_the_vote_is_durable():
 
 
 @pytest.mark.contract("E1")
-def test_vote_reply_waits_for_the_vote_even_if_the_term_is_already_durable():
+def test_vote_reply_waits_for_the_vote_write_even_in_a_durable_term():
     member = Member("a", term=2, log=(1, 2), stalled=True)
 
     assert member.hear(VoteRequest("b", 2, 2, 2)) == []
@@ -560,7 +560,7 @@ def test_unsent_vote_requests_are_dropped_when_the_campaign_ends():
 
 
 @pytest.mark.contract("E1")
-def test_pre_candidate_that_grants_its_vote_reports_it():
+def test_pre_candidate_grants_a_same_term_vote_request():
     member = Member("a", term=3, log=(1,))
     member.time_out()
     assert member.role == "pre-candidate"

@@ -63,7 +63,7 @@ def test_only_single_voter_changes_skip_joint_consensus(voters, changes, step):
 
 
 @pytest.mark.contract("M1", "M3")
-def test_joint_configuration_is_left_once_after_both_voter_sets_commit_it():
+def test_joint_consensus_is_exited_exactly_once_after_both_voter_sets_commit():
     member = leading(learners="de")
     member.acknowledge("bcde")
 
@@ -135,7 +135,7 @@ def test_leader_needs_heartbeat_responses_from_both_voter_sets(echoing, stays):
 
 @pytest.mark.contract("M1", "M2")
 @pytest.mark.parametrize("known", [0, 2], ids=["committed unknown", "committed known"])
-def test_new_leader_leaves_an_inherited_joint_configuration_after_committing_in_its_term(known):
+def test_new_leader_exits_joint_consensus_after_committing_in_its_term(known):
     member = Member("a", term=1, log=(1,))
     member.hear(Append("b", 1, 1, 1, known, (configuration_entry(2, 1, "ade", "abc"),)))
     member.lead()
@@ -198,7 +198,7 @@ def test_pending_entries_commit_when_the_quorum_shrinks():
 
 
 @pytest.mark.contract("M4")
-def test_new_voter_stays_a_learner_until_it_catches_up():
+def test_new_voter_stays_a_learner_until_caught_up():
     member = leading()
 
     ticket = member.change(Change("d", VOTER, incarnation=5))
@@ -228,7 +228,7 @@ def test_learner_does_not_count_toward_the_quorum_before_its_promotion():
 
 
 @pytest.mark.contract("M4")
-def test_second_change_is_answered_only_when_it_completes():
+def test_second_change_is_answered_only_on_its_own_completion():
     member = leading()
     first = member.change(Change("c", REMOVED))
     member.acknowledge("b")
@@ -270,7 +270,7 @@ def test_a_new_voter_that_is_an_election_timeout_behind_is_not_promoted():
 
 
 @pytest.mark.contract("M4")
-def test_adding_a_voter_that_never_catches_up_fails_with_a_reason_and_leaves_a_learner():
+def test_failed_catch_up_leaves_the_new_member_a_learner():
     member = leading()
     ticket = member.change(Change("d", VOTER))
 
@@ -327,7 +327,7 @@ def test_removed_leader_transfers_leadership_once_the_joint_configuration_commit
 
 
 @pytest.mark.contract("M5")
-def test_removed_leader_without_a_successor_leads_without_counting_itself():
+def test_removed_leader_without_a_successor_leads_but_is_outside_the_quorum():
     member, ticket = leader_that_is_removed()
     member.echo("bc")
     member.acknowledge("bc")
@@ -346,7 +346,7 @@ def test_removed_leader_without_a_successor_leads_without_counting_itself():
 
 
 @pytest.mark.contract("M5")
-def test_removal_during_a_leadership_transfer_completes_both():
+def test_concurrent_removal_and_leadership_transfer_both_complete():
     member, _ = leader_that_is_removed()
     member.echo("bc")
     ticket = member.transfer("c")

@@ -109,7 +109,7 @@ def test_lost_commit_notice_is_resent():
     assert appends(member.wait(DELAY_MS), "c") == []
 
 
-def test_response_to_the_heartbeat_that_carried_the_commit_triggers_no_resend():
+def test_commit_index_acknowledged_by_heartbeat_is_not_resent():
     member = settled_leader()
     commit(member)
     member.time_out()

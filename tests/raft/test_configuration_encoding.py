@@ -98,7 +98,7 @@ def test_base_level_encoding_matches_versions_without_feature_levels():
 
 @pytest.mark.contract("M10")
 @pytest.mark.parametrize("rest", [b"", b"1:0", b"?", b"\xff", SAMPLE.encode() + b"5:extra"], ids=repr)
-def test_encoding_from_a_newer_version_is_reported_as_too_new_not_malformed(rest):
+def test_newer_encoding_is_reported_as_too_new_rather_than_malformed(rest):
     with pytest.raises(ProgramTooOld) as refusal:
         Configuration.decode(b"8:level 77" + rest)
 

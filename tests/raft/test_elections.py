@@ -47,7 +47,7 @@ def test_voter_never_votes_twice_after_a_crash_at_any_point(completed, survivors
 @pytest.mark.contract("E1")
 @pytest.mark.parametrize("completed", [(), (2,), (3,), (2, 3)])
 @pytest.mark.parametrize("survivors", [0, 1, 2])
-def test_crashed_candidate_never_campaigns_in_the_same_term_with_a_shorter_log(completed, survivors):
+def test_crashed_candidate_never_reuses_its_term_with_a_shorter_log(completed, survivors):
     # Arrange: write 1 brings entry 3, write 2 entry 4, write 3 the candidate's term and vote. The disk is slow, but it
     # does not stand still: write 1 is done when the node's time runs out (contract D4).
     cluster = Cluster(disks={id: Disk(term=2, log=(1, 2)) for id in "abc"})
@@ -306,7 +306,7 @@ def test_leader_without_a_responding_majority_steps_down_within_two_election_tim
 @pytest.mark.contract("E5")
 @pytest.mark.parametrize("pairs", [RING, BRIDGE, STAR, CHAIN], ids="-".join)
 @pytest.mark.long
-def test_leader_is_elected_and_terms_stabilize_if_a_voter_reaches_a_majority(pairs):
+def test_leadership_stabilizes_if_any_voter_can_reach_a_majority(pairs):
     for seed in range(6):
         cluster = Cluster("abcde", seed=seed)
         cluster.link_only(*pairs)
@@ -321,7 +321,7 @@ def test_leader_is_elected_and_terms_stabilize_if_a_voter_reaches_a_majority(pai
 
 
 @pytest.mark.contract("E5")
-def test_leader_without_a_majority_is_replaced_by_one_that_has_it():
+def test_leader_cut_off_from_the_majority_is_replaced():
     cluster = Cluster("abcde")
     cluster.elect("a")
 
@@ -363,7 +363,7 @@ def test_a_returning_voter_with_a_higher_durable_term_deposes_the_leader_once():
 
 @pytest.mark.contract("E6")
 @pytest.mark.parametrize("lag", ["same term", "older term", "shorter log", "empty log"])
-def test_a_returning_voter_without_a_higher_term_deposes_nobody(lag):
+def test_returning_voter_without_a_higher_term_does_not_depose_the_leader(lag):
     cluster = Cluster("abc", disks={id: Disk(term=3, log=(1, 2)) for id in "abc"})
     cluster.crash("c")
     cluster.elect("a")
@@ -475,7 +475,7 @@ def test_backward_clock_jump_changes_nothing():
 
 
 @pytest.mark.contract("E9")
-def test_suspended_leader_steps_down_as_soon_as_it_reads_the_clock():
+def test_suspended_leader_steps_down_immediately_on_resuming():
     cluster = Cluster()
     cluster.elect("a")
     cluster.run(ELECTION_TIMEOUT_MS)

@@ -91,7 +91,7 @@ def test_level_rises_to_the_minimum_that_all_members_support(told):
 
 
 @pytest.mark.parametrize("follower", "bc")
-def test_member_that_has_not_reported_its_level_blocks_a_raise(follower):
+def test_unreported_member_level_blocks_an_upgrade(follower):
     member = upgraded_leader()
 
     for _ in range(5):
@@ -157,7 +157,7 @@ def test_level_takes_effect_once_committed_and_locally_durable():
     assert [repr(event) for event in raised] == ["FeatureLevelRaised('a', 2)"]
 
 
-def test_level_is_raised_once_per_upgrade_of_all_members():
+def test_each_level_increase_is_appended_only_once():
     member = upgraded_leader()
     for level in (2, 2, 3, 3, 9):
         member.echo("bc", level=level)
@@ -279,7 +279,7 @@ def test_quiescent_leader_wakes_to_raise_the_level():
     assert not member.node.role._pause_ms
 
 
-def test_idle_cluster_sends_only_heartbeats_after_a_raise():
+def test_idle_cluster_sends_only_heartbeats_after_a_level_increase():
     member = upgraded_leader()
     member.echo("bc", level=3)
     member.acknowledge("bc")
@@ -426,7 +426,7 @@ def test_level_rises_at_the_end_of_a_rolling_upgrade():
     assert cluster.commands(cluster.leader)[-3:] == [b"a", b"b", b"c"]
 
 
-def test_down_member_blocks_a_raise_until_it_is_removed():
+def test_down_member_blocks_a_level_increase_until_removed():
     cluster = three(1, 1, 1)
     cluster.crash("c")
     for id in "ab":
@@ -479,7 +479,7 @@ def test_level_is_raised_despite_a_leader_crash_at_any_step(steps):
     assert list(levels_in_log(cluster.nodes["b"]).values()) == [2]
 
 
-def test_leader_crashes_cover_both_a_lost_and_a_surviving_raise():
+def test_leader_crash_cases_cover_lost_and_committed_level_increases():
     found = set()
     for steps in range(12):
         cluster = leader_crashes_after(steps)
@@ -499,7 +499,7 @@ def test_downgraded_member_stops_and_the_others_continue():
     assert cluster.upgrade("c", 3).configuration.feature_level == 2
 
 
-def test_older_version_that_missed_the_raise_stops_on_learning_of_it():
+def test_older_member_stops_on_learning_of_a_level_increase():
     # c told that it supports level 2, and is replaced by an older program before it got the entry.
     cluster = about_to_rise()
     cluster.links.clear()
@@ -555,7 +555,7 @@ def test_member_is_promoted_after_its_upgrade():
     assert cluster.nodes["d"].features.level == 2
 
 
-def test_member_that_stops_before_reporting_its_level_never_counts_as_caught_up():
+def test_member_is_not_caught_up_until_its_level_is_reported():
     cluster, ticket = joined_by(1)
     cluster.links = {
         link: [message for message in messages if not isinstance(message, Heartbeat)]
@@ -594,7 +594,7 @@ def test_member_on_a_newer_version_can_join():
     assert levels(cluster) == dict.fromkeys("abcd", 2)
 
 
-def test_learner_on_an_older_version_blocks_a_raise():
+def test_learner_on_an_older_version_blocks_a_level_increase():
     cluster, _ = joined_by(2, LEARNER)
     for id in "abc":
         cluster.upgrade(id, 3)
@@ -626,7 +626,7 @@ def test_joint_configuration_preserves_the_level():
 
 
 @pytest.mark.contract("M6", "M10")
-def test_binding_a_member_keeps_the_level():
+def test_binding_an_incarnation_keeps_the_feature_level():
     configuration = at_level(2)
     member = Member("a", configuration=configuration, incarnation=11, program=2)
     member.lead()

@@ -88,7 +88,7 @@ def test_hint_is_zero_when_no_entry_can_match():
 
 @pytest.mark.contract("R2")
 @pytest.mark.parametrize("commit", [4, 5, 99])
-def test_follower_acknowledges_and_commits_only_the_prefix_that_the_append_verified(commit):
+def test_follower_acknowledges_and_commits_only_the_verified_prefix(commit):
     # Entries 4 and 5 are here, but this append says nothing about them.
     member = follower(log=(1, 1, 2, 2, 2))
 
@@ -119,7 +119,7 @@ def test_commit_index_never_decreases():
 
 
 @pytest.mark.contract("E11")
-def test_acknowledgement_waits_for_the_disk_but_heartbeat_response_does_not():
+def test_disk_write_delays_acknowledgements_but_not_heartbeat_responses():
     # Arrange
     member = follower()
     member.stalled = True

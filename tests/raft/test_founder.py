@@ -27,7 +27,7 @@ def answer(sender, asked, **fields):
 
 
 @pytest.mark.contract("M12")
-def test_empty_member_probes_all_peers_and_retries_the_unresponsive_ones():
+def test_empty_member_probes_all_peers_and_retries_unresponsive_peers():
     member, asked = bootstrapper()
     assert [(to, type(question)) for to, question in asked] == [("b", PreVoteRequest), ("c", PreVoteRequest)]
 
@@ -67,7 +67,7 @@ def test_bootstrap_waits_three_election_timeouts_for_an_unresponsive_peer():
 
 
 @pytest.mark.contract("M12")
-def test_member_rejected_by_a_committed_cluster_keeps_probing_indefinitely():
+def test_member_rejected_by_an_existing_cluster_never_bootstraps():
     member, asked = bootstrapper()
     member.hear(answer("c", asked), refusal())
 
@@ -109,7 +109,7 @@ def test_rejection_without_a_committed_cluster_id_still_blocks_bootstrap():
 
 
 @pytest.mark.contract("M12")
-def test_peer_that_appears_during_the_first_campaign_can_still_reject_it():
+def test_late_peer_can_reject_bootstrap_during_the_first_campaign():
     """The survivor was silent for too long, and hears the very question of the campaign."""
     member = Member("a", incarnation=OWN)
     member.time_out()

@@ -165,7 +165,7 @@ def test_full_follower_delays_its_campaign():
 # Who leads
 
 
-def test_leader_backs_off_from_a_full_follower_and_reports_it():
+def test_leader_reports_a_full_follower_and_backs_off():
     member = leading()
     last_index = member.node.log.last_index
     member.hear(AppendAccepted("b", member.node.term, last_index), AppendAccepted("c", member.node.term, last_index))

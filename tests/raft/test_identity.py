@@ -55,7 +55,7 @@ def bound(**incarnations):
 
 
 @pytest.mark.contract("M6")
-def test_first_leader_binds_the_members_that_voted_for_it():
+def test_first_leader_binds_the_incarnations_of_its_voters():
     member = leader()
 
     assert member.node.configuration.incarnations == {"a": OWN, "b": OF_B}
@@ -74,7 +74,7 @@ def test_first_leader_binds_a_member_that_answered_without_voting():
 
 
 @pytest.mark.contract("M2", "M6")
-def test_late_member_does_not_count_until_it_is_bound_after_the_first_commit():
+def test_late_member_counts_for_quorum_only_once_bound():
     member = leader()
 
     member.hear(signed(AppendAccepted("c", 1, 2), incarnation=OF_C))
@@ -110,7 +110,7 @@ def test_unbound_member_never_campaigns():
 
 @pytest.mark.contract("S1", "M6")
 @pytest.mark.parametrize(("incarnation", "campaigns"), [(OWN, False), (OTHER, True)])
-def test_only_the_latest_incarnation_of_a_removed_id_may_campaign_to_finish_its_removal(incarnation, campaigns):
+def test_only_the_latest_incarnation_of_a_removed_member_may_campaign(incarnation, campaigns):
     without = Configuration(("b", "c"), incarnations={"b": OF_B, "c": OF_C}, cluster=77)
     history = (bound(a=OWN, b=OF_B, c=OF_C), without, bound(a=OTHER, b=OF_B, c=OF_C), without)
     log = tuple(Entry(index, 1, CONFIGURATION, each.encode()) for index, each in enumerate(history, 1))
@@ -235,7 +235,7 @@ def bound_candidate():
 @pytest.mark.parametrize("begin", [bound_follower, bound_candidate, leader], ids=lambda begin: begin.__name__)
 @pytest.mark.parametrize("incarnation", [OTHER, 0])
 @pytest.mark.parametrize("message", SAID_BY_B, ids=lambda message: type(message).__name__)
-def test_message_from_another_incarnation_is_rejected_and_changes_nothing(begin, incarnation, message):
+def test_message_from_another_incarnation_is_rejected_without_effect(begin, incarnation, message):
     member = begin()
     said = signed(type(message)(*[getattr(message, field) for field in message.FIELDS]), incarnation=incarnation)
     before = picture(member.node)
@@ -249,7 +249,7 @@ def test_message_from_another_incarnation_is_rejected_and_changes_nothing(begin,
 
 @pytest.mark.contract("M6", "R5")
 @pytest.mark.parametrize("begin", [bound_follower, bound_candidate, leader], ids=lambda begin: begin.__name__)
-def test_later_term_leader_of_the_same_cluster_is_followed_despite_an_outdated_binding(begin):
+def test_later_term_leader_is_followed_despite_an_outdated_binding(begin):
     for message in (Heartbeat("b", 9, 1), Append("b", 9, 1, 1, 1, ())):
         member = begin()
 
@@ -271,7 +271,7 @@ def test_candidate_of_the_same_cluster_gets_a_vote_despite_an_outdated_binding()
 @pytest.mark.contract("M6")
 @pytest.mark.parametrize("begin", [bound_follower, bound_candidate, leader], ids=lambda begin: begin.__name__)
 @pytest.mark.parametrize("cluster", [0, 123])
-def test_leader_elected_by_empty_disks_is_ignored_even_in_a_later_term(begin, cluster):
+def test_leader_elected_by_wiped_members_is_ignored_even_in_a_later_term(begin, cluster):
     for message in (Heartbeat("b", 9, 1), Append("b", 9, 0, 0, 1, entries(9))):
         member = begin()
         before = picture(member.node)
@@ -388,7 +388,7 @@ def bound_cluster(**arguments):
 
 
 @pytest.mark.contract("M6")
-def test_every_member_of_a_static_bootstrap_is_bound_and_restarts_change_nothing():
+def test_static_bootstrap_binds_every_member_and_bindings_survive_restarts():
     cluster = bound_cluster()
     incarnations = {id: cluster.disks[id].incarnation for id in "abc"}
 
@@ -441,7 +441,7 @@ def test_wiped_member_cannot_help_elect_a_leader():
 
 
 @pytest.mark.contract("M6")
-def test_wiped_member_rejoins_after_it_is_removed_and_added_again():
+def test_wiped_member_rejoins_after_being_removed_and_re_added():
     cluster = bound_cluster()
     cluster.wipe("b")
     cluster.run(500)

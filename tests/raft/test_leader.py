@@ -147,7 +147,7 @@ def test_leader_with_a_pending_write_needs_a_majority_of_followers():
 
 
 @pytest.mark.contract("R10", "S7")
-def test_leader_may_commit_on_follower_acks_but_applies_only_locally_durable_entries():
+def test_leader_applies_committed_entries_only_once_locally_durable():
     member = settled_leader("abc")
     member.stalled = True
     member.propose(b"x")
@@ -186,7 +186,7 @@ def test_learner_receives_the_log_but_never_counts_for_quorum():
 
 
 @pytest.mark.contract("R2")
-def test_accepted_append_raises_the_match_index_and_never_lowers_it():
+def test_accepted_append_never_lowers_the_match_index():
     member = settled_leader()
     member.propose(b"x", b"y")
 
@@ -304,7 +304,7 @@ def test_a_follower_is_probed_with_one_append_until_it_answers():
 
 
 @pytest.mark.contract("R5")
-def test_lost_append_is_detected_when_the_next_is_rejected():
+def test_lost_append_is_detected_when_the_next_append_is_rejected():
     member = settled_leader(max_append_entries=1)
     member.propose(b"lost")
     member.propose(b"x")
@@ -417,7 +417,7 @@ def test_leader_with_a_responding_majority_keeps_leadership():
 
 
 @pytest.mark.contract("E5")
-def test_heartbeat_response_is_dated_from_when_its_round_was_sent():
+def test_heartbeat_response_is_timed_from_the_heartbeats_send_time():
     # Every echo arrives later than the one before: every second interval, of the round that comes next.
     member = leader()
 
@@ -606,7 +606,7 @@ def test_uncommitted_bytes_are_limited():
 
 
 @pytest.mark.contract("R7")
-def test_one_proposal_of_any_size_is_accepted_when_nothing_is_pending():
+def test_proposal_of_any_size_is_accepted_when_none_is_pending():
     member = settled_leader(max_uncommitted_bytes=100)
 
     member.propose(b"x" * 5000)
@@ -714,7 +714,7 @@ def test_non_bytes_command_is_rejected(command):
 
 
 @pytest.mark.contract("R7")
-def test_leader_with_a_stalled_disk_accepts_no_more_than_its_limit():
+def test_leader_with_a_stalled_disk_enforces_the_pending_limit():
     # Arrange: the others are quick, so that everything is committed at once.
     leader = Member("a", max_uncommitted_bytes=1000)
     leader.lead()

@@ -60,7 +60,7 @@ def test_lease_read_sends_no_messages():
 
 
 @pytest.mark.contract("L2")
-def test_lease_runs_from_the_rounds_send_time_for_the_promise_minus_clock_drift():
+def test_lease_expires_at_send_time_plus_promise_minus_clock_drift():
     for waited, holds in ((SHORTENED_MS - 1, True), (SHORTENED_MS, False)):
         member = lessee()
         member.now += waited  # no tick in between: it is judged by the time of the read itself
@@ -68,7 +68,7 @@ def test_lease_runs_from_the_rounds_send_time_for_the_promise_minus_clock_drift(
 
 
 @pytest.mark.contract("L2")
-def test_delayed_heartbeat_response_is_dated_from_when_its_round_was_sent():
+def test_delayed_heartbeat_response_is_timed_from_the_heartbeats_send_time():
     for waited, holds in ((SHORTENED_MS - 1, True), (SHORTENED_MS, False)):
         member = leading(**SETTINGS)
         member.wait(BEAT_MS)
@@ -338,7 +338,7 @@ def test_a_voter_keeps_its_promise_across_terms():
 
 
 @pytest.mark.contract("L2")
-def test_granted_vote_is_repeated_during_a_promise():
+def test_lease_promise_does_not_prevent_repeating_a_granted_vote():
     member = Member("a", term=2, log=(1, 1, 2), **SETTINGS)
     member.now = 50_000
     member.hear(VoteRequest("b", 3, 3, 2))

@@ -75,7 +75,7 @@ def test_up_to_date_compares_last_term_then_length(own, last_index, last_term, u
     ("index", "term", "found"),
     [(8, 6, 8), (8, 5, 6), (8, 4, 6), (8, 3, 3), (5, 4, 5), (2, 9, 2), (8, 0, 0), (0, 9, 0), (99, 9, 8)],
 )
-def test_last_at_most_returns_the_last_entry_whose_term_is_within_the_bound(index, term, found):
+def test_last_at_most_finds_the_last_entry_up_to_a_term(index, term, found):
     assert log_of(1, 1, 1, 4, 4, 4, 6, 6).last_at_most(index, term) == found
 
 
@@ -129,7 +129,7 @@ def test_merging_truncates_only_on_a_term_conflict(own, first, sent, merged):
 
 @pytest.mark.contract("R1")
 @pytest.mark.parametrize("index", [1, 2, 3])
-def test_conflict_with_a_committed_entry_names_both_entries(index):
+def test_error_for_a_committed_entry_conflict_names_both_entries(index):
     log = log_of(1, 1, 1, 1, commit=3)
 
     with pytest.raises(CommittedEntryConflict) as conflict:
@@ -241,7 +241,7 @@ def test_truncation_of_unstaged_entries_goes_into_the_same_write():
 
 
 @pytest.mark.contract("R9")
-def test_out_of_order_completion_makes_nothing_durable():
+def test_out_of_order_completion_does_not_advance_the_durable_index():
     log = Log()
     log.merge(entries(1), "b")
     log.stage()
@@ -255,7 +255,7 @@ def test_out_of_order_completion_makes_nothing_durable():
 
 
 @pytest.mark.contract("R9")
-def test_re_appended_entry_is_not_made_durable_by_its_first_write():
+def test_stale_write_completion_does_not_cover_a_re_appended_entry():
     # The write of entry 1 of term 1 is still under way when term 2 overwrites it and term 3 brings it back.
     log = Log()
     log.merge(entries(1), "b")
@@ -275,7 +275,7 @@ def test_re_appended_entry_is_not_made_durable_by_its_first_write():
 
 
 @pytest.mark.contract("R9")
-def test_entry_after_a_truncation_point_is_not_made_durable_by_its_first_write():
+def test_stale_write_completion_does_not_cover_entries_after_a_truncation():
     log = Log()
     log.merge(entries(1, 1, 1), "b")
     first, _ = log.stage()

@@ -90,7 +90,7 @@ def test_append_reply_carries_the_latest_heartbeat_round():
 
 
 @pytest.mark.contract("D6", "R2")
-def test_follower_is_caught_up_from_its_real_last_index_if_loss_is_allowed():
+def test_follower_that_lost_entries_is_caught_up_if_loss_is_allowed():
     member = acknowledged(**LOSSY)
     round = beat(member)
 
@@ -157,7 +157,7 @@ def test_entry_loss_does_not_lower_the_commit_index():
 
 
 @pytest.mark.contract("D6", "M6")
-def test_member_is_bound_to_an_unused_incarnation_if_loss_is_not_allowed():
+def test_member_that_lost_entries_is_fenced_if_loss_is_not_allowed():
     member = acknowledged()
     round = beat(member)
     member.echo("bc")

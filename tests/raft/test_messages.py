@@ -155,7 +155,7 @@ def test_every_message_type_has_its_own_handler(message):
     assert len({kind.handler for kind in MESSAGES}) == len(MESSAGES)
 
 
-def test_only_pre_votes_and_membership_rejections_are_not_bound_to_a_term():
+def test_only_pre_votes_and_membership_rejections_are_term_independent():
     assert [kind for kind in MESSAGES if not kind.binds_term] == [
         PreVoteRequest,
         PreVoteReply,
@@ -336,7 +336,7 @@ def test_first_entry_with_term_0_is_rejected():
     ],
     ids=repr,
 )
-def test_entry_with_integer_lookalike_fields_is_rejected(entry):
+def test_entry_with_non_integer_numeric_fields_is_rejected(entry):
     assert Append("b", 4, 9, 3, 8, (entry,)).problem() is not None
 
 

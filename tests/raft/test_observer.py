@@ -292,7 +292,7 @@ def test_every_event_type_is_emitted_and_has_one_level():
 
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.__name__)
-def test_each_level_shows_exactly_its_events_in_the_same_order(script, level):
+def test_each_observer_level_filters_events_and_preserves_order(script, level):
     told = [repr(event) for event in events(level, script)]
 
     assert told == [repr(event) for event in events(TRACE, script) if event.level <= (level or 0)]
@@ -335,7 +335,7 @@ def test_actor_reads_its_observers_level_once():
     assert (alone.actor.node.role.name, alone.events) == ("leader", [])
 
 
-def test_actor_emits_events_in_the_batch_that_caused_them():
+def test_actor_emits_events_within_the_originating_batch():
     alone = Alone(DEBUG)
     alone.now = alone.alarm
     alone.run(Tick())
@@ -344,7 +344,7 @@ def test_actor_emits_events_in_the_batch_that_caused_them():
     assert alone.actor.node.tracer.events == []
 
 
-def test_storage_fault_event_follows_earlier_events_and_precedes_the_stop():
+def test_storage_fault_event_is_emitted_in_order_before_the_stop():
     told = events(ESSENTIAL, break_the_disk)
 
     assert [type(event) for event in told[-2:]] == [RoleChanged, StorageFault]
@@ -426,7 +426,7 @@ def test_candidate_that_yields_reports_the_reason(message, reason):
     assert shown(member.events, CampaignLost) == lost
 
 
-def test_pre_candidate_that_votes_for_another_reports_it():
+def test_pre_candidate_reports_granting_a_vote():
     member = Member(term=1)
     member.time_out()
     member.hear(VoteRequest("b", 1, 0, 0))
@@ -492,7 +492,7 @@ def test_leader_that_steps_down_voluntarily_reports_the_reason(stalled, reason):
     assert shown(member.events, LeadershipLost) == [f"LeadershipLost('a', 2, {reason!r})"]
 
 
-def test_removed_leader_reports_that_it_is_no_longer_a_voter():
+def test_removed_leader_reports_losing_voter_status():
     member = Member(term=1, log=(1,))
     member.lead()
     member.acknowledge("bc")

@@ -72,7 +72,7 @@ def test_priority_never_causes_a_vote_rejection():
 
 
 @pytest.mark.contract("E12")
-def test_higher_priority_candidate_yields_like_any_other():
+def test_higher_priority_candidate_yields_like_any_other_candidate():
     member = Member("c", term=2, log=(1, 2), parts=WANTED)
     member.campaign()
 

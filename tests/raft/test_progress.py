@@ -43,7 +43,7 @@ def test_accepted_probe_starts_replication_after_the_match_index():
     assert (progress.state, progress.match_index, progress.next_index, progress.advanced_ms) == (REPLICATE, 14, 15, 30)
 
 
-def test_rejected_probe_moves_back_to_the_index_the_leader_chose():
+def test_rejected_probe_moves_next_index_to_the_given_index():
     progress = probing(11)
     progress.sent(10, 0, 0, 0, 0)
 
@@ -195,7 +195,7 @@ def test_late_reply_is_not_treated_as_a_lost_append():
     assert progress.state == PROBE
 
 
-def test_silence_with_nothing_in_flight_is_ignored():
+def test_follower_silence_is_ignored_with_no_appends_in_flight():
     progress = replicating(10)
 
     progress.retry_lost(10**6, RETRY_MS, MAX_MS)
@@ -259,7 +259,7 @@ def test_only_the_newest_heartbeat_response_counts():
     assert (progress.echoed_round, progress.heard_ms) == (2, 200)
 
 
-def test_commit_index_is_resent_to_a_follower_that_missed_it():
+def test_missed_commit_index_is_resent_to_the_follower():
     progress = replicating(10)
     progress.sent(10, 0, 8, 0, 5)
 

@@ -56,7 +56,7 @@ def test_quiescent_leader_sends_a_heartbeat_every_k_election_timeouts():
 
 
 @pytest.mark.contract("L4", "E5")
-def test_quiescence_starts_only_after_every_follower_acknowledges_it():
+def test_quiescence_requires_an_acknowledgement_from_every_follower():
     member = leading(**QUIET)
     member.echo("bc")
     member.wait(BEAT_MS)

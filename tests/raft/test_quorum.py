@@ -29,7 +29,7 @@ REACHED = [
 
 
 @pytest.mark.parametrize(("voters", "outgoing", "values", "expected"), REACHED)
-def test_reached_returns_the_majority_value_of_both_voter_sets(voters, outgoing, values, expected):
+def test_quorum_value_needs_a_majority_of_both_voter_sets(voters, outgoing, values, expected):
     assert reached(values, voter_sets(voters, outgoing)) == expected
 
 

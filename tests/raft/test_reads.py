@@ -32,7 +32,7 @@ def last_request(member):
 
 
 @pytest.mark.contract("L1")
-def test_read_waits_for_a_heartbeat_round_sent_after_it_arrived():
+def test_read_waits_for_a_subsequent_heartbeat_round():
     member = leading()
     assert member.node.role.round == 1
 
@@ -177,7 +177,7 @@ def test_unconfirmed_read_is_forwarded_to_the_new_leader_after_step_down():
 
 
 @pytest.mark.contract("L1")
-def test_follower_gets_the_read_index_from_its_leader_and_serves_once_it_is_applied():
+def test_follower_serves_a_read_after_applying_the_leaders_read_index():
     member = follower()
 
     ticket = member.read()
@@ -378,7 +378,7 @@ def test_unconfirmed_read_fails_instead_of_being_dropped():
 
 
 @pytest.mark.contract("L1")
-def test_read_timeout_on_a_lagging_member_blames_apply_lag_not_the_leader():
+def test_read_timeout_on_a_lagging_member_reports_apply_lag():
     member = follower()
     ticket = member.read()
     member.hear(ReadReply("b", 2, last_request(member).nonce, 1, 9))
@@ -488,7 +488,7 @@ def test_read_after_a_leader_change_is_served_by_the_new_leader():
 
 
 @pytest.mark.contract("R5", "R8")
-def test_slow_followers_responses_count_despite_rapid_read_rounds():
+def test_slow_follower_responses_count_despite_rapid_read_rounds():
     # Arrange: b answers within a millisecond, c within 50, and clients read all the time.
     member = leading()
     lost = member.propose(b"lost on its way to c")

@@ -103,14 +103,14 @@ def test_change_is_completed_or_rolled_back_after_a_leader_crash_at_any_step(ste
 
 @pytest.mark.contract("M1")
 @pytest.mark.long
-def test_leader_crashes_cover_every_step_of_the_change():
+def test_leader_crash_cases_cover_every_step_of_the_change():
     seen = {crash_after(steps)[1] for steps in range(0, 60, 2)}
 
     assert seen == {"abc//de", "ade/abc/", "ade//"}
 
 
 @pytest.mark.contract("M1", "M5")
-def test_successor_of_a_removed_leader_leaves_the_joint_configuration():
+def test_successor_of_a_removed_leader_exits_joint_consensus():
     # The new configuration is bcd: a enters the joint one, and crashes as soon as that is committed.
     cluster = cluster_of(joining="d")
     cluster.change("a", Change("a", REMOVED), Change("d", VOTER))
@@ -213,7 +213,7 @@ def test_removed_leader_transfers_leadership_and_steps_down():
 
 
 @pytest.mark.contract("M5")
-def test_removed_leader_with_an_unresponsive_successor_leads_until_removal_completes():
+def test_removed_leader_finishes_its_removal_if_the_successor_is_unresponsive():
     cluster = cluster_of()
     cluster.run(200)
 
@@ -344,7 +344,7 @@ def test_joining_member_drops_no_appends():
 
 
 @pytest.mark.contract("M1")
-def test_completed_change_is_answered_even_if_the_next_starts_immediately():
+def test_completed_change_is_answered_although_another_starts_immediately():
     member = leading()
     first = member.change(Change("b", LEARNER))
     member.node.step(AppendAccepted("c", member.node.term, member.node.log.last_index), member.now)  # commits it

@@ -235,7 +235,7 @@ def test_empty_member_is_not_misled_by_a_pre_recovery_snapshot():
 
 @pytest.mark.contract("M6", "M9")
 @pytest.mark.parametrize("bound", ["ab", "ac", "bc"])
-def test_two_empty_members_with_only_the_first_configuration_cannot_elect_each_other(bound):
+def test_two_empty_members_cannot_elect_a_leader_from_the_first_configuration(bound):
     """It makes both of them voters, and binds only those who elected the first leader: but these are a majority."""
     first = Configuration(tuple("abc"), incarnations={id: INCARNATIONS[id] for id in bound}, cluster=OLD)
     log = (Entry(1, 1, NOOP, b""), Entry(2, 1, CONFIGURATION, first.encode()))

@@ -132,7 +132,7 @@ def test_invalid_change_raises_a_specific_error_and_has_no_effect(why):
     ],
     ids=["swapped", "taken over", "none", "none twice", "as it was", "another change"],
 )
-def test_change_with_distinct_final_addresses_is_accepted_and_keeps_stored_ones(changes, addresses):
+def test_change_is_accepted_if_final_addresses_are_distinct(changes, addresses):
     configuration = leader_that_knows_addresses().node.configuration
 
     target = changed(configuration, changes)
@@ -140,7 +140,7 @@ def test_change_with_distinct_final_addresses_is_accepted_and_keeps_stored_ones(
     assert ",".join(target.addresses.get(member, "") for member in "abcd") == addresses
 
 
-def test_duplicate_address_error_names_the_member_that_has_it():
+def test_duplicate_address_error_names_the_address_owner():
     with pytest.raises(InvalidChange, match="^cannot change e: at b is the address of b; .* remove or move b"):
         leader_that_knows_addresses().change(Change("e", LEARNER, "at b"))
 
@@ -226,7 +226,7 @@ def test_repeated_change_returns_the_original_entry():
 
 
 @pytest.mark.contract("A4")
-def test_ids_and_addresses_accepted_by_an_earlier_version_can_be_changed_and_removed():
+def test_legacy_ids_and_addresses_can_be_changed_and_removed():
     stored = Configuration(("a", "b\x1b"), learners=("c\n",), addresses={"b\x1b": "at b\n"})
 
     promoted = changed(stored, [Change("c\n", VOTER, "at c")])

@@ -58,7 +58,7 @@ def test_member_removed_while_down_is_notified_and_goes_silent():
 @pytest.mark.parametrize("away", ["down", "cut off"])
 @pytest.mark.parametrize("part", ["learner", "witness"])
 @pytest.mark.long
-def test_non_campaigning_member_checks_its_membership_when_it_has_no_leader(part, away):
+def test_leaderless_non_candidate_checks_its_membership(part, away):
     cluster = Cluster("abc", bound=True, programs=dict.fromkeys("abcd", 2))
     cluster.join("d", witnesses="d" if part == "witness" else "")
     cluster.elect("a")
@@ -80,7 +80,7 @@ def test_non_campaigning_member_checks_its_membership_when_it_has_no_leader(part
 
 
 @pytest.mark.contract("M13")
-def test_membership_checks_back_off_and_are_never_granted():
+def test_membership_checks_back_off_and_win_no_pre_votes():
     learner = Member("c", configuration=ALL.replaced(("a", "b"), learners=("c",)), incarnation=9, term=4, log=(3, 3, 4))
     asked = []
     for _ in range(1000):
@@ -95,7 +95,7 @@ def test_membership_checks_back_off_and_are_never_granted():
 
 
 @pytest.mark.contract("M13")
-def test_removed_member_checks_again_after_a_restart_and_resumes_if_re_added():
+def test_removed_member_rechecks_membership_after_a_restart():
     cluster = cluster_without("d")
     for _ in range(2):
         cluster.restart("d") if "d" in cluster.nodes else cluster.start("d")

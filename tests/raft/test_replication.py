@@ -31,7 +31,7 @@ def test_delayed_append_truncates_nothing():
 
 
 @pytest.mark.contract("R1")
-def test_conflict_with_a_committed_entry_stops_the_node_and_names_both_entries():
+def test_committed_entry_conflict_stops_the_node_and_names_both_entries():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -351,7 +351,7 @@ def test_re_appended_entry_is_acknowledged_only_after_its_last_write():
 
 
 @pytest.mark.contract("R9", "R10", "S8")
-def test_out_of_order_write_completion_commits_nothing():
+def test_out_of_order_write_completion_commits_no_entry():
     cluster = Cluster("ab")
     cluster.elect("a")
     cluster.disks["b"].instant = False
@@ -374,7 +374,7 @@ def test_out_of_order_write_completion_commits_nothing():
 
 
 @pytest.mark.contract("R10", "S7", "S8")
-def test_leader_with_a_stalled_disk_commits_on_follower_acks_but_applies_nothing():
+def test_leader_with_a_stalled_disk_commits_but_does_not_apply():
     cluster = Cluster()
     cluster.elect("a")
     cluster.disks["a"].instant = False

@@ -91,7 +91,7 @@ def test_installed_snapshots_configuration_takes_effect_immediately():
 
 
 @pytest.mark.contract("N5")
-def test_configuration_newer_than_an_already_held_snapshot_stays_in_effect():
+def test_redundant_snapshot_does_not_revert_a_newer_configuration():
     member = follower()
     member.hear(Append("b", 2, 3, 1, 3, (*entries(2, first=4), brings(5, 2, "abd"))))
 
@@ -118,7 +118,7 @@ def test_restart_uses_the_latest_configuration_in_the_log_or_else_the_snapshot(l
 
 
 @pytest.mark.contract("M1", "N5")
-def test_next_leader_leaves_a_joint_configuration_restored_from_a_snapshot():
+def test_next_leader_exits_joint_consensus_restored_from_a_snapshot():
     member = Keeper("a", restored=Restored(2, None, (), (9, 2), snapshot("ade", "abc")))
     assert shown(member.node) == "ade/abc/"
 

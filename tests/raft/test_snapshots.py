@@ -132,7 +132,7 @@ def test_saved_snapshot_compacts_the_log_except_for_the_tail():
     assert member.node.ready().write.base == (5, 1)
 
 
-def test_an_older_snapshot_saved_later_changes_nothing():
+def test_late_save_of_an_older_snapshot_has_no_effect():
     member = Keeper(by_hand=True, term=1, log=[1] * 9, snapshot_tail_entries=0)
     member.hear(Append("b", 1, 9, 1, 8, ()))
     newest = member.save()
@@ -216,7 +216,7 @@ def test_follower_that_needs_compacted_entries_is_sent_the_snapshot():
 
 
 @pytest.mark.contract("N2")
-def test_first_chunk_is_small_in_case_the_download_can_resume():
+def test_first_chunk_is_small_to_probe_for_a_resumable_download():
     member = leader()
     asked_first = member.requests[0].limit_bytes
     asked(member)
@@ -323,7 +323,7 @@ def test_reply_for_another_snapshot_is_ignored():
 
 
 @pytest.mark.contract("N2")
-def test_transfer_restarts_with_the_newest_snapshot_if_the_current_one_is_deleted():
+def test_transfer_restarts_with_the_newest_snapshot_after_a_deletion():
     member = leader()
     member.hear(SnapshotReceived("c", 2, 4, 0, 10))
     member.propose(b"x")
@@ -504,7 +504,7 @@ def test_download_continues_in_a_new_term_with_the_same_leader():
 
 
 @pytest.mark.contract("N2")
-def test_download_continues_with_a_new_leader_that_has_the_same_bytes():
+def test_download_continues_from_a_new_leader_with_an_identical_snapshot():
     member = follower()
     member.hear(chunk(0, b"abc"))
 
@@ -586,7 +586,7 @@ def test_heartbeats_are_answered_during_installation():
 
 
 @pytest.mark.contract("N3")
-def test_installing_over_a_conflicting_suffix_discards_it():
+def test_snapshot_install_discards_a_conflicting_log_suffix():
     member = follower(log=[1] * 12)
 
     answer = member.hear(chunk(0, b"abc", last=True))
@@ -597,7 +597,7 @@ def test_installing_over_a_conflicting_suffix_discards_it():
 
 
 @pytest.mark.contract("N3")
-def test_snapshot_that_matches_an_entry_keeps_the_log_after_it():
+def test_snapshot_matching_a_log_entry_keeps_later_entries():
     member = follower(log=[1] * 8 + [2, 2, 2])
 
     answer = member.hear(chunk(0, b"abc"))
@@ -610,7 +610,7 @@ def test_snapshot_that_matches_an_entry_keeps_the_log_after_it():
 
 @pytest.mark.contract("N3")
 @pytest.mark.parametrize("index", [1, 3, 4])
-def test_a_snapshot_at_or_below_the_commit_index_is_acknowledged_and_changes_nothing(index):
+def test_already_committed_snapshot_is_acknowledged_without_installation(index):
     member = follower(log=[1] * 6, commit=4)
     applied = list(member.applied)
 

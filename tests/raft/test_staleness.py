@@ -9,7 +9,7 @@ def test_staleness_is_unknown_before_first_contact_with_a_leader():
     assert Member("a").node.staleness_ms(5) is None
 
 
-def test_follower_staleness_dates_from_the_last_heartbeat_with_no_new_commits():
+def test_follower_staleness_is_measured_from_the_last_fully_applied_heartbeat():
     member = Member("a", term=2, log=(1, 2, 2))
     member.hear(Append("b", 2, 3, 2, 2, ()))
     member.now = 40
@@ -49,7 +49,7 @@ def test_fully_applied_leader_is_not_stale():
     assert member.node.staleness_ms(member.now) == 0
 
 
-def test_new_leader_may_lag_its_predecessors_commits_until_it_commits_in_its_term():
+def test_new_leader_may_be_stale_until_its_first_commit():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")
@@ -95,7 +95,7 @@ def test_deposed_leader_knows_its_staleness_without_prior_reads():
     assert 4000 <= cluster.nodes["a"].staleness_ms(cluster.now) <= cluster.now - heard + 300
 
 
-def test_quiescent_heartbeat_dates_staleness_from_the_previous_round():
+def test_quiescent_staleness_is_measured_from_the_previous_heartbeat_round():
     member = Member("a", term=2, log=(1, 2, 2))
     member.hear(Append("b", 2, 3, 2, 3, ()))
     member.now = 100
@@ -122,7 +122,7 @@ def test_leader_without_a_quorum_sends_no_staleness_age_to_followers():
     assert cluster.nodes["b"].staleness_ms(cluster.now) >= cluster.now - heard - 1000
 
 
-def test_commit_index_of_a_deposed_leader_is_not_matched_to_its_successors_entry():
+def test_staleness_ignores_the_commit_index_of_a_deposed_leader():
     member = Member("a", term=2, log=(1, 2, 2))
     member.now = 40
     member.hear(Heartbeat("b", 2, 1, commit=4))

@@ -24,7 +24,7 @@ def keep_beating(member, ms, echoing="bc"):
 
 
 @pytest.mark.contract("D4")
-def test_leader_stalled_on_a_write_for_an_election_timeout_yields_to_a_member_that_stored_it():
+def test_leader_steps_down_after_its_disk_stalls_for_an_election_timeout():
     member = leading()
     member.stalled = True
     member.propose(b"x")
@@ -38,7 +38,7 @@ def test_leader_stalled_on_a_write_for_an_election_timeout_yields_to_a_member_th
 
 @pytest.mark.contract("D4")
 @pytest.mark.parametrize("voters", ["a", "abc"])
-def test_stalled_leader_stays_if_no_other_disk_is_further_ahead(voters):
+def test_stalled_leader_keeps_leadership_if_no_follower_is_further_ahead(voters):
     member = leading(voters)
     member.stalled = True
     member.propose(b"x")
@@ -105,7 +105,7 @@ def test_stalled_leader_tells_its_best_successor_to_campaign_immediately():
 
 
 @pytest.mark.contract("D4")
-def test_leader_with_a_slow_but_progressing_disk_stays():
+def test_leader_with_a_slow_but_progressing_disk_keeps_leadership():
     member = leading()
     member.stalled = True
     for _ in range(20):

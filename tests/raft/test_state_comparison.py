@@ -42,7 +42,7 @@ def test_digest_report_is_validated_like_any_other_message():
     assert (leader.role, node.term) == ("follower", term + 1)
 
 
-def test_node_without_the_feature_drops_a_report():
+def test_node_without_state_comparison_drops_a_digest_report():
     leader = leading("abc")
 
     leader.hear(DigestReport("b", leader.node.term + 1, 1, 7))

@@ -113,7 +113,7 @@ def test_leader_without_responsive_followers_has_no_successor():
 
 
 @pytest.mark.contract("L3")
-def test_proposals_are_rejected_during_a_transfer_with_the_reason():
+def test_proposal_during_a_transfer_is_rejected_with_a_reason():
     member = leading()
     last_index = member.node.log.last_index
     member.transfer("b")
@@ -289,7 +289,7 @@ def test_target_keeps_its_term_until_a_majority_has_replied():
 
 @pytest.mark.contract("L3")
 @pytest.mark.parametrize(("delay_ms", "term"), [(ELECTION_TIMEOUT_MS, 2), (0, 3)], ids=["late", "higher term"])
-def test_target_ignores_a_reply_that_is_late_or_from_a_higher_term(delay_ms, term):
+def test_transfer_target_ignores_late_and_higher_term_replies(delay_ms, term):
     member = follower()
     campaign = only(PreVoteRequest, member.hear(TimeoutNow("b", 2, 3)))[0].campaign
     member.now += delay_ms
@@ -481,7 +481,7 @@ def test_transfer_to_a_failed_target_costs_at_most_an_election_timeout(how):
 
 
 @pytest.mark.contract("L3")
-def test_late_timeout_now_is_obeyed_and_loses_nothing():
+def test_late_timeout_now_is_obeyed_without_data_loss():
     cluster = Cluster()
     cluster.elect("a")
     cluster.run(500)

@@ -116,7 +116,7 @@ def test_new_leader_is_degraded_until_enough_full_voters_respond():
 
 
 @pytest.mark.contract("M8")
-def test_leader_missing_a_required_full_voter_replicates_to_the_witness_and_counts_it():
+def test_leader_counts_the_witness_when_a_required_full_voter_is_down():
     member = normal_leader()
     member.propose(b"x")
     pass_time(member, ELECTION_TIMEOUT_MS, echoing="w")
@@ -130,7 +130,7 @@ def test_leader_missing_a_required_full_voter_replicates_to_the_witness_and_coun
 
 
 @pytest.mark.contract("M8")
-def test_leader_missing_a_spare_full_voter_stays_in_normal_mode():
+def test_leader_stays_in_normal_mode_while_full_voters_form_a_quorum():
     member = normal_leader("abcdw")
 
     pass_time(member, 3 * ELECTION_TIMEOUT_MS, echoing="bcw")
@@ -173,7 +173,7 @@ def test_each_joint_voter_set_needs_its_own_full_voters():
 
 
 @pytest.mark.contract("M8")
-def test_witness_is_never_ahead_of_all_full_voters_disks_even_in_degraded_mode():
+def test_witness_is_never_ahead_of_every_full_voter():
     # A leader that crashed then would come back with less than the witness holds, and never be elected again.
     member = normal_leader()
     pass_time(member, ELECTION_TIMEOUT_MS + 2 * BEAT_MS, echoing="w")
@@ -211,7 +211,7 @@ def test_witness_alone_cannot_commit_in_any_mode():
 
 
 @pytest.mark.contract("M8", "R8")
-def test_witness_that_acknowledged_everything_it_was_sent_is_healthy():
+def test_caught_up_witness_is_reported_healthy():
     member = normal_leader("abcw")
     member.propose(b"x")
     member.hear(AppendAccepted("b", 2, 3))
@@ -285,7 +285,7 @@ def test_witness_adopts_a_snapshots_index_and_configuration():
     assert member.node.log.configurations.newest == there.configuration
 
 
-def test_witness_machine_accepts_everything_and_stores_nothing():
+def test_witness_machine_accepts_all_input_and_keeps_no_state():
     machine = WitnessMachine()
 
     assert machine.apply(entries(1)[0]) is None
@@ -315,7 +315,7 @@ def deliver_only_to_and_from_the_witness(cluster):
 
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize("modes", [True, False], ids=["as built", "always sent everything"])
-def test_witness_faster_than_the_other_full_voter_does_not_block_that_voters_election(modes, monkeypatch):
+def test_fast_witness_does_not_block_the_election_of_a_slower_full_voter(modes, monkeypatch):
     # Without the modes y is committed by the leader and the witness; b, healthy and a moment behind, can then not win
     # the witness's vote, and with the leader gone nobody ever leads again.
     if not modes:
@@ -340,7 +340,7 @@ def test_witness_faster_than_the_other_full_voter_does_not_block_that_voters_ele
 @pytest.mark.contract("M8", "S4")
 @pytest.mark.parametrize("lost", ["leader", "other", "w"])
 @pytest.mark.long
-def test_two_full_voters_and_a_witness_survive_any_one_permanent_loss_in_normal_mode(lost):
+def test_two_full_voters_and_a_witness_survive_any_single_loss_in_normal_mode(lost):
     for seed in range(25):
         # Arrange: commands are on their way; messages travel and disks complete in any order.
         chance = random.Random(seed)
@@ -370,7 +370,7 @@ def test_two_full_voters_and_a_witness_survive_any_one_permanent_loss_in_normal_
 
 
 @pytest.mark.contract("M8")
-def test_degraded_cluster_waits_for_its_only_up_to_date_full_voter_after_a_crash():
+def test_degraded_cluster_waits_for_the_crashed_up_to_date_full_voter():
     cluster = two_full_voters_and_a_witness()
     cluster.partition("aw", "b")
     cluster.run(2 * ELECTION_TIMEOUT_MS)

@@ -32,7 +32,7 @@ def test_completions_count_only_as_a_contiguous_prefix():
     assert writes.done == 3
 
 
-def test_unknown_and_repeated_numbers_are_ignored():
+def test_unknown_and_repeated_write_numbers_are_ignored():
     writes = issued(1, 2)
     writes.complete(1)
 

@@ -294,7 +294,7 @@ def test_data_from_a_newer_version_is_reported(made, tmp_path):
 
 
 @pytest.mark.long
-def test_any_flipped_byte_exits_1_or_reads_as_a_newer_version(tmp_path):
+def test_flipped_byte_is_reported_as_corruption_or_a_newer_version(tmp_path):
     content = (ROOT / "tests" / "golden" / "version_1" / "cluster.backup").read_bytes()
     file = tmp_path / "backup"
     for at in range(0, len(content), 3):  # tests/golden flips the others

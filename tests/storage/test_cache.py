@@ -108,7 +108,7 @@ def test_reboot_keeps_writes_acknowledged_after_a_process_crash():
 
 
 @pytest.mark.contract("D1", "D3")
-def test_segment_whose_directory_entry_was_lost_in_a_crash_can_be_recreated():
+def test_segment_can_be_recreated_after_a_crash_loses_its_directory_entry():
     disk, store = created()
     reserve(disk, store)
 
@@ -222,7 +222,7 @@ def bytes_written(disk):
 
 
 @pytest.mark.contract("D1")
-def test_nothing_is_rewritten_after_clean_shutdown():
+def test_startup_rewrites_no_data_after_a_clean_shutdown():
     disk = FaultyDisk()
     life = Life(5, disk)
     downloads = 0
@@ -239,7 +239,7 @@ def test_nothing_is_rewritten_after_clean_shutdown():
 
 
 @pytest.mark.contract("D1")
-def test_writes_made_after_a_clean_shutdown_are_rewritten():
+def test_new_write_invalidates_the_clean_shutdown_marker():
     disk, store = created()
     perform(disk, store.close())
     store = Store(disk, SEGMENT_BYTES)
@@ -258,7 +258,7 @@ def test_only_the_log_tail_is_rewritten_after_a_crash():
 
 
 @pytest.mark.contract("D1", "D2")
-def test_startup_fails_if_a_new_segments_directory_entry_cannot_be_synced_even_on_full_disk():
+def test_startup_fails_if_the_directory_sync_fails_on_a_full_disk():
     disk, store = created(1 << 20)
     for index in range(1, 51):
         operations, position = store.write([Write(index, 1, None, (entry(index, 5_000),))])
@@ -280,7 +280,7 @@ def test_startup_fails_if_a_new_segments_directory_entry_cannot_be_synced_even_o
 
 
 @pytest.mark.contract("D1", "D3")
-def test_segment_reverted_to_spare_by_a_crash_has_no_stale_entries_when_reused():
+def test_spare_segment_reused_after_a_crash_has_no_stale_entries():
     disk, store = created()
     reserve(disk, store)
     acknowledge(disk, store, 2_950)
@@ -336,7 +336,7 @@ def stops_before(disk, number):
 
 
 @pytest.mark.contract("D1", "D3")
-def test_previous_segment_is_cleared_for_older_versions_only_once_the_next_is_durable():
+def test_previous_segment_tail_is_zeroed_only_after_the_next_segment_is_durable():
     disk, store = created()
     expected = (entry(1, 2_000), entry(2, 500))
     acknowledge_each(disk, store, *expected)
@@ -363,7 +363,7 @@ def test_previous_segment_is_cleared_for_older_versions_only_once_the_next_is_du
 
 
 @pytest.mark.contract("D1", "D2")
-def test_failed_clearing_of_previous_segment_is_retried_despite_cached_zeros():
+def test_failed_segment_zeroing_is_retried_despite_cached_zeros():
     disk, store = created()
     acknowledge_each(disk, store, entry(1, 2_000), entry(2, 500))
 
@@ -377,7 +377,7 @@ def test_failed_clearing_of_previous_segment_is_retried_despite_cached_zeros():
 
 @pytest.mark.contract("D1", "N2")
 @pytest.mark.long
-def test_unsynced_data_may_be_evicted_right_after_startup_reads_it():
+def test_startup_tolerates_cache_eviction_of_unsynced_data():
     disk = FaultyDisk()
     life = Life(3, disk)
     stops = continued = 0
@@ -411,7 +411,7 @@ def test_unsynced_data_may_be_evicted_right_after_startup_reads_it():
 
 
 @pytest.mark.contract("D1", "N2")
-def test_older_versions_can_read_the_log_once_it_has_a_new_segment():
+def test_older_versions_can_read_the_log_after_a_segment_rollover():
     disk = FaultyDisk()
     life = Life(3, disk)
     begun = 0

@@ -122,7 +122,7 @@ def test_directory_finished_by_a_second_process_survives_power_loss():
 
 
 @pytest.mark.contract("D3")
-def test_segment_deletion_is_durable_before_the_next_one_starts():
+def test_segment_deletions_are_made_durable_one_at_a_time():
     disk = FaultyDisk()
     life = Life(SEED, disk)
     done = []

@@ -127,7 +127,7 @@ def die_at(number):
 
 
 @pytest.mark.contract("M9")
-def test_restored_cluster_leaves_a_gap_and_drops_the_old_members():
+def test_restore_applies_the_gap_and_drops_the_old_members():
     new = found_new_cluster_with_a_backup(SNAPSHOT, {"b": 1, "a": 2}, {"a": "host:1"}, 78)
 
     assert (new.index, new.term, new.stamp_ms) == (40 + SKIPPED, 3 + SKIPPED, 9000)

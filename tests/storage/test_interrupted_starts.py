@@ -134,7 +134,7 @@ def append(disk, store, index, size, sync=True):
 
 
 @pytest.mark.contract("D1", "D2")
-def test_failed_wipe_on_a_full_disk_loses_nothing_in_the_next_run():
+def test_writes_stay_durable_after_torn_tail_cleanup_fails_on_a_full_disk():
     torn = 0
     for seed in range(40):
         disk, rng = FaultyDisk(), RandomSource(seed)

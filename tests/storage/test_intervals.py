@@ -117,7 +117,7 @@ def test_power_loss_during_a_step_loses_only_unsynced_entries(seed):
     assert crashes > 300
 
 
-def test_process_kill_between_steps_loses_nothing():
+def test_process_kill_between_steps_loses_no_entries():
     disk = FaultyDisk()
     life = LazyLife(5, disk)
     for _ in range(STEPS):

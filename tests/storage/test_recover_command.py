@@ -61,7 +61,7 @@ def test_recover_creates_a_cluster_and_leaves_the_survivor_unchanged(made, tmp_p
 
 
 @pytest.mark.contract("A4")
-def test_member_with_unprintable_id_keeps_running_and_is_recovered_with_that_id(made, tmp_path, monkeypatch):
+def test_recover_preserves_an_unprintable_member_id(made, tmp_path, monkeypatch):
     """Programs that did not check new ids have stored such ones."""
     with monkeypatch.context() as earlier:
         earlier.setattr(bootstrap, "is_plain", lambda text: True)

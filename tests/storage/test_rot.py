@@ -117,7 +117,7 @@ def test_any_flipped_log_byte_before_a_sync_mark_is_detected(seed):
 @pytest.mark.contract("D1")
 @pytest.mark.parametrize("copy_at", [0, 4096])
 @pytest.mark.parametrize("offset", range(0, 40, 3))
-def test_corrupt_hard_state_copy_is_repaired_from_the_other(copy_at, offset):
+def test_corrupt_hard_state_copy_is_repaired_from_the_intact_copy(copy_at, offset):
     disk = copy.deepcopy(lived(0).disk)
     expected = view(Store(copy.deepcopy(disk), SEGMENT_BYTES))
     disk.flip("ballot", copy_at + offset, 0x41)

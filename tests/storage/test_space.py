@@ -100,7 +100,7 @@ def test_all_reserved_space_is_writable(before, after, refills):
     assert member.store.restored.term == 9
 
 
-def test_smallest_entries_fill_reserved_space_and_no_ops_still_fit():
+def test_no_ops_still_fit_after_small_entries_fill_the_reserved_space():
     member = Member()
     member.fill()
     promised = member.store.limit_bytes
@@ -153,7 +153,7 @@ def test_full_disk_fails_the_reservation_and_recovers():
     assert not member.store.is_short
 
 
-def test_spare_segment_used_during_a_reservation_counts_as_gone():
+def test_spare_segment_consumed_during_a_reservation_is_not_counted():
     member = Member()
     member.store.ballast_is_gone()
     wanted = member.store.reserve()

@@ -32,7 +32,7 @@ def test_small_limits_do_not_affect_real_stores():
     assert store._small_store().kv_history.MAX_CHANGES < 100 < kv_history.MAX_CHANGES
 
 
-def test_replica_restored_from_a_backup_skips_numbers_and_keeps_its_leases():
+def test_replica_restored_from_a_backup_advances_counters_and_keeps_leases():
     oracle = store.Oracle(RandomSource(0))
     old, new = store.CheckedStore(oracle, 1), store.CheckedStore(oracle, 1)
     old.apply(oracle.encode(("grant", 100)))

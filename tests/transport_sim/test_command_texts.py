@@ -57,7 +57,7 @@ def test_traces_show_client_commands_and_results():
 
 
 @pytest.mark.long
-def test_commands_without_a_working_description_are_shown_as_truncated_bytes():
+def test_undescribable_commands_are_shown_as_truncated_bytes():
     for machine in (Queue, Misdescribed):
         result, lines = recorded(machine, submit)
         result.check()

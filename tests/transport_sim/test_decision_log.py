@@ -61,7 +61,7 @@ def test_decision_key_has_kind_owner_and_number():
     assert decision_log.faults == {"drop": 2}
 
 
-def test_only_listed_decisions_take_effect_and_numbering_continues():
+def test_only_allowed_decisions_take_effect():
     decision_log = DecisionLog(only=["drop a 2"])
     rng = RandomSource(1, decision_log, "a")
     assert [rng.strikes("drop") for _ in range(3)] == [False, True, False]

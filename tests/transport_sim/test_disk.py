@@ -118,7 +118,7 @@ class Node:
 
 
 @pytest.mark.contract("D2")
-def test_nothing_is_reported_durable_after_a_failed_write():
+def test_no_write_is_reported_durable_after_a_failed_write():
     node = Node(hasty=0.0)
     node.write(1, entry(1))
     assert node.run() == [("Persisted", 1)]

@@ -10,7 +10,7 @@ from transport_sim.faults.kinds import FAULTS, KINDS
 from transport_sim.world.rng import RandomSource
 
 
-def test_all_fault_profiles_are_drawn_and_the_harshest_most_often():
+def test_all_fault_profiles_are_drawn_with_a_bias_to_the_harshest():
     drawn = Counter(draw_climate(RandomSource(seed).fork("climate")) for seed in range(2000))
     assert set(drawn) == set(CLIMATES)
     for name, climate in CLIMATES.items():
@@ -52,7 +52,7 @@ def test_every_fault_kind_has_a_description():
     assert set(STRUCK) <= set(KINDS)
 
 
-def test_fault_themes_vary_between_runs_and_many_runs_have_none():
+def test_fault_themes_vary_between_runs_and_are_often_absent():
     drawn = Counter(draw_profile(RandomSource(seed), "flaky", KINDS).themes for seed in range(300))
     assert 100 < drawn[()] < 200
     assert all((theme,) in drawn for theme in THEMES)

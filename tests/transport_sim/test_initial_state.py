@@ -57,5 +57,5 @@ def test_initial_states_include_longer_logs_with_older_terms():
 
 @pytest.mark.parametrize(("seed", "nodes", "seconds"), [(533, 3, 20), (83, 3, 1), (289, 5, 1), (876, 5, 1)])
 @pytest.mark.long
-def test_seeds_that_once_drew_an_impossible_initial_state_pass(seed, nodes, seconds):
+def test_regression_seeds_draw_valid_initial_states(seed, nodes, seconds):
     assert Simulation(seed, nodes=nodes, seconds=seconds).run().violation is None

@@ -28,7 +28,7 @@ def test_both_clusters_work_despite_stray_messages(monkeypatch):
 @pytest.mark.parametrize("origin", [RECOVERED, RESTORED])
 @pytest.mark.parametrize(("seed", "storage"), [(1, "model"), (2, "real")])
 @pytest.mark.long
-def test_cluster_derived_from_the_first_continues_its_history_independently(monkeypatch, origin, seed, storage):
+def test_derived_cluster_shares_a_history_prefix_and_then_diverges(monkeypatch, origin, seed, storage):
     run, result = run_beside(monkeypatch, origin, seed, faults=("crash",), storage=storage)
 
     assert result.situations[f"{origin}-beside-old"] == 1

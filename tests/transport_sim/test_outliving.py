@@ -29,7 +29,7 @@ def help_to_note(client):
     NESTED["a"].append(client)
 
 
-def test_changes_to_state_outside_a_run_are_named_and_temporarily_reverted():
+def test_changed_global_and_closure_variables_are_reported_and_can_be_reset():
     total = 0
     seen = defaultdict(int)
     untouched = {"x": 1}

@@ -108,7 +108,7 @@ def test_correct_machine_passes(tmp_path):
     assert "1 passed" in ran.stdout
 
 
-def test_failure_prints_a_replay_command_that_reproduces_it(tmp_path):
+def test_failure_prints_a_working_replay_command(tmp_path):
     first = run_pytest(tmp_path, code=FAILING)
     assert first.returncode == 1, first.stdout
     section = first.stdout.partition("- simulation -")[2]

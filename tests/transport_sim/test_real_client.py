@@ -72,7 +72,7 @@ def link_faults(simulation):
     return {key.split()[0] for key in simulation.decisions} & {"lost-answer", "client-delay"}
 
 
-def test_client_links_fail_only_with_the_network():
+def test_client_links_fail_only_when_network_faults_are_enabled():
     assert link_faults(simulate(1, "none")) == set()
     assert link_faults(simulate(1, "drop", climate="hostile")) == {"lost-answer"}
     assert link_faults(simulate(1, "reorder", climate="hostile")) == {"client-delay"}

@@ -34,7 +34,7 @@ def test_scenario_injects_no_unscripted_faults_or_commands():
         assert cluster.acknowledged == []
 
 
-def test_held_messages_arrive_on_release_and_dropped_ones_never():
+def test_held_messages_arrive_on_release_and_dropped_messages_never_arrive():
     with Scenario() as cluster:
         cluster.elect("n1")
         lost = cluster.drop(Append, receiver="n2", matches=lambda append: bool(append.entries))

@@ -48,7 +48,7 @@ def test_killed_leader_is_replaced_in_one_term_soon_after_lease_promises_expire(
 
 
 @pytest.mark.contract("E13")
-def test_reachable_leader_survives_false_reports_that_it_is_down():
+def test_reachable_leader_survives_false_failure_reports():
     with Scenario(nodes=3) as cluster:
         cluster.elect("n1")
         asked = cluster.traffic.sent["PreVoteRequest"]
@@ -62,7 +62,7 @@ def test_reachable_leader_survives_false_reports_that_it_is_down():
 
 
 @pytest.mark.contract("E13", "E5")
-def test_member_cut_off_from_the_leader_cannot_depose_it_while_another_member_hears_it():
+def test_partitioned_member_cannot_depose_a_leader_with_a_majority():
     with Scenario(nodes=3) as cluster:
         cluster.elect("n1")
         term = cluster.node("n1").term

@@ -24,7 +24,7 @@ def clusters(cluster):
 
 
 @pytest.mark.contract("M12")
-def test_majority_with_lost_disks_does_not_bootstrap_and_the_survivor_keeps_its_data():
+def test_wiped_majority_does_not_bootstrap_over_a_surviving_member():
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.expect_success(*[cluster.propose() for _ in range(5)])

@@ -15,7 +15,7 @@ def is_bound(cluster, id, at):
 
 
 @pytest.mark.contract("M8", "S4")
-def test_witness_does_not_lead_in_place_of_the_full_member_that_had_its_id(seed):
+def test_witness_reusing_a_full_members_id_never_leads(seed):
     with Scenario(seed=seed, snapshot_entries=20, snapshot_tail_entries=0) as cluster:
         cluster.elect("n1")
         while cluster.node("n1").snapshots.newest is None:
@@ -58,7 +58,7 @@ def test_new_disk_stores_no_data_meant_for_the_other_member_kind(seed, kind, was
 
 
 @pytest.mark.contract("S1", "M6")
-def test_wiped_member_does_not_elect_a_member_that_missed_its_binding(seed):
+def test_wiped_member_cannot_elect_a_candidate_with_outdated_bindings(seed):
     with Scenario(seed=seed) as cluster:
         cluster.isolate("n3")  # or the first leader would hear its pre-vote, and bind it
         cluster.crash("n3")
@@ -99,7 +99,7 @@ def test_replaced_member_is_elected_by_a_voter_that_missed_the_replacement(seed)
 
 
 @pytest.mark.contract("M5")
-def test_joined_leader_that_removes_itself_and_restarts_finishes_its_removal(seed):
+def test_self_removal_of_a_joined_leader_completes_after_a_restart(seed):
     with Scenario(nodes=1, spares=1, seed=seed) as cluster:
         cluster.elect()
         cluster.expect_success(cluster.add("n2"))
@@ -128,7 +128,7 @@ def test_first_leader_binds_every_member_that_answered(seed):
 
 @pytest.mark.contract("M12", "S4")
 @pytest.mark.parametrize("joins", [False, True])
-def test_first_write_survives_losing_the_only_disk_that_recorded_its_commit(seed, joins):
+def test_first_write_survives_disk_loss_on_the_only_member_aware_of_the_commit(seed, joins):
     with Scenario(seed=seed) as cluster:
         cluster.slow_disk("n1", 100)  # so that n2 has the command before anything is committed
         cluster.drop(PreVoteRequest, sender="n2")
@@ -210,7 +210,7 @@ def test_learner_can_be_added_while_a_voter_is_dead(seed):
 
 
 @pytest.mark.contract("M17")
-def test_majority_of_the_new_voters_is_checked_after_they_have_caught_up(seed):
+def test_change_rechecks_the_new_quorum_after_catch_up(seed):
     with Scenario(spares=1, seed=seed) as cluster:
         cluster.elect("n1")
         cluster.isolate("n4")
@@ -264,7 +264,7 @@ def test_a_second_transfer_without_a_target_tries_another_member(seed):
 
 
 @pytest.mark.contract("M8")
-def test_witness_disk_started_as_an_unbound_full_member_stops_and_can_be_replaced(seed):
+def test_full_member_started_on_a_witness_disk_stops_and_can_be_replaced(seed):
     stopped = []
     with Scenario(seed=seed) as cluster:
         cluster._cluster.world.broke = lambda id, error: stopped.append((id, type(error)))

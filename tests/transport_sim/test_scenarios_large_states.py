@@ -85,7 +85,7 @@ def test_simultaneous_snapshots_of_a_large_state_become_staggered_again():
 
 
 @pytest.mark.long
-def test_log_stays_bounded_when_large_commands_follow_many_small_ones():
+def test_log_stays_bounded_when_large_commands_follow_many_small_commands():
     with Scenario(3, snapshot_entries=100, snapshot_bytes=20_000, snapshot_growth_percent=1000) as cluster:
         cluster.elect("n1")
         write(cluster, 10, size=10_000)

@@ -41,7 +41,7 @@ def test_rolling_restart_without_transfers_causes_election_timeouts():
 
 
 @pytest.mark.contract("L3")
-def test_proposals_are_refused_during_a_transfer_and_accepted_after_it():
+def test_proposals_are_refused_only_during_a_transfer():
     with Scenario() as cluster:
         cluster.elect("n1")
         lost = cluster.drop(TimeoutNow)
@@ -59,7 +59,7 @@ def test_proposals_are_refused_during_a_transfer_and_accepted_after_it():
 
 
 @pytest.mark.contract("L3")
-def test_transfer_target_catches_up_before_it_is_sent_timeout_now():
+def test_transfer_target_catches_up_before_receiving_timeout_now():
     with Scenario() as cluster:
         cluster.elect("n1")
         held = cluster.hold(Append, receiver="n2")
@@ -112,7 +112,7 @@ def test_transfer_vote_request_bypasses_leader_stickiness_and_lease_promises():
 
 
 @pytest.mark.contract("L3")
-def test_transfer_target_that_loses_its_campaign_costs_one_ordinary_election():
+def test_failed_transfer_campaign_costs_one_ordinary_election():
     with Scenario() as cluster:
         cluster.elect("n1")
         lost = cluster.drop(VoteReply, receiver="n2")

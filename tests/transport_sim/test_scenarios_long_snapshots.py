@@ -98,7 +98,7 @@ def test_snapshots_due_at_the_same_entry_are_taken_one_member_at_a_time():
 
 
 @pytest.mark.long
-def test_long_snapshots_are_taken_even_without_a_spare_voter():
+def test_long_snapshots_are_taken_while_a_voter_is_down():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
         cluster.crash("n3")

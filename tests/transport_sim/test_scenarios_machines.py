@@ -102,7 +102,7 @@ def test_member_stops_at_startup_if_its_snapshot_needs_a_later_version():
 
 
 @pytest.mark.contract("M15")
-def test_entry_committed_in_the_batch_that_stops_the_leader_stays_committed():
+def test_entry_stays_committed_if_the_leader_stops_in_the_same_batch():
     # Seed 25501339: the checks missed that turn, and blamed the follower that had heard of the commit.
     with Scenario(3, commit_delay_ms=0) as cluster:
         cluster.elect("n1")
@@ -197,7 +197,7 @@ def test_states_are_compared_on_a_timer_only_after_writes():
 
 
 @pytest.mark.contract("M16")
-def test_restart_requests_one_state_comparison_and_repeats_no_old_ones(monkeypatch):
+def test_restart_triggers_exactly_one_state_comparison(monkeypatch):
     with Scenario(3, machine=KeyValue, compare_ms=3000) as cluster:
         cluster.elect("n1")
         for _ in range(5):

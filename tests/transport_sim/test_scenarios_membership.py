@@ -129,7 +129,7 @@ def test_leader_refuses_changes_until_it_has_committed_in_its_term():
 
 
 @pytest.mark.contract("M2")
-def test_change_is_refused_with_the_index_of_the_one_in_progress():
+def test_concurrent_change_error_gives_the_index_of_the_pending_change():
     with Scenario(spares=2) as cluster:
         cluster.elect("n1")
         held = cluster.hold(Append, receiver="n4")
@@ -411,7 +411,7 @@ def test_wiped_node_with_its_old_id_is_rejected_until_re_added(joins):
 
 
 @pytest.mark.contract("M5", "M6")
-def test_joining_member_follows_a_leader_whose_new_incarnation_is_bound_later_in_the_log():
+def test_joining_member_follows_a_replaced_leader_despite_an_outdated_binding():
     """What n4 receives first says that n1 is another incarnation than the one that sends it."""
     with Scenario(spares=1, max_append_entries=1) as cluster:
         cluster.elect("n2")
@@ -429,7 +429,7 @@ def test_joining_member_follows_a_leader_whose_new_incarnation_is_bound_later_in
 
 
 @pytest.mark.contract("M6")
-def test_member_whose_vote_was_lost_with_its_disk_cannot_elect_a_second_leader():
+def test_wiped_voter_cannot_elect_a_second_leader():
     """n3 votes for n2 and forgets it. Its second vote, in the same term, would make n1 a second leader."""
     with Scenario(seed=3) as cluster:
         cluster.elect("n1")
@@ -490,7 +490,7 @@ def joint_in_a_snapshot(cluster):
 
 
 @pytest.mark.contract("N5", "M1")
-def test_next_leader_leaves_a_joint_configuration_restored_from_a_snapshot():
+def test_next_leader_exits_joint_consensus_restored_from_a_snapshot():
     with Scenario(spares=1, snapshot_entries=1, snapshot_tail_entries=0) as cluster:
         members = joint_in_a_snapshot(cluster)
         cluster.restart(*members)

@@ -35,7 +35,7 @@ def test_leader_records_the_new_addresses_of_any_number_of_members(count, swap):
         settle(cluster)
 
 
-def test_moved_witness_and_learner_are_found_although_they_only_respond():
+def test_moved_witness_and_learner_are_found_through_their_responses():
     with Scenario(nodes=3, spares=1, witnesses=["n3"], may_move=True) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.add_learner("n4"))
@@ -61,7 +61,7 @@ def test_member_back_at_its_old_address_is_found_despite_outdated_peer_lists():
 STEP_BY_STEP = {"max_append_entries": 1, "window_messages": 1}  # who catches up has each old configuration for a while
 
 
-def test_joining_member_answers_a_leader_whose_address_the_log_assigns_to_another_member():
+def test_joining_member_answers_a_leader_at_another_members_former_address():
     with Scenario(nodes=3, spares=1, may_move=True, **STEP_BY_STEP) as cluster:
         settle(cluster)
         cluster.move("n1", "n2", "n3", swap=True)
@@ -98,7 +98,7 @@ def test_members_back_at_their_original_addresses_are_found_despite_outdated_pee
         cluster.run_until(lambda: len({cluster.node(id).log.commit_index for id in ids}) == 1, what="equal logs")
 
 
-def test_members_that_move_back_before_the_first_election_are_found_despite_an_outdated_peer_list():
+def test_members_that_move_back_before_the_first_election_are_found():
     with Scenario(nodes=5, may_move=True) as cluster:
         cluster.move("n1", "n2", "n3", "n4", "n5", swap=True)
         cluster.move("n1", "n4", "n3", "n2", swap=True)
@@ -107,7 +107,7 @@ def test_members_that_move_back_before_the_first_election_are_found_despite_an_o
         settle(cluster)
 
 
-def test_peers_relay_the_address_of_a_moved_member_whose_log_lacks_the_leader():
+def test_peers_relay_a_moved_members_address_to_a_newly_added_leader():
     # Seed 25701637: neither the member nor the leader knew where the other was.
     with Scenario(nodes=3, spares=1, may_move=True) as cluster:
         settle(cluster)
@@ -121,7 +121,7 @@ def test_peers_relay_the_address_of_a_moved_member_whose_log_lacks_the_leader():
         assert cluster.leader() == "n4"
 
 
-def test_members_that_undo_an_address_swap_are_found_at_the_base_level_despite_an_outdated_peer_list():
+def test_members_are_found_after_undoing_an_address_swap_at_the_base_level():
     # Seed 26100001: n1 took the reports of both for repetitions, and sent each one's messages to the other.
     ids = ("n1", "n2", "n3")
     with Scenario(nodes=3, may_move=True, programs=dict.fromkeys(ids, 1)) as cluster:
@@ -134,7 +134,7 @@ def test_members_that_undo_an_address_swap_are_found_at_the_base_level_despite_a
         cluster.run_until(lambda: len({cluster.node(id).log.commit_index for id in ids}) == 1, what="equal logs")
 
 
-def test_member_keeps_its_new_address_if_it_crashes_before_storing_the_commit():
+def test_moved_member_is_found_after_a_crash_loses_its_address_entry():
     # Seed 26000490: its list had stopped counting, and its log lacked the new addresses.
     with Scenario(nodes=5, may_move=True, **STEP_BY_STEP) as cluster:
         cluster.elect("n1")

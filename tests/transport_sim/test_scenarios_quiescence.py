@@ -160,7 +160,7 @@ def test_proposals_sent_to_followers_do_not_depose_a_quiescent_leader(seed):
 
 @pytest.mark.contract("L4", "E5")
 @pytest.mark.parametrize("seed", range(5))
-def test_quiescent_leader_is_not_deposed_by_a_member_that_cannot_reach_it(seed):
+def test_partitioned_member_cannot_depose_a_quiescent_leader(seed):
     with quiet(seed=seed) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E + 4 * E)
@@ -238,7 +238,7 @@ def test_staleness_is_at_most_two_quiescent_periods():
 
 
 @pytest.mark.contract("E5")
-def test_proposal_does_not_extend_the_quorum_deadline_of_a_paused_quiescent_leader():
+def test_proposal_does_not_delay_a_paused_quiescent_leaders_quorum_check():
     # Seed 25802188: the command came before the overdue alarm, and woke the leader as if all were well.
     with quiet() as cluster:
         cluster.elect("n1")

@@ -43,7 +43,7 @@ def begin_to_restore(cluster, id):
 
 @pytest.mark.contract("M4", "N6", "N7")
 @pytest.mark.long
-def test_add_waits_for_a_slow_restore_while_the_new_voter_keeps_storing_writes():
+def test_add_waits_for_a_slow_restore_without_pausing_replication():
     with Scenario(3, spares=1, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.slow_restores("n4", LONG_MS)
@@ -87,7 +87,7 @@ def test_adding_a_voter_fails_if_its_restore_stalls():
 
 
 @pytest.mark.contract("M4", "N7")
-def test_adding_a_voter_fails_if_it_keeps_crashing_during_restore():
+def test_adding_a_voter_fails_after_repeated_crashes_during_restore():
     with Scenario(3, spares=1, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         cluster.slow_restores("n4", 5 * SETTINGS["election_timeout_ms"])
@@ -164,7 +164,7 @@ def test_leadership_is_not_transferred_to_a_restoring_member():
 
 
 @pytest.mark.contract("L3", "N7")
-def test_member_can_be_a_transfer_target_as_soon_as_it_has_applied_a_snapshot():
+def test_member_is_a_valid_transfer_target_right_after_a_restore():
     with Scenario(3, **SETTINGS) as cluster:
         with_a_snapshot(cluster)
         leave_behind(cluster, "n3")

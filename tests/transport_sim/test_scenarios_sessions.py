@@ -76,7 +76,7 @@ def test_session_limits_are_replicated_only_after_the_last_member_is_upgraded():
         assert ask(cluster, in_session(session, 2, 2, b"after")).outcome == EXPIRED
 
 
-def test_session_limits_proposed_by_a_client_through_an_older_member_are_invalid():
+def test_client_cannot_set_session_limits_through_an_older_leader():
     with Scenario(3, programs={"n1": 1, "n2": 2, "n3": 2}) as cluster:
         cluster.elect("n1")
 

@@ -11,7 +11,7 @@ CHUNK_BYTES = 100
 
 @pytest.mark.contract("N3", "N6")
 @pytest.mark.long
-def test_snapshot_transfer_completes_although_slower_than_the_snapshot_interval():
+def test_snapshot_transfer_slower_than_the_snapshot_interval_completes():
     settings = {"snapshot_entries": 100, "snapshot_tail_entries": 20, "snapshot_chunk_bytes": 8}
     with Scenario(seed=3, election_timeout_ms=300, heartbeat_interval_ms=50, **settings) as cluster:
         cluster.elect("n1")
@@ -173,7 +173,7 @@ def test_corrupt_snapshot_is_resent_instead_of_installed():
 
 
 @pytest.mark.contract("S4", "N3")
-def test_late_entries_are_not_acknowledged_and_then_dropped_by_a_snapshot_install():
+def test_snapshot_install_never_drops_acknowledged_entries():
     with Scenario(3, snapshot_entries=5, snapshot_tail_entries=0) as cluster:
         # Arrange: n3 is about to install a snapshot; appends that were sent before it go further, and come only now.
         cluster.elect("n1")

@@ -69,7 +69,7 @@ def test_cluster_with_all_disks_full_refuses_commands_but_keeps_running():
         cluster.expect_success(*write(cluster, 40))
 
 
-def test_majority_with_full_disks_stops_committing_and_loses_nothing():
+def test_majority_with_full_disks_stops_committing_without_data_loss():
     with Scenario(3, reserve_bytes=RESERVE_BYTES) as cluster:
         cluster.elect("n1")
         cluster.fill_disk("n2")

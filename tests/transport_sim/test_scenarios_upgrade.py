@@ -78,7 +78,7 @@ def test_member_with_an_older_release_joins_once_it_is_upgraded(seed):
         cluster.run_until(lambda: levels(cluster, "n4") == [2])
 
 
-def test_level_reported_by_an_old_incarnation_does_not_count_for_the_new_one():
+def test_new_incarnation_does_not_inherit_the_reported_level():
     # n3 tells that it supports level 2, and is lost; a new machine with an older program takes its place and its id.
     with Scenario(3, programs={"n1": 2, "n2": 1, "n3": 1}) as cluster:
         cluster.elect("n1")
@@ -114,7 +114,7 @@ def test_next_leader_finishes_an_upgrade_after_a_leader_crash():
         cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
 
 
-def test_adding_a_member_fails_if_it_never_reports_its_level():
+def test_adding_a_member_fails_without_a_level_report():
     with Scenario(3, spares=1, programs={**all_of(2, *THREE), "n4": 2}) as cluster:
         cluster.elect("n1")
         cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
@@ -148,7 +148,7 @@ def test_random_runs_upgrade_their_members():
 
 
 @pytest.mark.long
-def test_mixed_version_runs_never_use_sync_policy_never():
+def test_mixed_version_runs_never_disable_syncs():
     # Whose program is too old stops. Seed 81005: with its disk it would lose the incarnation that it was added by.
     for seed in range(2_000):
         with closing(Simulation(seed, 3, seconds=1, faults=("rolling-restart",))) as run:

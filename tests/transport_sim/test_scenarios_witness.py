@@ -136,7 +136,7 @@ def test_normal_mode_resumes_once_the_other_full_member_catches_up():
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_leader_loss_is_survived_as_soon_as_normal_mode_returns():
+def test_leader_loss_is_survivable_as_soon_as_normal_mode_resumes():
     """After each event since the other full member came back, if only the mode is normal."""
     normal = 0
     for events in range(60):
@@ -157,7 +157,7 @@ def test_leader_loss_is_survived_as_soon_as_normal_mode_returns():
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_new_leader_enters_normal_mode_only_when_its_loss_is_survivable():
+def test_new_leader_stays_degraded_until_another_full_voter_catches_up():
     """What n1 and the witness acknowledged is new to n2, and n1 crashes and leads again; only then n2 is heard."""
     normal = 0
     for events in range(120):
@@ -232,7 +232,7 @@ def is_blocked(seed):
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_fast_witness_would_block_nearly_every_election_without_degraded_mode(monkeypatch):
+def test_witness_modes_prevent_a_fast_witness_from_blocking_elections(monkeypatch):
     seeds = range(100)
     with_modes = sum(is_blocked(seed) for seed in seeds)
     monkeypatch.setattr(WitnessMode, "limit", lambda self: self._leader.node.log.last_index)

@@ -39,7 +39,7 @@ def test_actions_after_the_end_time_stay_pending():
     assert ran == ["later"]
 
 
-def test_follow_up_actions_run_within_the_event_that_caused_them():
+def test_follow_up_actions_run_within_the_triggering_event():
     scheduler = Scheduler()
     ran = []
 

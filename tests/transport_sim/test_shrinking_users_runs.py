@@ -117,7 +117,7 @@ def test_clients_that_retry_immediately_do_not_hang_a_run():
     assert 10 < len(tries) < 200
 
 
-def test_long_event_history_is_truncated_to_its_end():
+def test_long_event_history_keeps_only_the_newest_events():
     lines = [{"at": number, "event": "crash", "node": "n1"} for number in range(MAX_LINES + 5)]
     told = story([{"trace": "quorate"}, *lines, {"at": 99, "event": "violation"}, {"at": 99, "event": "heal"}])
     assert told[0] == "(5 earlier events)"

@@ -21,7 +21,7 @@ def test_no_violation_under_any_fault_profile(climate, seed):
 
 
 @pytest.mark.long
-def test_run_is_the_same_whether_its_fault_profile_is_drawn_or_given():
+def test_drawn_and_explicit_fault_profiles_give_the_same_run():
     simulation = Simulation(5, seconds=3)
     lines = []
     result = simulation.run()

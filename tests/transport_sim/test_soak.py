@@ -64,7 +64,7 @@ def test_soak_totals_match_the_individual_runs(tmp_path):
     assert progress.failures == ()
 
 
-def test_resumed_soak_matches_an_uninterrupted_one(tmp_path):
+def test_resumed_soak_matches_an_uninterrupted_soak(tmp_path):
     whole = soak_until(tmp_path / "whole", 15, jobs=1)
     soak_until(tmp_path / "parts", 4)
     soak_until(tmp_path / "parts", 9, jobs=1)
@@ -212,7 +212,7 @@ def ends_after(folder, failures):
     module.write_text(source)
 
 
-def test_violation_is_saved_with_everything_needed_to_reproduce_it(tmp_path):
+def test_violation_is_saved_with_complete_reproduction_data(tmp_path):
     folder = mutated.sources("no no-op at the start of a term", tmp_path / "sources")
     directory = tmp_path / "my soak"
     settings = ["--nodes", "3", "--seconds", "3", "--state", directory]

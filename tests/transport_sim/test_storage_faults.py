@@ -9,7 +9,7 @@ from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 
 
-def test_failed_sync_stops_the_node_and_another_becomes_leader():
+def test_failed_sync_stops_the_leader_and_another_member_takes_over():
     with Scenario() as cluster:
         leader = cluster.elect()
         cluster.expect_success(cluster.propose())
@@ -114,7 +114,7 @@ def test_members_with_corrupt_disks_are_replaced():
 
 @pytest.mark.parametrize("storage", ["model", "real"])
 @pytest.mark.long
-def test_healing_restarts_a_node_that_has_not_yet_noticed_its_disk_failure(storage):
+def test_healing_restarts_a_node_with_an_undetected_disk_failure(storage):
     # Seed 25400768: it stopped after the healing, nobody started it again, and the run blamed the cluster.
     run = Simulation(1, 1, seconds=4, faults=(), storage=storage)
     host = run.hosts[0]

@@ -177,7 +177,7 @@ def test_interrupt_fires_during_the_chosen_file_operation():
 
 
 @pytest.mark.contract("D2")
-def test_nothing_is_reported_durable_after_a_failure():
+def test_no_write_is_reported_durable_after_a_failure():
     node = Node()
     node.write(1, entry(1), term=1)
     assert node.numbers() == [1]
@@ -277,7 +277,7 @@ def test_bit_rot_is_reported_or_harmless():
 
 
 @pytest.mark.contract("D1")
-def test_full_log_replaces_the_only_snapshot_if_that_is_corrupt():
+def test_node_recovers_from_the_full_log_if_the_only_snapshot_is_corrupt():
     node = Node()
     node.write(1, *[entry(index) for index in range(1, 11)], term=1)
     node.run()
@@ -398,7 +398,7 @@ def test_no_violation_on_the_real_storage(found):
 
 
 @pytest.mark.long
-def test_a_quarter_of_runs_use_the_real_storage_and_the_rest_the_model():
+def test_one_run_in_four_uses_the_real_storage():
     drawn = {seed: Simulation(seed, nodes=3, seconds=1).cluster.setting for seed in range(200)}
     assert 30 < sum(setting.storage == "real" for setting in drawn.values()) < 70
     for seed in range(5):
@@ -424,7 +424,7 @@ def test_cluster_recovers_from_power_loss_on_all_members():
 
 @pytest.mark.contract("D2", "N2")
 @pytest.mark.parametrize("seed", range(5))
-def test_member_without_snapshot_space_votes_and_gets_the_snapshot_once_space_is_freed(seed, monkeypatch):
+def test_member_without_snapshot_space_votes_and_catches_up_later(seed, monkeypatch):
     monkeypatch.setattr("raft.storage.store._MIN_BALLAST_BYTES", 0)
     with Scenario(3, storage="real", seed=seed, snapshot_entries=10, snapshot_tail_entries=0) as cluster:
         leader = cluster.elect("n1")

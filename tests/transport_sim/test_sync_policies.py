@@ -60,7 +60,7 @@ def settled(cluster, count=5):
 # Interval: processes
 
 
-def test_interval_sync_loses_nothing_when_a_process_is_killed():
+def test_interval_sync_loses_no_write_when_a_process_is_killed():
     with Scenario(sync=LONG) as cluster:
         last = settled(cluster)
         cluster.kill(*IDS)
@@ -117,7 +117,7 @@ def test_member_that_applied_a_lost_write_stops_and_catches_up_after_a_restart()
         assert len(cluster.host("n1").machine.commands) == 5
 
 
-def test_checker_detects_a_member_that_stops_after_a_loss_without_a_real_conflict():
+def test_checker_detects_a_member_stopping_on_a_spurious_log_conflict():
     def confirm(index, term, leader):
         raise CommittedEntryConflict(index, term, term, leader)
 
@@ -131,7 +131,7 @@ def test_checker_detects_a_member_that_stops_after_a_loss_without_a_real_conflic
             aftermath.check()
 
 
-def test_member_whose_snapshot_contains_a_lost_write_stops_even_if_the_new_log_is_shorter():
+def test_member_stops_if_its_snapshot_contains_a_lost_write():
     with Scenario(sync=LONG, seed=3, snapshot_entries=20, snapshot_tail_entries=0) as cluster:
         aftermath = lose_commands_of_n1(cluster, 30)
 
@@ -163,7 +163,7 @@ def test_deposed_leader_may_commit_an_entry_already_lost_to_a_power_loss():
         cluster.run(6000)
 
 
-def test_witness_may_hold_an_entry_that_the_only_full_voter_lost_to_a_power_loss():
+def test_witness_may_be_ahead_of_the_sole_full_voter_after_a_power_loss():
     with (
         pytest.raises(CommittedLost, match=r"no full voter has the entry \d+ that n2 has acknowledged"),
         Scenario(nodes=2, witnesses=["n2"], sync="interval(100)") as cluster,
@@ -208,7 +208,7 @@ def test_write_older_than_the_interval_survives_power_loss_on_all_members():
         cluster.elect()
 
 
-def test_write_synced_by_a_quorum_survives_power_loss_on_the_others():
+def test_write_synced_by_a_quorum_survives_power_loss_on_the_other_members():
     with Scenario(nodes=5, sync=LONG) as cluster:
         cluster.elect("n1")
         cluster.expect_success(*[cluster.propose() for _ in range(5)])
@@ -255,7 +255,7 @@ def test_a_former_sole_voter_does_not_elect_itself_after_a_power_loss():
 
 
 @pytest.mark.contract("R2")
-def test_interval_sync_member_that_lost_its_log_tail_catches_up_and_counts_again():
+def test_interval_sync_member_rejoins_the_quorum_after_losing_its_log_tail():
     with Scenario(sync=LONG) as cluster:
         seen = watched(cluster)
         last = settled(cluster)
@@ -291,7 +291,7 @@ def test_delayed_append_rejection_is_not_mistaken_for_lost_entries():
 
 
 @pytest.mark.contract("M6")
-def test_member_that_lost_entries_is_excluded_until_re_added_if_loss_is_forbidden():
+def test_forbidden_entry_loss_excludes_the_member_until_re_added():
     with Scenario(sync=LONG, may_lose_acknowledged=0) as cluster:
         seen = watched(cluster)
         last = settled(cluster)
@@ -324,7 +324,7 @@ def test_member_that_lost_entries_is_excluded_until_re_added_if_loss_is_forbidde
 
 
 @pytest.mark.contract("M6")
-def test_restarted_member_without_sync_is_a_new_incarnation_and_must_be_re_added():
+def test_restarted_no_sync_member_must_be_re_added():
     with Scenario(sync="never") as cluster:
         settled(cluster)
         before = cluster.host("n2").disk.incarnation
@@ -352,7 +352,7 @@ def test_sync_policies_are_drawn_in_the_configured_proportions():
 
 @pytest.mark.parametrize(("seed", "kind"), [(0, "interval"), (1, "always"), (2, "never")])
 @pytest.mark.long
-def test_run_is_the_same_whether_its_sync_policy_is_drawn_or_given(seed, kind):
+def test_drawn_and_explicit_sync_policies_give_the_same_run(seed, kind):
     lines = []
     drawn = Simulation(seed, seconds=2, trace=lines.append).run()
     sync = lines[0]["sync"]
@@ -427,7 +427,7 @@ def test_interval_is_drawn_for_either_storage_and_shown_in_the_replay_command(st
 
 
 @pytest.mark.long
-def test_random_crashes_without_sync_lose_disks_but_no_committed_entry():
+def test_random_crashes_of_no_sync_members_lose_no_committed_entry():
     lost = 0
     for seed in range(20):
         result = run(seed, "never")
@@ -489,7 +489,7 @@ def test_power_loss_discards_the_writes_of_the_last_interval(make):
     assert disk.cut == [1]
 
 
-def test_pending_writes_are_synced_one_interval_after_the_oldest(make):
+def test_sync_happens_one_interval_after_the_oldest_pending_write(make):
     disk = make("interval(50)")
     disk.write(1)
     disk.run(40)

@@ -50,7 +50,7 @@ def test_typed_calls_can_be_yielded_and_keep_the_invariant():
 
 
 @pytest.mark.system
-def test_a_process_can_wait_for_a_query():
+def test_client_process_can_wait_on_a_blocking_query():
     told = []
 
     def wait(client):

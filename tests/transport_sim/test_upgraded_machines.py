@@ -86,7 +86,7 @@ def found(*versions, clients=(count, count)):
     raise AssertionError("nothing was found")
 
 
-def test_changed_behaviour_of_an_old_version_is_reported_with_both_versions_and_results():
+def test_behaviour_change_between_versions_is_reported_with_both_results():
     message = found(First, Forgets)
     assert "two versions of Forgets behave differently: command 1, add(name='a')" in message
     assert "after the same commands: 1 and 2; " in message or "after the same commands: 2 and 1; " in message

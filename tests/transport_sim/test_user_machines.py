@@ -476,7 +476,7 @@ def test_shrinking_can_leave_commands_out():
 
 
 @pytest.mark.system
-def test_user_machine_trace_is_readable_but_needs_the_machine_to_replay(tmp_path):
+def test_user_machine_trace_can_be_read_but_not_replayed_without_the_machine(tmp_path):
     from transport_sim.replay.replaying import replay
     from transport_sim.traces.reading import MalformedTrace, opened
     from transport_sim.traces.writing import trace_file

@@ -30,7 +30,7 @@ def test_histories_of_runs_under_faults_are_linearizable():
 
 
 @pytest.mark.long
-def test_written_history_matches_the_recorded_one(tmp_path):
+def test_history_file_matches_the_recorded_history(tmp_path):
     from transport_sim.soaking.runner import Plan, run_seeds
 
     path = tmp_path / "history.ndjson"
@@ -131,7 +131,7 @@ def test_explanation_names_the_key_and_a_conflicting_result():
     assert "add(1) = 1 of process " in str(broken.value)
 
 
-def test_staleness_allowance_grows_with_the_election_timeout_but_not_with_quiescence():
+def test_staleness_allowance_depends_on_election_timeout_not_quiescence():
     usual = allowance_s(Config(election_timeout_ms=300, heartbeat_interval_ms=50))
     assert usual < allowance_s(Config(election_timeout_ms=1000, heartbeat_interval_ms=50))
     silent = allowance_s(Config(election_timeout_ms=300, heartbeat_interval_ms=50, quiescent_timeouts=2))

@@ -182,7 +182,7 @@ def test_counter_applies_each_add_from_tasks_and_greenlets_once(front, client):
         front.run(AsyncCounter(front.client, "n").add())
 
 
-def test_barrier_releases_tasks_together_and_ignores_a_cancelled_one(front):
+def test_barrier_releases_tasks_together_and_ignores_a_cancelled_task(front):
     async def use():
         first, second = AsyncBarrier(front.client, "b", 2), AsyncBarrier(front.client, "b", 2)
         entering = asyncio.create_task(first.enter())

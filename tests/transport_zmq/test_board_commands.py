@@ -66,7 +66,7 @@ def test_server_keys_are_written_to_a_file_that_the_daemon_reads(files):
     assert "On each server, add to --peers: b=udp://192.168.1.12:7400; and to --witnesses: b" in said
 
 
-def test_board_added_later_is_written_to_all_files_and_waits_to_join(files):
+def test_board_added_later_appears_in_all_files_and_waits_to_join(files):
     files.create("b=192.168.1.12", "--witness", "b", "--server", "n1=192.168.1.2", "--server", "n2=192.168.1.3")
     changed = files.board("b") | {"pins": {"led": 2}}
     (files.mesh / "b" / "board.json").write_text(json.dumps(changed))

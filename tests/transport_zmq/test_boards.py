@@ -63,7 +63,7 @@ def test_server_and_board_exchange_messages(server, board):
     assert server.transport.reached("b") == board.address
 
 
-def test_server_connects_to_a_board_that_does_not_contact_it(closing, server):
+def test_server_initiates_contact_with_a_silent_board(closing, server):
     board = closing(TinyBoard("b", server.boards.address, KEY, is_shy=True))
 
     server.transport.follow(configuration(board.address))
@@ -82,7 +82,7 @@ def test_unresponsive_board_is_not_reported_as_connected(server, board):
     wait_until(lambda: server.transport.connected["b"])
 
 
-def test_board_is_answered_at_its_source_address_and_the_address_book_learns_it(server, board):
+def test_board_source_address_is_learned_and_used_for_replies(server, board):
     board.say(HeartbeatEcho("b", 1, 5, 0, 3))
     wait_until(lambda: server.transport.book.has_heard("b"))
     before = board.address
@@ -187,7 +187,7 @@ def test_added_or_removed_key_takes_effect_immediately(closing, server, board, t
         (1, Change("n4", VOTER, "h:1", 11), None),
     ],
 )
-def test_board_is_added_only_as_a_witness_and_once_all_members_can_reach_it(level, change, why):
+def test_board_can_be_added_only_as_a_witness_reachable_by_all_members(level, change, why):
     node = SimpleNamespace(feature_level=level, configuration=Configuration(("n1", "n2", "w"), witnesses=("w",)))
     request = ClientRequest(CHANGE, 1, 1000, encode_changes([change]))
 

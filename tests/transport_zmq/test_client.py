@@ -132,7 +132,7 @@ def test_single_follower_endpoint_redirects_to_the_leader(nodes, connect):
         assert client._core.links._node(leading(nodes).id).problem is None
 
 
-def test_client_finds_a_leader_whose_client_address_is_learned_later(nodes, connect):
+def test_client_finds_a_leader_whose_address_is_announced_late(nodes, connect):
     """As in a new cluster, whose members tell each other where clients reach them."""
     known = nodes[0].port._addresses  # of all three
     leader = leading(nodes)
@@ -245,7 +245,7 @@ def test_client_works_with_a_custom_state_machine(tmp_path, connect, closing):
 
 
 @pytest.mark.contract("C2")
-def test_client_with_one_endpoint_learns_of_a_leader_elected_while_it_waits(nodes, connect):
+def test_single_endpoint_client_finds_a_newly_elected_leader(nodes, connect):
     behind = followers_of(nodes)[0]
     others = [node for node in nodes if node is not behind]
     behind.stop()
@@ -263,7 +263,7 @@ def test_client_with_one_endpoint_learns_of_a_leader_elected_while_it_waits(node
     assert client.get("k") == b"2"
 
 
-def test_client_notices_a_leaderless_node_following_its_former_leader_again(nodes, blocking):
+def test_client_notices_when_a_node_regains_its_former_leader(nodes, blocking):
     blocking.put("k", "1")
     links = blocking._core.links
     follower = next(node for node in nodes if node is not leading(nodes))
@@ -320,7 +320,7 @@ def test_client_follows_leadership_transfers(nodes, client):
 
 
 @pytest.mark.contract("C2")
-def test_calls_fail_without_a_quorum_and_succeed_once_it_returns(nodes, client):
+def test_calls_fail_without_a_quorum_and_succeed_after_recovery(nodes, client):
     client.put("k", "0")
     leader = leading(nodes)
     for node in followers_of(nodes):

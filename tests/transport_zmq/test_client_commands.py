@@ -329,7 +329,7 @@ def test_status_and_member_commands_show_and_change_the_cluster(shell, nodes, tm
     assert shell.json("member", "remove", "n4")["was_member"] is False
 
 
-def test_status_shows_followers_that_the_leader_cannot_hear(shell, nodes):
+def test_status_shows_followers_unreachable_from_the_leader(shell, nodes):
     silent = next(node for node in nodes if node is not leading(nodes))
     wait_until(lambda: not _remark(shell, "no contact with"))
     silent.stop()

@@ -349,7 +349,7 @@ def test_port_survives_hundreds_of_half_open_connections(request, kind, ring, cl
 # Too much
 
 
-def test_client_that_never_reads_loses_its_replies_and_blocks_no_other(tmp_path, closing):
+def test_client_that_never_reads_does_not_block_other_clients(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=4 * MEBIBYTE)
     node = one_node(tmp_path, closing, limits=limits)
     good = closing(client_of([node]))
@@ -543,7 +543,7 @@ def test_reusing_an_in_flight_request_id_is_rejected(tmp_path, closing):
 # The end
 
 
-def test_draining_port_answers_requests_in_flight_and_redirects_new_ones(plain_nodes, closing, monkeypatch):
+def test_draining_port_answers_in_flight_requests_and_redirects_new_requests(plain_nodes, closing, monkeypatch):
     client = closing(client_of(plain_nodes))
     load = closing(Load(client))
     load.goes_on()

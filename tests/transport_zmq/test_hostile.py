@@ -140,7 +140,7 @@ def test_cluster_survives_half_open_connections_and_garbage(request, kind, closi
     )
 
 
-def test_member_that_never_reads_blocks_no_other(tmp_path, closing):
+def test_member_that_never_reads_does_not_block_other_members(tmp_path, closing):
     nodes = [closing(Node(id, tmp_path)) for id in IDS]
     deaf = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
     deaf.set(zmq.RCVHWM, 1)

@@ -151,7 +151,7 @@ def test_slow_frame_is_not_mistaken_for_an_endless_message(closing):
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"], ids=["IPv4", "IPv6"])
-def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_ones(tmp_path, closing, host):
+def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_peers(tmp_path, closing, host):
     ring = Keyring(tmp_path, ["n1", "n2", "n3"])
     n1 = closing(Port("n1", listen=f"{host}:0", security=ring.security("n1")))
     server = ring.keys["n1"].public

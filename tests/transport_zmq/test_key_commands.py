@@ -146,7 +146,7 @@ def test_name_cannot_inject_a_second_line(keys, tmp_path, end):
     assert not (tmp_path / "allowed").exists()
 
 
-def test_unprintable_name_from_an_older_release_can_get_another_key(keys, tmp_path):
+def test_key_can_be_added_for_a_legacy_unprintable_name(keys, tmp_path):
     for file in ("old.key", "new.key"):
         keys("generate", file)
     (tmp_path / "allowed").write_text(f"ann\x1b[2J client {public(tmp_path / 'old.key')}\n", encoding="utf-8")

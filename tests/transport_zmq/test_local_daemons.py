@@ -18,7 +18,7 @@ def test_other_child_processes_keep_their_exit_codes(tmp_path):
         daemon.kill()
 
 
-def test_stop_returns_the_signal_of_a_killed_daemon_and_none_before_start(tmp_path):
+def test_stop_returns_the_killing_signal_or_none_if_never_started(tmp_path):
     daemon = three(tmp_path)[0]
     assert daemon.stop(1.0) is None
     daemon.start()

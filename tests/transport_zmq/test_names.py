@@ -61,7 +61,7 @@ def test_lookups_do_not_block_other_lookups_or_the_gevent_thread_pool(silent_nam
         assert gevent.get_hub().threadpool.apply(lambda: "done") == "done"
 
 
-def test_unresolvable_name_is_reported_and_used_once_it_resolves(closing):
+def test_unresolvable_name_is_reported_and_retried(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2="db2..example:7101"))
     wait_until(lambda: n1.transport.unresolved("n2") == ["db2..example"])
@@ -80,7 +80,7 @@ def test_client_error_names_the_unresolvable_host(closing):
 
 
 @pytest.mark.parametrize("hosts", [["::1", "127.0.0.1"], ["127.0.0.1", "::1"], ["::1"], ["192.0.2.1", "::1"]])
-def test_port_listens_on_every_local_address_of_its_name(closing, hosts):
+def test_port_listens_on_every_local_address_of_its_host_name(closing, hosts):
     n1 = closing(Port("n1", listen="localhost:0", resolve=lambda host: hosts))
     port = Address.parse(n1.address).port
 
@@ -94,7 +94,7 @@ def test_port_listens_on_every_local_address_of_its_name(closing, hosts):
             n1.messages.clear()
 
 
-def test_listen_fails_if_one_address_of_the_name_is_in_use(closing):
+def test_listen_fails_if_any_resolved_address_is_in_use(closing):
     other = closing(Port("n2", listen="[::1]:0"))
     port = Address.parse(other.address).port
 

@@ -58,7 +58,7 @@ def test_waiter_gets_the_lock_after_the_holder_and_the_leader_are_killed(nodes, 
         holder.stdout.close()
 
 
-def test_watch_limit_rejects_a_new_waiter_and_keeps_existing_ones(tmp_path, closing, monkeypatch):
+def test_watch_limit_rejects_only_new_waiters(tmp_path, closing, monkeypatch):
     limits = ClientLimits(frame_bytes=2**20, all_watches=1)
     nodes = cluster(closing, tmp_path, ids=("n1",), limits=limits)
     endpoints = endpoints_of(nodes)

@@ -65,13 +65,13 @@ def test_client_is_told_that_its_key_is_not_in_the_allow_list(node, ring, closin
     assert "quorate keys allow" in told
 
 
-def test_client_without_keys_is_told_that_the_node_requires_them(node, closing):
+def test_client_without_keys_is_told_that_keys_are_required(node, closing):
     told = refusal_of(Client(node.port.address), closing)
 
     assert "it accepts only clients with keys; give --key-file and --server-key" in told
 
 
-def test_client_with_keys_is_told_that_the_node_has_none(plain_node, ring, closing):
+def test_client_with_keys_is_told_that_the_node_has_no_keys(plain_node, ring, closing):
     told = refusal_of(
         Client(plain_node.port.address, keys=ring.keys["ann"], server_keys=ring.keys["n1"].public), closing
     )
@@ -85,7 +85,7 @@ def test_client_is_told_that_the_server_key_does_not_match(node, ring, closing):
     assert "compare --server-key" in told
 
 
-def test_client_fails_while_its_key_is_revoked_and_recovers_when_it_is_allowed(node, ring, closing):
+def test_client_recovers_when_its_revoked_key_is_allowed_again(node, ring, closing):
     client = closing(Client(node.port.address, keys=ring.keys["ann"], server_keys=ring.keys["n1"].public))
     client.put("k", "v", T)
 

@@ -34,7 +34,7 @@ def test_client_reports_that_its_cluster_was_replaced(tmp_path, closing, monkeyp
 
 
 @pytest.mark.contract("M14")
-def test_leftover_member_does_not_bind_a_new_client_to_the_lost_cluster(tmp_path, closing):
+def test_leftover_member_does_not_pin_a_new_client_to_the_old_cluster(tmp_path, closing):
     lost = cluster(closing, tmp_path, ids=("n1", "n2"))
     wait_until(lambda: all(node.actor.cluster for node in lost))
     (tmp_path / "restored").mkdir()

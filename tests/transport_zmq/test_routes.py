@@ -228,7 +228,7 @@ BOUND = {"incarnations": {"n1": 1, "n2": 2, "n3": 3}, "cluster": 7}
 
 
 @pytest.mark.contract("M11")
-def test_advertised_address_is_followed_although_another_peer_answers_at_the_old_one(closing):
+def test_advertised_address_is_used_although_the_old_address_still_answers(closing):
     n1, n2, n3 = (closing(Port(name)) for name in ("n1", "n2", "n3"))
     swapped = configuration(n1=n1.address, n2=n3.address, n3=n2.address).replaced(**BOUND)
     n1.transport.follow(swapped)

@@ -196,12 +196,12 @@ def test_setting_below_the_peers_table_is_not_parsed_as_a_member(tmp_path, line)
         settings(path)
 
 
-def test_member_may_share_its_name_with_a_non_address_setting(tmp_path):
+def test_member_name_may_equal_a_setting_name(tmp_path):
     path = write(tmp_path, 'name = "witness"\ndata-dir = "d"\n[peers]\nwitness = "h:1"\n')
     assert settings(path)[3] == {"witness": "h:1"}
 
 
-def test_tilde_expands_to_the_home_directory_unless_a_file_has_that_name(tmp_path, monkeypatch):
+def test_tilde_expands_to_the_home_directory_unless_the_literal_path_exists(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     monkeypatch.chdir(tmp_path)
     texts = {"name": "n1", "data-dir": "~/data"}

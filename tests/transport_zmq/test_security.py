@@ -170,7 +170,7 @@ def test_key_is_rotated_without_downtime(closing, ring, n1):
     wait_until(lambda: len(n1.messages) == 2)
 
 
-def test_nothing_is_sent_to_a_peer_with_a_revoked_key(closing, ring, n1):
+def test_no_message_is_sent_to_a_peer_with_a_revoked_key(closing, ring, n1):
     n2 = closing(Port("n2", security=ring.security("n2")))
     n1.transport.follow(members(n1, n2))
     wait_until(lambda: n1.is_connected_to("n2"))
@@ -184,7 +184,7 @@ def test_nothing_is_sent_to_a_peer_with_a_revoked_key(closing, ring, n1):
     assert not n1.is_connected_to("n2")
 
 
-def test_nothing_is_sent_to_an_impostor_port(closing, ring, n1):
+def test_no_message_is_sent_to_an_impostor_port(closing, ring, n1):
     ring.add("impostor", None)
     impostor = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
     ring.keys["impostor"].apply_to(impostor)

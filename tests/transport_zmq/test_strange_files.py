@@ -26,7 +26,7 @@ def allowed(tmp_path):
     return AllowList(path)
 
 
-def test_oversized_allow_list_is_rejected_without_reading_it_all(allowed):
+def test_oversized_allow_list_is_rejected_without_a_full_read(allowed):
     before = allowed.grants
     os.truncate(allowed.path, 1 << 40)
     with pytest.raises(KeyFileError, match="at most 4,194,304 bytes"):

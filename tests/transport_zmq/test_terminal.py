@@ -58,7 +58,7 @@ def test_piped_output_has_the_raw_bytes_of_a_value(node):
     command.stdout.close()
 
 
-def test_member_id_with_control_characters_is_escaped_and_removable_as_shown(node):
+def test_member_id_with_control_characters_can_be_removed_by_its_escaped_form(node):
     listed, code = on_terminal(*at(node, "member", "list"))
     assert code == 0
     assert "\x1b" not in listed

@@ -80,7 +80,7 @@ def test_lone_frame_is_processed_before_the_socket_is_polled_again(sender, owner
         assert send(sender, owner, b"alone") == [b"alone", "done", "asked"]
 
 
-def test_frames_after_a_presumed_lone_frame_are_read_too(sender, owner):
+def test_frames_following_a_presumed_single_frame_are_read(sender, owner):
     send(sender, owner, b"alone")
     frames = [b"%d" % number for number in range(10)]
 

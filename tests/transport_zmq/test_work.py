@@ -72,9 +72,7 @@ def quick_disks(monkeypatch):
     monkeypatch.setattr("actors.storage.disk_latency.QUICK_WRITES", 0)
 
 
-def test_single_and_batched_requests_cost_the_same_in_frames_syncs_iterations_and_switches(
-    closing, tmp_path, monkeypatch, quick_disks, switches
-):
+def test_batched_requests_cost_the_same_io_as_a_single_request(closing, tmp_path, monkeypatch, quick_disks, switches):
     nodes = cluster(closing, tmp_path, config=QUIET, may_wait=True)
     leader = leading(nodes)
     client = closing(Client(endpoints_of(nodes)))

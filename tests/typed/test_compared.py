@@ -47,7 +47,7 @@ def test_counter_applies_each_increment_once_under_faults():
 
 
 @pytest.mark.system
-def test_lock_is_not_granted_again_before_it_expires():
+def test_lock_is_not_granted_again_before_expiry():
     # Nobody releases it here: a release whose outcome is unknown may come late, and end the next time.
     def work(client):
         locks, grants = Locks.on(client), client.shared.setdefault("grants", [])

@@ -88,7 +88,7 @@ def test_fatal_exceptions_stop_the_member(make, error):
 
 
 @pytest.mark.contract("T2")
-def test_failed_timer_does_not_block_the_next():
+def test_failed_timer_does_not_block_the_next_timer():
     machine = Faulty()
     for error in ("KeyError", "Refused"):
         do(machine, "fail_later", error)
@@ -98,7 +98,7 @@ def test_failed_timer_does_not_block_the_next():
     assert (machine.steps, machine.__quorate__.failures, machine.due_ms()) == (2, 1, None)
 
 
-def test_refusal_attributes_reach_only_new_clients():
+def test_refusal_attributes_are_omitted_for_older_clients():
     with pytest.raises(Overdrawn) as refused:
         do(Faulty(), "withdraw")
 

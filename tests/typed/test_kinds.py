@@ -274,7 +274,7 @@ def test_dataclass_fields_can_be_added_removed_and_reordered():
         then.read({"dropped": 1}, VALUE_2)
 
 
-def test_newer_field_is_omitted_while_it_has_its_default():
+def test_newer_field_with_its_default_value_is_omitted():
     @dataclass
     class Job:
         id: str
@@ -287,7 +287,7 @@ def test_newer_field_is_omitted_while_it_has_its_default():
     assert kind.read(old, REQUEST_2) == {"a": Job("a")}
 
 
-def test_snapshot_with_removed_enum_member_is_rejected_and_names_it():
+def test_snapshot_with_a_removed_enum_member_is_rejected_by_name():
     content = saved(kind_of(list[Color]), [Color.RED])
     less = kind_of(list[Enum("Color", "GREEN")])
     with pytest.raises(ValueError, match=r"field\[…\] is Color.RED, which this program does not know"):

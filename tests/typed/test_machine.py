@@ -376,7 +376,7 @@ def test_newer_commands_are_rejected_identically_by_old_and_new_versions():
         new._typed.calls["cancel"].answer(First().apply(requests[0]))
 
 
-def test_machine_under_an_earlier_version_behaves_like_that_version():
+def test_machine_emulates_the_active_earlier_version():
     new = Second()
     put = request(new, "put", Labeled("a", None, "x"))
     _, under_first = pair()
@@ -392,7 +392,7 @@ def test_old_and_new_code_have_the_same_state_and_results_under_version_1():
         assert saved(old) == saved(new)
 
 
-def test_later_version_takes_over_the_state_and_migrates_it_once():
+def test_later_version_migrates_the_state_once():
     old, _ = pair()
     do(old, "add", "a")
     new = copy(old, Second)
@@ -433,7 +433,7 @@ def test_old_client_reports_an_unknown_result(decorate, error, then, now, result
         old.answer((new.apply if decorate is command else new.read)(old.encode((), {})))
 
 
-def test_member_logs_once_that_it_lacks_a_command_of_the_active_version():
+def test_missing_command_of_the_active_version_is_logged_once():
     class Old(Machine):
         @command
         def add(self, id: str) -> None: ...

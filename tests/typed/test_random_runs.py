@@ -110,7 +110,7 @@ def test_members_switch_encoding_at_the_same_entry(seed):
 
 @pytest.mark.contract("T1")
 @pytest.mark.parametrize("seed", range(5))
-def test_fault_free_run_reports_the_field_that_a_restore_would_change(seed, monkeypatch):
+def test_fault_free_run_reports_a_field_that_does_not_survive_a_restore(seed, monkeypatch):
     monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
 
     message = planning(seed, faults="none", second_process=False).run().violation.message

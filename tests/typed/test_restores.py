@@ -233,7 +233,7 @@ def test_field_order_does_not_affect_snapshots():
 
 
 @pytest.mark.parametrize("level", [4, 5])
-def test_field_can_be_removed_only_if_the_oldest_supported_version_allows_it(level):
+def test_field_removal_depends_on_the_oldest_supported_version(level):
     @dataclass
     class Shorter:
         id: str
@@ -259,7 +259,7 @@ def test_field_rename_is_rejected_regardless_of_the_oldest_supported_version():
         copy(old, holder({"version": 3, "oldest": 2}, accounts=set[str]))
 
 
-def test_since_marker_applies_inside_an_optional_and_is_rejected_when_nested_deeper():
+def test_since_marker_is_allowed_in_an_optional_but_not_nested_deeper():
     assert holder({"version": 2}, zone=Annotated[str, Since(2)] | None)._typed.fields["zone"].since == 2
     with pytest.raises(InvalidMachine, match="Holder.zones: Since in .* marks only a part of a value"):
         holder({"version": 2}, zones=list[Annotated[str, Since(2)]])
@@ -352,7 +352,7 @@ def test_microsecond_utc_offset_round_trips():
     assert copy(machine).moments == machine.moments
 
 
-def test_since_marker_inside_a_union_rejects_nothing_below_level_5():
+def test_since_marker_inside_a_union_is_enforced_only_from_level_5():
     class Zones(Machine):
         version = 2
 

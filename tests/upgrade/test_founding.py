@@ -12,7 +12,7 @@ T = 30.0
 
 
 @pytest.mark.contract("M12", "M10")
-def test_mixed_versions_bootstrap_a_cluster_and_consult_a_survivor_on_the_previous_release(released, tmp_path, closing):
+def test_mixed_version_cluster_bootstraps_once_despite_wiped_members(released, tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     for daemon, program in zip(daemons, [released, released, TODAYS], strict=True):
         daemon.start(**program.place)

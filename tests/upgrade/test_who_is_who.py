@@ -73,7 +73,7 @@ def test_member_of_either_version_is_replaced_after_disk_loss(mixed):
 
 
 @HALVES
-def test_no_empty_cluster_is_bootstrapped_if_one_of_two_wiped_members_runs_the_current_version(mixed):
+def test_wiped_mixed_version_members_do_not_bootstrap_an_empty_cluster(mixed):
     mixed.lose_disk("n1", "n2")
     mixed.start("n1", "n2")
     mixed.why_not("n2", DISK_LOST)
@@ -92,7 +92,7 @@ def test_no_empty_cluster_is_bootstrapped_if_one_of_two_wiped_members_runs_the_c
 
 
 @HALVES
-def test_moved_members_lose_nothing_and_reconnect_after_moving_back(mixed):
+def test_moved_members_keep_their_data_and_reconnect_after_moving_back(mixed):
     home = [mixed.ports(id) for id in IDS]
     mixed.stop()
     mixed.move()

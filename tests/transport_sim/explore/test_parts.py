@@ -252,7 +252,7 @@ def test_committed_entry_that_is_not_durable_is_detected():
         together.check_disks((A, C), members)
 
 
-def test_node_failure_is_reported_as_the_invariant_it_names():
+def test_node_failure_is_reported_under_the_violated_invariant():
     assert as_broken("n1", AssertionError("S7: too much")).invariant == "S7"
     assert as_broken("n1", AssertionError("whatever")).invariant == "failure"
     assert str(as_broken("n1", IndexError("out"))) == "failure: n1 failed with IndexError: out"

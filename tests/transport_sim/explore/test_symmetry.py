@@ -98,7 +98,7 @@ def test_member_states_treated_as_equal_have_the_same_transitions(within):
 
 
 @pytest.mark.long
-def test_dropping_messages_reaches_no_states_that_delaying_them_does_not():
+def test_message_delay_covers_every_state_reachable_by_message_loss():
     found = []
     for drops in (0, 2):
         worlds = Worlds(Space(bounds(nodes=2, max_timeouts=2, max_crashes=1, max_drops=drops)))

@@ -105,7 +105,7 @@ def counted(monkeypatch):
 
 
 @pytest.mark.long
-def test_explanation_has_no_core_if_locating_exceeds_its_budget(stale):
+def test_explanation_has_no_core_if_the_conflict_search_exceeds_its_budget(stale):
     stuck_at = check(stale, "kv").keys[0].stuck_at
     for most in (0, 2000, 4000, 8000):
         budget = Budget(most)
@@ -117,7 +117,7 @@ def test_explanation_has_no_core_if_locating_exceeds_its_budget(stale):
         assert explanation.operation not in explanation.prefix
 
 
-def test_consistent_operation_is_not_blamed_where_the_search_got_stuck(stale):
+def test_explanation_does_not_blame_a_consistent_operation(stale):
     first = min((each for each in stale if each.end is not None), key=lambda each: each.end)
 
     explanation = Explainer(stale, "kv", 0.0, first).explain(Budget(10), math.inf)
@@ -127,7 +127,7 @@ def test_consistent_operation_is_not_blamed_where_the_search_got_stuck(stale):
 
 
 @pytest.mark.long
-def test_locating_the_operation_stays_within_its_budget(stale, counted, monkeypatch):
+def test_search_for_the_inconsistent_operation_stays_within_its_budget(stale, counted, monkeypatch):
     monkeypatch.setattr(checker, "LOCATING", 100)
 
     verdict = check(stale, "kv")

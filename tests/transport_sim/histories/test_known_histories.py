@@ -405,5 +405,5 @@ def test_keys_that_exceed_the_first_budget_are_decided_later(monkeypatch):
     assert min(key.configurations for key in verdict.keys) > 1, "the first try was enough"
 
 
-def test_get_with_unknown_outcome_constrains_nothing():
+def test_get_with_unknown_outcome_imposes_no_constraint():
     assert check(history("0 get 0-?\n0 get = null 1-2"), "register").linearizable is True

@@ -153,7 +153,7 @@ def test_received_message_follows_its_send_and_ready_events(translated):
 
 
 @pytest.mark.system
-def test_sorting_as_in_etcds_scripts_keeps_the_order(translated, trace, tmp_path):
+def test_etcd_sort_scripts_preserve_the_event_order(translated, trace, tmp_path):
     with opened(trace) as reader:
         lines = list(translate(reader))
     path = tmp_path / "etcd.ndjson"
@@ -197,7 +197,7 @@ def test_pre_candidate_maps_to_follower_and_pre_votes_are_omitted(story):
     assert names(events) == ["InitState"]
 
 
-def test_leader_emits_one_replicate_event_per_entry_with_the_prior_log_length(story):
+def test_leader_emits_one_replicate_event_per_entry(story):
     events = story(
         {"event": "state", "node": "a", "term": 1, "vote": "a", "role": "leader", "leader": "a"},
         {"event": "state", "node": "a", "last_index": 2, "last_term": 1},

@@ -109,7 +109,7 @@ def test_page_opens_at_the_violation(page):
     assert left < EVENTS[VIOLATION]["at"] < right
 
 
-def test_page_opens_at_the_first_election_without_a_violation(browser, tmp_path):
+def test_page_opens_at_the_first_election_if_there_is_no_violation(browser, tmp_path):
     explain(sample.write(tmp_path / "run.ndjson", events=2_000, violation=False), tmp_path / "run.html")
     page = Page(browser, tmp_path / "run.html")
 
@@ -261,7 +261,7 @@ def test_drawn_messages_match_the_trace(page):
             assert EVENTS[end]["id"] == EVENTS[send]["id"]
 
 
-def test_search_finds_matching_events_and_jumps_to_them(page):
+def test_search_jumps_to_matching_events(page):
     expected = [n for n, e in enumerate(EVENTS) if e["event"] == "send" and e["message"]["type"] == "VoteRequest"]
     page.go_to(0)
 

@@ -215,7 +215,7 @@ def test_invalid_header_raises_a_typed_error_and_exits_with_code_2(changed, fiel
 
 
 @pytest.mark.system
-def test_changed_code_diverges_where_its_behaviour_differs(tmp_path):
+def test_replay_with_changed_code_diverges_at_the_first_behaviour_change(tmp_path):
     """The trace is of our code; replayed by a copy that forgets a no-op, it parts where that would be appended."""
     folder = mutated.sources("no no-op at the start of a term", tmp_path / "sources")
     path = tmp_path / "run.ndjson"

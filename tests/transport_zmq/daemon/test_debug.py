@@ -56,7 +56,7 @@ def test_dump_of_unreachable_daemon_exits_1(tmp_path, closing):
     assert json.loads(printed)["nodes"][0]["problem"]
 
 
-def test_member_serves_and_exits_while_its_log_is_not_read(tmp_path, closing):
+def test_unread_log_blocks_neither_requests_nor_shutdown(tmp_path, closing):
     daemon = closing(bootstrapper(tmp_path))
     read, write = os.pipe()
     os.set_blocking(write, False)

@@ -40,7 +40,7 @@ def joining(id, folder, *options):
 
 
 @pytest.mark.contract("M8", "M4")
-def test_cluster_with_witness_loses_a_full_member_and_adds_new_ones(tmp_path, closing):
+def test_cluster_with_a_witness_survives_a_member_loss_and_adds_members(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path, ("--witnesses", "n3", *SNAPSHOTS))]
     for daemon in daemons:
         daemon.start()

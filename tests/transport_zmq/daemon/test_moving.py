@@ -117,7 +117,7 @@ def cluster(request, tmp_path, closing):
 
 
 @pytest.mark.contract("M11")
-def test_members_move_all_at_once_one_by_one_and_swap_addresses(cluster, closing):
+def test_cluster_survives_simultaneous_rolling_and_swapped_address_changes(cluster, closing):
     # All at once. Where they were, nobody comes any more.
     before = list(cluster.daemons.values())
     for daemon in before:
@@ -167,7 +167,7 @@ def test_members_move_all_at_once_one_by_one_and_swap_addresses(cluster, closing
 
 
 @pytest.mark.contract("M11")
-def test_copied_member_sends_nothing_to_the_original_cluster(tmp_path, closing):
+def test_copied_member_does_not_contact_the_original_cluster(tmp_path, closing):
     originals = trio(tmp_path, QUICK)
     for daemon in originals:
         closing(daemon.start())
@@ -203,7 +203,7 @@ def test_copied_member_sends_nothing_to_the_original_cluster(tmp_path, closing):
 
 
 @pytest.mark.contract("M11")
-def test_copied_member_sends_nothing_to_a_listed_peer_missing_from_its_log(tmp_path, closing):
+def test_copied_member_does_not_contact_a_peer_missing_from_its_log(tmp_path, closing):
     (tmp_path / "copy").mkdir()
     original, later = Daemon("n1", tmp_path, free_ports(3)), Daemon("n2", tmp_path, free_ports(3))
     copy = Daemon("n1", tmp_path / "copy", free_ports(3))

@@ -133,7 +133,7 @@ class Quoting:
 
 
 @pytest.mark.contract("A4")
-def test_error_with_a_lone_surrogate_stops_the_daemon_like_any_other(tmp_path, closing):
+def test_error_with_a_lone_surrogate_is_logged_and_the_daemon_exits_1(tmp_path, closing):
     (tmp_path / "machines.py").write_text(QUOTING, encoding="utf-8")
     daemon = ready(closing(bootstrapper(tmp_path, "--machine", "machines:Quoting")).start(folder=tmp_path))
 
@@ -235,7 +235,7 @@ def test_clean_shutdown_marks_the_whole_log_as_durable(tmp_path, closing):
     assert f"{daemon.data}: {segment.name} is damaged at offset" in daemon.told.splitlines()[-1]
 
 
-def test_initial_member_without_syncs_restarts_empty_and_waits_to_be_added(tmp_path, closing):
+def test_initial_no_sync_member_restarts_empty_and_waits_to_be_added(tmp_path, closing):
     daemon = ready(closing(bootstrapper(tmp_path, "--sync", "never")).start())
     assert daemon.stop() == 0
 

@@ -146,7 +146,7 @@ def test_suggested_commands_recover_from_a_lost_majority(tmp_path, closing, move
 
 
 @pytest.mark.contract("M9", "M11")
-def test_member_with_a_disk_from_before_the_restore_reports_cause_and_remedy(tmp_path, closing):
+def test_member_with_a_pre_restore_disk_reports_cause_and_remedy(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     *restored, forgotten = daemons
     served(daemons)

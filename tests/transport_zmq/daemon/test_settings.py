@@ -208,7 +208,7 @@ def test_collector_password_is_masked(url):
         settled(otlp=url)
 
 
-def test_witnesses_are_at_most_half_of_the_initial_members_and_listed_by_all():
+def test_initial_witnesses_must_be_listed_peers_and_at_most_half():
     three = "n1=h:1,n2=h:2,n3=h:3"
     assert settled(peers=three, witnesses="n3").witnesses == ("n3",)
     assert settled(join="true", witness="true").witness is True

@@ -135,7 +135,7 @@ def test_daemon_launcher_handles_a_signal_during_its_first_wait():
     assert (started.returncode, errors) == (128 + signal.SIGTERM, "")
 
 
-def test_daemon_launcher_cleans_up_and_exits_on_the_first_unignored_signal():
+def test_daemon_launcher_cleans_up_and_exits_on_the_first_handled_signal():
     with process(60, SEVERAL_SIGNALS) as started:
         printed = started.communicate(timeout=T)
 

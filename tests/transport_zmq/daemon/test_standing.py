@@ -38,7 +38,7 @@ def serving(tmp_path, closing):
 
 
 @pytest.mark.contract("M13")
-def test_member_removed_while_down_reports_it_and_can_be_added_again(serving):
+def test_member_removed_while_down_reports_its_removal_and_can_be_re_added(serving):
     *others, away = serving
     away.kill()
     asked = ("--endpoints", ",".join(daemon.client_address for daemon in others), "--timeout", T)

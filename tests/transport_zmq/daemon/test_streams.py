@@ -110,7 +110,7 @@ def test_burst_is_coalesced_and_the_last_state_arrives(served, closing):
     assert 1 <= len(watcher.statuses) - before <= took_s / streams_module.PUSH_S + 2
 
 
-def test_changes_caused_only_by_time_are_not_pushed(served, closing):
+def test_passage_of_time_alone_pushes_no_update(served, closing):
     watcher = watch(served, closing)
     for number in range(6):
         served.told["uptime_s"] = number
@@ -124,7 +124,7 @@ def test_changes_caused_only_by_time_are_not_pushed(served, closing):
     until(lambda: watcher.statuses[-1]["transport"]["connected"])
 
 
-def test_reverted_change_is_pushed_to_a_watcher_that_joined_in_between(served, closing):
+def test_watcher_that_saw_a_transient_change_is_sent_the_reversal(served, closing):
     first = watch(served, closing)
     served.told["term"] = 2
     second = watch(served, closing)
@@ -333,7 +333,7 @@ def member(tmp_path, closing):
     return member
 
 
-def test_stream_pushes_commits_is_silent_when_idle_and_closes_on_shutdown(member, closing):
+def test_stream_pushes_commits_until_shutdown_and_is_otherwise_silent(member, closing):
     watcher = closing(Watcher(str(member._http.address)))
     until(lambda: watcher.statuses)
     # Also where the log wants less.

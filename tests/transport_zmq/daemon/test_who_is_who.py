@@ -62,7 +62,7 @@ def test_members_can_start_in_any_order_or_late_and_restart_together(cluster):
 
 
 @pytest.mark.contract("M6", "M11")
-def test_member_is_replaced_after_disk_loss_then_all_members_move_and_move_back(serving):
+def test_cluster_survives_member_replacement_followed_by_address_changes(serving):
     serving.lose_disk("n2")
     serving.start("n2")
     serving.why_not("n2", DISK_LOST)

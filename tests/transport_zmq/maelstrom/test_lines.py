@@ -37,7 +37,7 @@ def test_lines_are_reassembled_from_chunks(pipes):
     lines.close(1.0)
 
 
-def test_overlong_line_is_dropped_and_the_next_is_read(pipes):
+def test_overlong_line_is_dropped_and_the_next_line_is_read(pipes):
     incoming, source, _, outgoing = pipes
     lines = Lines(incoming, outgoing, 5, 100)
 
