@@ -251,7 +251,7 @@ class Machines:
     def _start(self, members, initial_members):
         self._started += 1
         folder = self._folder / f"terraform-{self._started}"
-        for member, user_data in rendered(folder, members, initial_members=initial_members, **self._settings).items():
+        for member, user_data in rendered(folder, members, founders=initial_members, **self._settings).items():
             name = f"{self._name}-{member}-{self._started}"
             seed = self._folder / name
             seed.mkdir()
