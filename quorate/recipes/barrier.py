@@ -52,7 +52,9 @@ class Barrier:
         return self._client.run_here(self._barrier.enter(timeout))
 
     def leave(self, timeout: float | None = None) -> bool:
-        """Leave and wait for all parties that entered to leave. Return False on timeout; this party has still left.
+        """Leave the barrier, then wait until every party that entered has left.
+
+        Return False on timeout; this party has still left.
 
         Raises:
             NotHeld: this party has not entered.
@@ -107,7 +109,7 @@ class AsyncBarrier:
                 await self._end(0.0)
 
     async def leave(self, timeout: float | None = None) -> bool:
-        """Leave and wait for all parties that entered to leave. Return False on timeout."""
+        """Leave the barrier, then wait until every party that entered has left. Return False on timeout."""
         if self._keepalive is None:
             raise NotHeld(self._name)
         deadline = None if timeout is None else Deadline(timeout)

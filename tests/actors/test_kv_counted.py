@@ -542,7 +542,7 @@ def test_unordered_keys_are_restored_in_order():
 
 @pytest.mark.parametrize("counted", [False, True])
 @pytest.mark.long
-def test_per_key_snapshot_memory_and_work_are_bounded(counted):
+def test_snapshot_uses_bounded_memory_and_work_per_key(counted):
     store = KeyValue()
     for command in [BEGIN] * counted + [put(b"%06d" % number, bytes(128)) for number in range(10_000)]:
         store.apply(command)
