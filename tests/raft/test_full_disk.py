@@ -30,7 +30,7 @@ def test_command_is_rejected_before_append_when_the_disk_is_full():
     member.propose(TEN, TEN)
     last_index = member.node.log.last_index
 
-    with pytest.raises(NoSpace, match="takes 42 bytes of log, and 0 are left; free some space there") as caught:
+    with pytest.raises(NoSpace, match="needs 42 bytes of log, and 0 are left; free some space there") as caught:
         member.node.propose(TEN, member.now)
     assert (caught.value.size_bytes, caught.value.room_bytes) == (SIZE_BYTES, 0)
     with pytest.raises(NoSpace):
