@@ -25,6 +25,8 @@ warnings.filterwarnings(
     "ignore", "coroutine .* was never awaited", RuntimeWarning, r"(actors|quorate|transport_zmq)\.", append=True
 )
 
+after_run: Callable[[], None] | None = None  # called when `run` ends; `sigint` uses it to raise a deferred Ctrl-C
+
 
 class TimedOut(Exception):
     """There was no result in time."""
@@ -153,5 +155,8 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     except StopIteration as end:
         result: T = end.value
         return result
+    finally:
+        if after_run is not None:
+            after_run()
     coroutine.close()
     raise AssertionError("the coroutine suspended instead of blocking in gevent")

@@ -3,6 +3,9 @@
 Python raises `KeyboardInterrupt` in whatever code is running. When many greenlets share a thread, that is usually a
 node or the event loop, so the node would die with a traceback. Between `hold` and `release`, the current batch finishes
 first, and then the main greenlet gets the exception.
+
+If the main greenlet is in the middle of a call to the cluster, it gets the exception when the call next waits or
+returns. Anywhere else in the call, the exception could leak a slot of the session's window or lose an actor's wakeup.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from typing import Any
 
 from gevent import get_hub, getcurrent
 
+from . import loop
 from .affinity import main_greenlet
 
 _holders = 0
@@ -51,11 +55,28 @@ def _handle(signal_number: int, frame: FrameType | None) -> None:
     hub, current, main = get_hub(), getcurrent(), main_greenlet()
     waiting = _in_transit is not None and _in_transit.pending
     # A second Ctrl-C in the same batch means that the batch is stuck, for example in a looping state machine.
-    if current is main or (waiting and current is not hub):
+    if (waiting and current is not hub) or (current is main and not _is_in_call(frame)):
         _close_unstarted_coroutine(frame)
         signal.default_int_handler(signal_number, frame)
     if not waiting:
         _in_transit = hub.loop.run_callback(main.throw, KeyboardInterrupt)
+        loop.after_run = _raise_deferred
+
+
+def _is_in_call(frame: FrameType | None) -> bool:
+    """Whether `loop.run` is among the frame's callers."""
+    while frame is not None and (frame := frame.f_back) is not None:
+        if frame.f_code is loop.run.__code__:
+            return True
+    return False
+
+
+def _raise_deferred() -> None:
+    if getcurrent() is main_greenlet():
+        loop.after_run = None
+        if _in_transit.pending:
+            _in_transit.stop()
+            raise KeyboardInterrupt
 
 
 def _close_unstarted_coroutine(frame: FrameType | None) -> None:

@@ -47,7 +47,7 @@ with LocalCluster(3) as cluster:
 AT_EVERY_CALL = """
 import inspect, itertools, signal, sys
 import gevent
-from quorate import Counter, LocalCluster
+from quorate import Counter, LocalCluster, SessionLimits
 
 main = gevent.getcurrent()
 
@@ -59,7 +59,7 @@ def interrupted(action, calls):
             return  # closing one counts as a call, but handles no signal
         if gevent.getcurrent() is main and event in ("call", "c_return"):
             calls -= 1
-            if calls < 0:
+            if calls == -1:
                 signal.getsignal(signal.SIGINT)(signal.SIGINT, frame)
 
     try:
@@ -68,10 +68,14 @@ def interrupted(action, calls):
         sys.setprofile(None)
     except KeyboardInterrupt:
         return True
+    finally:
+        sys.setprofile(None)
+    assert calls >= 0, "the interrupt was lost"
 
-with LocalCluster(1) as cluster:
+# With a window of one, a command that an interrupt leaves pending blocks the next.
+with LocalCluster(1, limits=SessionLimits(window=1)) as cluster:
     counter = Counter(cluster, "counter")
-    for action in (lambda: cluster.put("key", "value", 60), lambda: counter.value(60)):
+    for action in (lambda: cluster.put("key", "value", 20), lambda: counter.value(20)):
         for calls in itertools.count():
             action()
             if not interrupted(action, calls):
@@ -160,7 +164,7 @@ def test_interrupt_reaches_the_program_but_not_the_nodes():
     assert program.end() == ([], "", 0)
 
 
-def test_an_interrupt_at_any_point_of_a_call_prints_no_warning():
+def test_interrupt_at_any_point_of_a_call_is_raised_and_leaves_the_cluster_usable():
     assert Program(AT_EVERY_CALL).end() == (["True", "True"], "", 0)
 
 
@@ -199,7 +203,7 @@ def test_second_interrupt_aborts_a_stuck_batch():
 def test_interrupted_demo_exits_quietly():
     program = Program(SHOW)
     for line in program.lines():
-        if line.startswith("4."):  # writes are under way
+        if line.startswith("4."):  # writes are in flight
             break
     program.interrupt()
 
