@@ -39,7 +39,7 @@ def gaps(contract, marked):
     )
 
 
-def test_every_promise_is_tested():
+def test_every_contract_promise_has_a_test():
     contract = (CHECKOUT / "docs" / "contract.md").read_text(encoding="utf-8")
     sources = [file.read_text(encoding="utf-8") for file in sorted((CHECKOUT / "tests").rglob("*.py"))]
 
@@ -76,7 +76,7 @@ def test_duplicate_promise_is_detected():
     assert gaps(PROMISES + "- **S1** again\n", ["S1", "S2"]) == ["S1 stands in the contract twice"]
 
 
-def test_marks_are_found_in_every_position():
+def test_contract_marks_are_found_on_modules_functions_and_parameters():
     source = """
 pytestmark = pytest.mark.contract("S1")
 

@@ -82,7 +82,7 @@ def test_old_peer_entry_is_used_when_the_log_has_no_address():
     assert found.addresses("d") == [], "it is no member"
 
 
-def test_conflicting_log_address_wins_only_after_the_member_confirms():
+def test_address_in_the_log_overrides_the_peer_list_only_once_the_member_confirms_it():
     found = book(NEW, founding=OLD)
     found.follow(configuration(OLD | {"b": "other b"}))
     assert not found.settle(2, configuration(OLD | {"b": "other b"}))
@@ -154,7 +154,7 @@ def test_unverified_peer_is_contacted_at_every_hinted_address():
     assert found.hints("b") == found.addresses("b") == ["reported"]
 
 
-def test_address_proofs_and_hints_from_another_incarnation_are_ignored():
+def test_verified_and_relayed_addresses_of_another_incarnation_are_ignored():
     found = book()
     hear(found, b="reported")
     found.proofs["b"] = {"old b": 99}

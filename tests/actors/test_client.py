@@ -115,7 +115,7 @@ def test_client_tries_every_member_without_a_leader_hint(leadership, refusal):
     assert members.asked == ["n1", "n2", "n3"]
 
 
-def test_redirect_loop_asks_each_member_once_until_roles_change(leadership):
+def test_client_in_a_redirect_loop_tries_each_member_once_then_waits_for_a_role_change(leadership):
     members = Members(n1=[NotLeader("n2"), "done"], n2=[NotLeader("n1")], n3=[NotLeader("n1")])
     call = gevent.spawn(Requester(lambda: MEMBERS, members.submit, leadership).call, b"", 30)
 
@@ -219,7 +219,7 @@ def test_exactly_once_command_is_retried_after_an_unknown_outcome(leadership):
     assert members.asked == ["n1", "n1", "n2"]
 
 
-def test_in_doubt_exactly_once_command_times_out_as_unknown_not_unavailable(leadership):
+def test_timeout_of_an_in_doubt_exactly_once_command_raises_outcome_unknown(leadership):
     members = Members(n1=[OutcomeUnknown("leadership was lost"), NotLeader(None)], n2=[NotLeader(None)])
     members.answers["n3"] = [NotLeader(None)]
 

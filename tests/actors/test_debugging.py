@@ -53,7 +53,7 @@ def test_only_the_newest_events_are_kept():
     assert [event["index"] for event in recorder.events()] == list(range(5, MAX_EVENTS + 5))
 
 
-def test_debug_figures_include_only_numbers_short_strings_and_collection_sizes():
+def test_debug_dump_includes_only_numbers_short_strings_and_collection_sizes():
     class Thing:
         def __init__(self):
             self.index = 7

@@ -228,7 +228,7 @@ def test_downloaded_snapshot_needs_no_extra_space_to_install(small):
     until(lambda: small.persisted == small.number)
 
 
-def test_part_of_the_reserve_counts_as_free_space(small):
+def test_spare_segment_counts_as_free_space_when_the_disk_is_full(small):
     small.write()
     before = small.room
     small.storage.save_snapshot(Snapshot(1, 1, 0, Configuration(("n1",))), [b"s" * 200_000])

@@ -340,7 +340,7 @@ def test_page_is_limited_to_one_mebibyte():
 @pytest.mark.parametrize(
     ("prefix", "after"), [(b"", None), (b"\xff\xff", None), (b"a", b"b"), (b"a\xff", b"b"), (b"\x00\xff", b"\x01")]
 )
-def test_after_prefix_returns_the_end_of_the_prefix_range(prefix, after):
+def test_prefix_range_end_is_computed_correctly(prefix, after):
     assert kv_ranges.after_prefix(prefix) == after
 
 

@@ -233,7 +233,7 @@ def test_file_created_while_a_backup_is_syncing_is_not_overwritten(tmp_path):
     assert files_in(tmp_path) == {"file": b"mine"}
 
 
-def test_clear_follows_and_preserves_a_symlink(tmp_path):
+def test_clearing_a_symlinked_directory_empties_the_target_and_keeps_the_link(tmp_path):
     (tmp_path / "volume").mkdir()
     (tmp_path / "n1").symlink_to(tmp_path / "volume")
     storage = DirectoryStorage(tmp_path / "n1", "n1")

@@ -229,7 +229,7 @@ fail()
 
 
 @pytest.mark.system
-def test_all_process_reports_go_through_the_log():
+def test_library_logs_warnings_and_uncaught_errors_go_to_the_process_log():
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False, timeout=60)
 
     told, _, rest = done.stderr.partition("Traceback")

@@ -126,7 +126,7 @@ def test_last_waiter_reads_only_nearby_queue_entries(cluster, monkeypatch):
     locks[-1].release()
 
 
-def test_waiter_that_gives_up_leaves_the_queue(cluster):
+def test_lock_waiter_that_gives_up_leaves_the_queue(cluster):
     first, second, third = (Lock(cluster, "l", owner=f"{number}") for number in range(3))
     assert first.acquire()
     waiting = begin(second.acquire, 0.3)

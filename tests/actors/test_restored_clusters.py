@@ -131,7 +131,7 @@ def test_a_clock_that_is_centuries_ahead_is_rejected(tmp_path, set_clock):
     assert not (tmp_path / "new").exists()
 
 
-def test_restore_of_an_empty_state_applies_the_gap_only_if_given_a_machine(tmp_path, set_clock):
+def test_restoring_an_empty_backup_applies_the_revision_gap_only_if_given_a_machine(tmp_path, set_clock):
     set_clock(0)
     file, _, _ = backed_up(tmp_path)
     for name, machine, revision in (("any", None, 0), ("store", KeyValue, 1 + SKIPPED)):
@@ -141,7 +141,7 @@ def test_restore_of_an_empty_state_applies_the_gap_only_if_given_a_machine(tmp_p
 
 
 @pytest.mark.parametrize("gap", [0, SKIPPED - 1, -1, 10**13, "1", None, float(SKIPPED), True])
-def test_gap_is_never_smaller_than_the_default(gap, tmp_path):
+def test_revision_gap_is_never_smaller_than_the_default(gap, tmp_path):
     file, _, _ = backed_up(tmp_path)
     with pytest.raises(InvalidConfig, match="gap"):
         restore(file, tmp_path / "new", ONE, gap=gap)

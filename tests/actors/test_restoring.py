@@ -56,7 +56,7 @@ def test_restore_yields_to_the_loop_between_chunks():
     assert [message.error for message in told] == [None]
 
 
-def test_a_small_snapshot_is_restored_at_once():
+def test_small_snapshot_is_restored_in_one_step():
     machine, told = Plain(), []
     assert GeventRestorer(told.append).restore(machine, iter(CHUNKS), SMALL_BYTES)
     assert (machine.taken, told) == (CHUNKS, [])

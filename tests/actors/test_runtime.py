@@ -207,14 +207,14 @@ def test_busy_actors_do_not_starve_others():
 # Asking
 
 
-def test_ask_error_reaches_the_caller_and_the_actor_continues(actor):
+def test_error_in_an_ask_handler_reaches_the_caller_and_the_actor_continues(actor):
     with pytest.raises(KeyError, match="asked"):
         actor.actor_ref.ask(KeyError("asked"), timeout=10)
 
     assert actor.actor_ref.ask("still here", timeout=10) == "still here"
 
 
-def test_proxies_work(actor):
+def test_actor_proxies_work(actor):
     proxy = actor.actor_ref.proxy()
 
     assert proxy.happened.get(timeout=10) is actor.happened
@@ -359,7 +359,7 @@ def test_batch_respects_its_time_budget_under_any_backlog(actor):
     assert ran[0] < 3, "others had to wait for all of them"
 
 
-def test_overdue_batch_still_handles_one_message(actor, monkeypatch):
+def test_batch_over_its_time_budget_still_handles_one_message(actor, monkeypatch):
     monkeypatch.setattr(gevent_actor, "MAX_TURN_S", -1.0)
     for number in range(3):
         actor.actor_ref.tell(number)

@@ -54,7 +54,7 @@ def test_members_resume_after_skipping_a_command_and_its_retries(receipts, tmp_p
     assert "too late to skip" in skip(tmp_path / "n1", *receipts).output
 
 
-def test_skip_rejects_missing_or_invalid_receipts(receipts, tmp_path):
+def test_skip_command_rejects_missing_or_invalid_member_receipts(receipts, tmp_path):
     directory = tmp_path / "n1"
     for arguments, problem in (
         (receipts[:2], "no receipt from n3, which may have applied entry"),

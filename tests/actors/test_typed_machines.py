@@ -127,7 +127,7 @@ def test_leader_reports_divergence_and_both_members_keep_running():
 # Metrics
 
 
-def test_each_command_is_measured():
+def test_metrics_are_recorded_for_each_command():
     metrics = Metrics()
     with LocalCluster(1, machine=Stock, metrics=metrics) as cluster:
         stock = Stock.on(cluster)

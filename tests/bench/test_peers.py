@@ -24,7 +24,7 @@ QUICK = ("--rounds", "1", "--seconds", "0.1", "--outstanding", "8")
 PEERS = (sys.executable, "-m", "bench.peers")
 
 
-def test_each_installed_system_is_measured_in_each_part():
+def test_each_installed_system_is_measured_in_each_benchmark():
     parts = ("writes", "reads", "unsynced", "failover", "idle", "growth")
     ran = run([*PEERS, *QUICK, "--keys", "20000", "--json", *parts], 60, os.environ, ROOT)
 

@@ -47,7 +47,7 @@ def found(*wrong, written=(), lasts_s=LONG_S, witnesses=""):
         ((Out("a"), Slow("b", 0.5)), 30.5),
     ],
 )
-def test_healthy_majority_without_writes_is_a_stall(wrong, bound_s):
+def test_stall_is_reported_if_a_healthy_majority_completes_no_writes(wrong, bound_s):
     (stall,) = found(*wrong)
     assert (stall.from_s, stall.to_s, stall.bound_s) == (10, 1010, bound_s)
     assert found(*wrong, lasts_s=bound_s) == []
@@ -75,7 +75,7 @@ def test_stall_between_two_writes_is_detected():
     assert (stall.from_s, stall.to_s) == (30, 51)
 
 
-def test_short_periods_are_not_checked():
+def test_short_healthy_periods_are_not_checked_for_stalls():
     assert judged(*lived(Out("a"), lasts_s=20)) == 0
     assert judged(*lived(Out("a"), lasts_s=21)) == 1
     assert judged(*lived(Out("a"), Out("b"))) == 0

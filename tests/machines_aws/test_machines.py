@@ -63,7 +63,7 @@ def test_new_volume_is_formatted(machines):
     assert "systemd-makefs ext4 /dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_vol0123456789abcdef0\n" in units
 
 
-def test_replaced_machine_restarts_its_member_with_all_data(machines):
+def test_replacement_instance_restarts_its_member_with_all_data(machines):
     old = machines.running["n1"]
     address = old.address()
     old.run("quorate", "put", "greeting", "hello")

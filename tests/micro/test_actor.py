@@ -60,7 +60,7 @@ def test_full_mailbox_rejects_new_messages_and_keeps_queued_ones():
     asyncio.run(main())
 
 
-def test_internal_reports_are_accepted_by_a_full_mailbox():
+def test_full_mailbox_still_accepts_internal_messages():
     async def main():
         seen = []
         slow = Slow(seen)

@@ -26,7 +26,7 @@ class Empty:
         return Restored()
 
 
-def test_command_numbers_differ_on_each_start():
+def test_command_numbering_starts_at_a_different_value_on_each_boot():
     # A leader that knows a number answers with what the command of that number came to.
     random = Random(1).randbytes
     initial_members = Configuration(("a", "b"))

@@ -12,7 +12,7 @@ def part(number, index, count, data=b"data"):
     return struct.pack(">IHH", number, index, count) + data
 
 
-def test_parts_may_come_in_any_order_and_more_than_once():
+def test_message_parts_may_arrive_out_of_order_and_duplicated():
     arrival = Arrival(1000)
 
     assert arrival.take(part(1, 2, 3, b"c")) == (b"", b"\0\0\0\1\4")

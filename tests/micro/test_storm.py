@@ -28,7 +28,7 @@ def history(interpreter, seed, folder):
 
 @pytest.mark.contract("C3", "S1", "S4", "S5")
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_history_is_linearizable(micropython, seed, tmp_path):  # noqa: F811
+def test_board_history_is_linearizable(micropython, seed, tmp_path):  # noqa: F811
     operations = history(micropython.argv, seed, tmp_path)
 
     assert len([operation for operation in operations if operation.end is not None]) > 100

@@ -106,7 +106,7 @@ def test_datagrams_from_unknown_peers_change_nothing():
     assert len(wire.arrived["at a"]) == 1
 
 
-def test_congested_carrier_sends_the_newest_messages_when_capacity_returns():
+def test_newest_messages_are_sent_when_congestion_clears():
     wire = Wire()
     a, b = End(wire, "a", "b", "at a", "at b"), End(wire, "b", "a", "at b", "at a")
     meet(a, b)

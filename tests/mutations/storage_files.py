@@ -93,7 +93,7 @@ STORAGE_FILES = (
         "HardState(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n",
         "HardState(1, 0, None, 0)))\n    perform(disk, log.begin_segment())\n"
         "    perform(disk, closing.note(identity.incarnation, 1, log.position))\n",
-        CRASHES + "::test_directory_finished_by_a_second_process_survives_power_loss",
+        CRASHES + "::test_directory_creation_resumed_after_a_kill_survives_power_loss",
     ),
     in_storage(
         "the cache is believed when it shows that the segment before was cleared",

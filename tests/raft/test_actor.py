@@ -646,7 +646,7 @@ def test_rejected_command_does_not_affect_the_rest_of_the_batch():
     assert replies[2:] == [(b"1", b"done: 1"), (b"3", b"done: 3"), (b"5", b"done: 5")]
 
 
-def test_overrunning_batch_defers_remaining_proposals():
+def test_batch_over_its_time_budget_defers_remaining_proposals():
     stage = Stage()
     stage.lead()
     replies = replies_together(stage, b"1", b"2", b"3")
@@ -705,7 +705,7 @@ def test_batched_reads_get_their_own_results():
     assert answers_together(stage, 1, 2, 0, 4, 6) == [(1, 12), (2, 6), (0, "ZeroDivisionError"), (4, 3), (6, 2)]
 
 
-def test_overrunning_batch_defers_remaining_reads():
+def test_batch_over_its_time_budget_defers_remaining_reads():
     stage = Stage("a", ports=Answering())
     stage.lead()
     stage.ports.late = True

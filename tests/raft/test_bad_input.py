@@ -268,7 +268,7 @@ def test_message_with_the_nodes_own_id_as_sender_is_dropped_and_counted(role, me
 
 
 @EVERY_ROLE
-def test_process_with_the_nodes_own_id_is_never_offered_for_binding(role):
+def test_incarnation_of_another_process_with_the_nodes_own_id_is_never_bound(role):
     member = role()
 
     member.hear(signed(HigherTerm("a", 1), incarnation=7, cluster=0))

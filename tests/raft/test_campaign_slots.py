@@ -23,7 +23,7 @@ def campaign_time_after_granting_a_pre_vote(id):
 
 
 @pytest.mark.contract("E7")
-def test_voters_that_granted_the_same_pre_vote_campaign_a_heartbeat_apart():
+def test_campaigns_are_staggered_by_one_heartbeat_after_voters_grant_the_same_pre_vote():
     times = [campaign_time_after_granting_a_pre_vote(id) for id in "bcde"]
 
     assert 3 * WRITE_MS <= times[0] < 3 * WRITE_MS + ELECTION_TIMEOUT_MS

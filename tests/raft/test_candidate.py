@@ -275,7 +275,7 @@ def test_candidates_own_vote_counts_only_once_durable():
     assert member.role == "leader"
 
 
-def test_earlier_write_completion_does_not_make_the_self_vote_count():
+def test_self_vote_does_not_count_when_only_an_earlier_write_completes():
     member = Member("a", voters="a", learners="l")
     member.lead()
     member.stalled = True

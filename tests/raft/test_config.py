@@ -107,7 +107,7 @@ def test_append_retry_interval_is_two_heartbeats():
     assert Config(heartbeat_interval_ms=70).retry_ms == 140
 
 
-def test_replaced_method_applies_the_given_overrides():
+def test_config_copy_applies_the_given_overrides():
     config = Config(election_timeout_ms=300, heartbeat_interval_ms=70)
 
     replaced = config.replaced(may_lose_acknowledged=1, heartbeat_interval_ms=50)
@@ -118,7 +118,7 @@ def test_replaced_method_applies_the_given_overrides():
 
 
 @pytest.mark.contract("M10")
-def test_replaced_method_keeps_the_config_class_and_feature_level():
+def test_config_copy_keeps_the_class_and_feature_level():
     replaced = ProgramToCome(feature_level=3).replaced(may_lose_acknowledged=1)
 
     assert (type(replaced), replaced.feature_level) == (ProgramToCome, 3)

@@ -180,7 +180,7 @@ def test_level_never_decreases():
     assert levels_in_log(member.node) == {3: 3}
 
 
-def test_latest_reported_level_counts():
+def test_only_a_members_latest_reported_level_counts():
     # b was started again with an older program, and an echo of its life before comes late.
     member = upgraded_leader()
     first_round = member.node.role.round
@@ -193,7 +193,7 @@ def test_latest_reported_level_counts():
     assert levels_in_log(member.node) == {}
 
 
-def test_downgraded_member_blocks_a_raise():
+def test_downgraded_member_blocks_a_level_increase():
     member = upgraded_leader()
     member.echo("b", level=3)
     member.wait(100)

@@ -189,7 +189,7 @@ def test_first_bootstrap_is_not_delayed():
     assert took_ms < 2 * ELECTION_TIMEOUT_MS
 
 
-def test_entries_without_a_cluster_id_do_not_rule_out_a_lost_disk():
+def test_member_still_suspects_disk_loss_after_receiving_entries_without_a_cluster_id():
     """What is late from the first moments of the old cluster says nothing yet of who is bound."""
     member, _ = bootstrapper()
 

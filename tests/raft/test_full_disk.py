@@ -48,7 +48,7 @@ def test_insufficient_space_raises_overloaded_unless_the_disk_is_full():
     member.propose(TEN)
 
 
-def test_space_is_charged_at_append_not_at_write():
+def test_disk_space_is_accounted_for_at_append_not_at_write():
     member = leading()
     member.stalled = True
     leave_room(member, 3 * SIZE_BYTES)
@@ -64,7 +64,7 @@ def test_storage_that_reports_no_limit_is_unbounded():
     member.propose(*[TEN] * 1000)
 
 
-def test_granted_space_is_never_revoked():
+def test_granted_disk_space_is_never_revoked():
     member = leading()
     leave_room(member, 2 * SIZE_BYTES, is_full=False)
     leave_room(member, 0)
@@ -92,7 +92,7 @@ def test_full_disk_is_reported_in_events_and_status():
 # Who follows
 
 
-def test_full_follower_rejects_entries_and_gives_the_reason():
+def test_follower_with_a_full_disk_rejects_entries_and_gives_the_reason():
     member = Member("a", log=(1,), term=1)
     leave_room(member, SIZE_BYTES)
 
@@ -113,7 +113,7 @@ def test_already_stored_entries_need_no_free_space():
     assert member.hear(Append("b", 1, 1, 1, 1, tuple(entries(1, 1, first=2)))) == [("b", AppendAccepted("a", 1, 3))]
 
 
-def test_full_follower_still_handles_no_ops_heartbeats_and_votes():
+def test_follower_with_a_full_disk_still_handles_no_ops_heartbeats_and_votes():
     member = Member("a", log=(1,), term=1)
     leave_room(member, 0)
 
@@ -144,7 +144,7 @@ def test_entries_dropped_before_a_write_release_their_space():
     assert node.log.taken_bytes == 2 * OVERHEAD_BYTES, "what was handed to the disk counts for ever"
 
 
-def test_full_follower_declines_a_transfer_and_gives_the_reason():
+def test_follower_with_a_full_disk_declines_a_transfer_and_gives_the_reason():
     member = Member("a", log=(1,), term=1)
     member.hear(Heartbeat("b", 1, 1))
     leave_room(member, 0)
@@ -155,7 +155,7 @@ def test_full_follower_declines_a_transfer_and_gives_the_reason():
     assert member.role == "candidate"
 
 
-def test_full_follower_delays_its_campaign():
+def test_follower_with_a_full_disk_delays_its_campaign():
     node = Node("a", Configuration(("a", "b", "c")), Config(election_timeout_ms=ELECTION_TIMEOUT_MS))
     node.disk_space.note(0, True)
     drawn = [node.eligibility.draw_timeout() for _ in range(200)]
@@ -165,7 +165,7 @@ def test_full_follower_delays_its_campaign():
 # Who leads
 
 
-def test_leader_reports_a_full_follower_and_backs_off():
+def test_leader_reports_a_follower_with_a_full_disk_and_backs_off():
     member = leading()
     last_index = member.node.log.last_index
     member.hear(AppendAccepted("b", member.node.term, last_index), AppendAccepted("c", member.node.term, last_index))
@@ -193,7 +193,7 @@ def test_stale_disk_full_rejection_is_ignored():
     assert not member.node.status().followers[0].no_room
 
 
-def test_full_leader_transfers_to_a_member_with_free_space():
+def test_leader_with_a_full_disk_transfers_leadership_to_a_member_with_free_space():
     member = leading("abc")
     last_index = member.node.log.last_index
     member.hear(*[AppendAccepted(follower, member.node.term, last_index) for follower in "bc"])
@@ -210,7 +210,7 @@ def test_full_leader_transfers_to_a_member_with_free_space():
     assert set(told) == {"c"}
 
 
-def test_leader_resumes_immediately_if_the_transfer_target_is_full():
+def test_leader_resumes_immediately_if_the_transfer_targets_disk_is_full():
     """It is asked again and again where it has a higher priority, and no command is taken meanwhile."""
     member = leading("abc")
     last_index = member.node.log.last_index

@@ -74,7 +74,7 @@ def test_first_leader_binds_a_member_that_answered_without_voting():
 
 
 @pytest.mark.contract("M2", "M6")
-def test_late_member_counts_for_quorum_only_once_bound():
+def test_late_member_counts_for_quorum_only_once_its_incarnation_is_bound():
     member = leader()
 
     member.hear(signed(AppendAccepted("c", 1, 2), incarnation=OF_C))
@@ -91,7 +91,7 @@ def test_late_member_counts_for_quorum_only_once_bound():
 
 
 @pytest.mark.contract("E2", "M6")
-def test_vote_from_an_unbound_id_never_elects_a_leader():
+def test_vote_from_a_member_without_a_bound_incarnation_never_elects_a_leader():
     member = bound_candidate()
 
     member.hear(signed(VoteReply("c", 2, True), incarnation=OF_C))
@@ -100,7 +100,7 @@ def test_vote_from_an_unbound_id_never_elects_a_leader():
 
 
 @pytest.mark.contract("M6")
-def test_unbound_member_never_campaigns():
+def test_member_without_a_bound_incarnation_never_campaigns():
     member = Member("a", configuration=bound(b=OF_B, c=OF_C), incarnation=OWN)
 
     member.wait(10 * ELECTION_TIMEOUT_MS)
@@ -127,12 +127,12 @@ def test_vote_reply_is_addressed_to_the_requesting_incarnation():
     assert reply.candidate == OTHER
 
 
-def test_initial_configuration_with_a_cluster_id_and_no_incarnations_is_bound():
+def test_incarnations_are_bound_if_the_initial_configuration_has_only_a_cluster_id():
     assert leader(configuration=bound()).node.configuration == bound(a=OWN, b=OF_B)
 
 
 @pytest.mark.contract("E1", "M6")
-def test_stored_vote_is_not_granted_to_another_incarnation_with_an_outdated_log():
+def test_vote_is_not_repeated_for_a_candidates_other_incarnation_with_an_outdated_log():
     restored = Restored(3, "b", entries(1, 2), incarnation=OWN, cluster=77)
     member = Member("a", configuration=bound(a=OWN, b=OF_B), restored=restored)
 
@@ -163,7 +163,7 @@ def test_bootstrap_binds_no_member_of_another_cluster():
 
 
 @pytest.mark.contract("M6")
-def test_bound_member_is_not_bound_again():
+def test_members_incarnation_is_bound_only_once():
     member = leader()
     last_index = member.node.log.last_index
 

@@ -163,7 +163,7 @@ def test_leader_applies_committed_entries_only_once_locally_durable():
     assert member.applied[-1].data == b"x"
 
 
-def test_followers_learn_of_a_commit_at_once():
+def test_followers_are_notified_of_a_commit_immediately():
     member = settled_leader()
     member.propose(b"x")
 

@@ -135,7 +135,7 @@ def test_response_to_an_unsent_round_does_not_renew_the_lease():
 
 
 @pytest.mark.contract("L2")
-def test_a_newer_round_with_no_promise_ends_the_lease():
+def test_newer_heartbeat_round_without_a_lease_promise_ends_the_lease():
     member = lessee()
     member.wait(BEAT_MS)
 
@@ -145,7 +145,7 @@ def test_a_newer_round_with_no_promise_ends_the_lease():
 
 
 @pytest.mark.contract("L2")
-def test_promise_is_capped_at_the_election_timeout():
+def test_lease_promise_is_capped_at_the_election_timeout():
     for waited, holds in ((903, True), (904, False)):  # 1000 * 0.95 / 1.05
         member = lessee(promise_ms=3_600_000)
         member.now += waited
@@ -301,14 +301,14 @@ def test_leases_resume_in_a_later_term():
 
 @pytest.mark.contract("L2")
 @pytest.mark.parametrize("promise_ms", [0, 1, PROMISE_MS])
-def test_every_heartbeat_response_carries_the_voters_promise(promise_ms):
+def test_every_heartbeat_response_carries_the_voters_lease_promise(promise_ms):
     member = Member("a", term=2, log=(1, 1, 2), lease_promise_ms=promise_ms)
 
     assert only(HeartbeatEcho, member.hear(Heartbeat("b", 2, 1))) == [HeartbeatEcho("a", 2, 1, 0, promise_ms)]
 
 
 @pytest.mark.contract("L2")
-def test_voter_grants_no_pre_vote_until_its_promise_expires():
+def test_voter_grants_no_pre_vote_until_its_lease_promise_expires():
     for waited, granted in ((PROMISE_MS - 1, False), (ELECTION_TIMEOUT_MS, True)):
         member = voter()
         member.now += waited
@@ -317,7 +317,7 @@ def test_voter_grants_no_pre_vote_until_its_promise_expires():
 
 
 @pytest.mark.contract("L2")
-def test_a_voter_keeps_its_promise_across_terms():
+def test_voter_keeps_its_lease_promise_across_terms():
     # Arrange: the promise was given in term 2; a higher term makes the voter forget its leader, not its promise.
     member = voter()
     member.hear(HigherTerm("c", 5))
@@ -348,7 +348,7 @@ def test_lease_promise_does_not_prevent_repeating_a_granted_vote():
 
 
 @pytest.mark.contract("L2")
-def test_voter_does_not_campaign_until_its_promise_expires():
+def test_voter_does_not_campaign_until_its_lease_promise_expires():
     # A voter that forgot its leader with a higher term keeps its timer: it may run out within the promise.
     for seed in range(1, 40):
         member = Member("a", term=2, log=(1, 1, 2), seed=seed, lease_promise_ms=ELECTION_TIMEOUT_MS)
@@ -365,14 +365,14 @@ def test_voter_does_not_campaign_until_its_promise_expires():
 
 
 @pytest.mark.contract("L2", "L3")
-def test_transfer_vote_request_overrides_a_promise():
+def test_transfer_vote_request_overrides_a_lease_promise():
     member = voter()
 
     assert member.hear(VoteRequest("c", 3, 9, 2, transfer=True)) == [("c", VoteReply("a", 3, True))]
 
 
 @pytest.mark.contract("L2", "L3")
-def test_timeout_now_overrides_a_promise():
+def test_timeout_now_overrides_a_lease_promise():
     member = voter()
 
     sent = member.take_over(TimeoutNow("b", 2, 3))
@@ -419,7 +419,7 @@ def test_restarted_voter_does_not_campaign_for_one_promise_period():
 
 
 @pytest.mark.contract("E10")
-def test_transfer_overrides_the_promise_after_a_restart():
+def test_transfer_overrides_the_lease_promise_after_a_restart():
     member = Member("a", term=2, log=(1, 1, 2), **SETTINGS)
     assert member.hear(VoteRequest("c", 3, 9, 2, transfer=True)) == [("c", VoteReply("a", 3, True))]
 

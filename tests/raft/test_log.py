@@ -67,7 +67,7 @@ def test_restored_log_with_a_gap_or_decreasing_terms_is_rejected(restored):
         ((1, 2), 2, 2, True),
     ],
 )
-def test_up_to_date_compares_last_term_then_length(own, last_index, last_term, up_to_date):
+def test_up_to_date_check_compares_last_term_then_log_length(own, last_index, last_term, up_to_date):
     assert log_of(*own).is_up_to_date(last_index, last_term) is up_to_date
 
 
@@ -75,7 +75,7 @@ def test_up_to_date_compares_last_term_then_length(own, last_index, last_term, u
     ("index", "term", "found"),
     [(8, 6, 8), (8, 5, 6), (8, 4, 6), (8, 3, 3), (5, 4, 5), (2, 9, 2), (8, 0, 0), (0, 9, 0), (99, 9, 8)],
 )
-def test_last_at_most_finds_the_last_entry_up_to_a_term(index, term, found):
+def test_term_search_finds_the_last_entry_at_or_below_a_term(index, term, found):
     assert log_of(1, 1, 1, 4, 4, 4, 6, 6).last_at_most(index, term) == found
 
 
@@ -535,7 +535,7 @@ def test_append_conflicting_with_the_snapshots_last_entry_is_fatal():
 
 
 @pytest.mark.parametrize(("index", "term", "found"), [(6, 9, 6), (6, 2, 4), (6, 1, 3), (3, 9, 3), (99, 3, 6)])
-def test_last_at_most_never_searches_before_the_base(index, term, found):
+def test_term_search_stops_at_the_log_base(index, term, found):
     assert compacted(1, 1, 1, 2, 3, 3, at=3).last_at_most(index, term) == found
 
 

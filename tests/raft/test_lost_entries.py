@@ -39,7 +39,7 @@ def follower_status(member, id):
 
 
 @pytest.mark.contract("D6")
-def test_rejection_with_a_later_heartbeat_round_proves_entry_loss():
+def test_append_rejection_from_a_later_heartbeat_round_proves_entry_loss():
     progress = Progress(5, 0)
     progress.accepted(4, 0, leader_round=7)
 

@@ -285,7 +285,7 @@ def test_entry_equality_compares_all_fields():
 
 
 @pytest.mark.parametrize("broken", ["log ahead of term", "applied ahead", "durable ahead", "leaking bytes"])
-def test_check_detects_a_corrupted_node(broken):
+def test_self_check_detects_corrupted_node_state(broken):
     member = Member("a", term=1, log=(1,))
     member.node.check()
     if broken == "log ahead of term":

@@ -43,7 +43,7 @@ def test_accepted_probe_starts_replication_after_the_match_index():
     assert (progress.state, progress.match_index, progress.next_index, progress.advanced_ms) == (REPLICATE, 14, 15, 30)
 
 
-def test_rejected_probe_moves_next_index_to_the_given_index():
+def test_rejected_probe_moves_next_index_to_the_hint():
     progress = probing(11)
     progress.sent(10, 0, 0, 0, 0)
 

@@ -127,7 +127,7 @@ def test_reads_arriving_during_a_round_share_the_next_round():
 
 
 @pytest.mark.contract("L1")
-def test_reads_in_one_batch_share_one_round():
+def test_reads_in_one_batch_share_one_heartbeat_round():
     member = leading()
 
     tickets = [member.node.read(member.now) for _ in range(100)]
@@ -139,7 +139,7 @@ def test_reads_in_one_batch_share_one_round():
 
 
 @pytest.mark.contract("L1")
-def test_lost_round_does_not_block_reads():
+def test_lost_heartbeat_round_does_not_block_reads():
     member = leading()
 
     first = member.read()

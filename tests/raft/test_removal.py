@@ -58,7 +58,7 @@ def test_member_removed_while_down_is_notified_and_goes_silent():
 @pytest.mark.parametrize("away", ["down", "cut off"])
 @pytest.mark.parametrize("part", ["learner", "witness"])
 @pytest.mark.long
-def test_leaderless_non_candidate_checks_its_membership(part, away):
+def test_learner_or_witness_without_a_leader_checks_whether_it_was_removed(part, away):
     cluster = Cluster("abc", bound=True, programs=dict.fromkeys("abcd", 2))
     cluster.join("d", witnesses="d" if part == "witness" else "")
     cluster.elect("a")
@@ -80,7 +80,7 @@ def test_leaderless_non_candidate_checks_its_membership(part, away):
 
 
 @pytest.mark.contract("M13")
-def test_membership_checks_back_off_and_win_no_pre_votes():
+def test_removal_checks_back_off_and_are_never_granted_as_pre_votes():
     learner = Member("c", configuration=ALL.replaced(("a", "b"), learners=("c",)), incarnation=9, term=4, log=(3, 3, 4))
     asked = []
     for _ in range(1000):

@@ -109,7 +109,7 @@ def test_quiescent_staleness_is_measured_from_the_previous_heartbeat_round():
     assert member.node.staleness_ms(20_150) == 20_050, "it did not hear the round before"
 
 
-def test_leader_without_a_quorum_sends_no_staleness_age_to_followers():
+def test_heartbeats_from_a_leader_without_a_quorum_do_not_reset_follower_staleness():
     cluster = Cluster()
     cluster.elect("a")
     cluster.commit("a", b"x")

@@ -247,7 +247,7 @@ def test_witness_compares_logs_when_voting_like_any_voter(last, granted):
 
 
 @pytest.mark.contract("M8")
-def test_a_witness_acknowledges_only_what_is_durable():
+def test_witness_acknowledges_only_durable_entries():
     member = witness(term=2, log=(1,), stalled=True)
 
     assert member.hear(Append("a", 2, 1, 1, 0, (entries(2, first=2)[0].without_payload(),))) == []

@@ -88,7 +88,7 @@ def test_batches_after_a_torn_batch_do_not_reappear_when_the_log_regrows():
 
 
 @pytest.mark.contract("D3")
-def test_directory_finished_by_a_second_process_survives_power_loss():
+def test_directory_creation_resumed_after_a_kill_survives_power_loss():
     class KilledError(Exception):
         pass
 

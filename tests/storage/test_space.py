@@ -121,7 +121,7 @@ def test_largest_entry_fits_despite_writes_since_the_last_space_report(size):
     member.append(b"x" * size)
 
 
-def test_sync_mark_after_every_entry_still_fits():
+def test_reserved_space_suffices_with_a_sync_mark_after_every_entry():
     member = Member(16_000)
     while not member.store.is_short:
         member.append(b"x" * 100)
@@ -174,7 +174,7 @@ def test_reserved_space_survives_a_restart():
     assert (member.store.is_short, member.store.room_bytes) == (False, room)
 
 
-def test_ballast_has_space_for_a_snapshot_as_large_as_the_last():
+def test_ballast_file_reserves_space_for_a_snapshot_as_large_as_the_last():
     member = Member()
     for index in (10, 20):
         while member.last < index:

@@ -86,7 +86,7 @@ def cluster(tmp_path_factory):
         cluster.aws.close()
 
 
-def test_each_member_has_a_machine_and_a_volume_in_its_zone(cluster):
+def test_each_member_has_an_instance_and_a_volume_in_its_zone(cluster):
     machines, volumes = cluster.machines(), cluster.volumes()
     assert {id: machine["Placement"]["AvailabilityZone"] for id, machine in machines.items()} == {
         id: REGION + zone for id, zone in MEMBERS.items()
@@ -102,7 +102,7 @@ def test_each_member_has_a_machine_and_a_volume_in_its_zone(cluster):
     assert cluster.records() == {id: machine["PrivateIpAddress"] for id, machine in machines.items()}
 
 
-def test_only_the_load_balancer_and_members_reach_members(cluster):
+def test_members_accept_traffic_only_from_the_load_balancer_and_each_other(cluster):
     groups = {group["GroupId"]: group for group in cluster.aws.ask("ec2", "describe_security_groups")["SecurityGroups"]}
     [members] = {group["GroupId"] for machine in cluster.machines().values() for group in machine["SecurityGroups"]}
     [balancer] = cluster.aws.ask("elbv2", "describe_load_balancers")["LoadBalancers"]
@@ -117,7 +117,7 @@ def test_only_the_load_balancer_and_members_reach_members(cluster):
     assert not any(rule["IpRanges"] for rule in groups[members]["IpPermissions"])
 
 
-def test_a_machine_writes_only_its_own_key_and_backups(cluster):
+def test_instance_can_write_only_its_own_key_and_backups(cluster):
     for id in MEMBERS:
         [role] = [
             each["RoleName"] for each in cluster.aws.ask("iam", "list_roles")["Roles"] if f"-{id}-" in each["RoleName"]
@@ -137,7 +137,7 @@ def test_a_machine_writes_only_its_own_key_and_backups(cluster):
         }
 
 
-def test_machines_can_fetch_the_package_and_the_keys(cluster):
+def test_instances_can_fetch_the_package_and_the_keys(cluster):
     assert cluster.parameters() == {"clients/ann": f"client {ANN}", **{f"members/{id}": "none" for id in MEMBERS}}
     [bucket] = cluster.aws.ask("s3", "list_buckets")["Buckets"]
     [program] = cluster.aws.ask("s3", "list_objects_v2", Bucket=bucket["Name"])["Contents"]
@@ -151,7 +151,7 @@ def test_machines_can_fetch_the_package_and_the_keys(cluster):
         assert words[where + 1].strip('"') == sha256
 
 
-def test_replacement_machine_reattaches_the_volume(cluster):
+def test_replacement_instance_reattaches_the_volume(cluster):
     machines, volumes = cluster.machines(), cluster.volumes()
     replace = json.loads(cluster.terraform.run("output", "-json", "replace"))["n2"]
     assert 'member["n2"]' in cluster.terraform.run("output", "replace")  # nothing is escaped, so it can be copied

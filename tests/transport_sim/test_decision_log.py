@@ -50,7 +50,7 @@ def test_each_seed_and_name_gives_a_distinct_stream():
     assert len(streams) == 120
 
 
-def test_decision_key_has_kind_owner_and_number():
+def test_decision_key_consists_of_kind_owner_and_number():
     decision_log = DecisionLog()
     rng = RandomSource(1, decision_log)
     link, other = rng.fork("n1>n2"), rng.fork("n2>n1")
@@ -74,7 +74,7 @@ def test_only_allowed_decisions_take_effect():
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_keys_are_unique_within_a_run(seed):
+def test_decision_keys_are_unique_within_a_run(seed):
     simulation, _, _ = run(seed)
     assert len(simulation.decisions) > 50
     assert len(set(simulation.decisions)) == len(simulation.decisions)
@@ -82,7 +82,7 @@ def test_keys_are_unique_within_a_run(seed):
 
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.long
-def test_replay_with_all_keys_gives_the_same_run(seed):
+def test_replay_with_all_decisions_gives_the_same_run(seed):
     simulation, result, lines = run(seed)
     again, same, same_lines = run(seed, only=simulation.decisions)
     assert same == result
@@ -91,7 +91,7 @@ def test_replay_with_all_keys_gives_the_same_run(seed):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_replay_without_keys_has_no_faults_or_commands_before_healing(seed):
+def test_replay_without_decisions_has_no_faults_or_commands_before_healing(seed):
     simulation, result, lines = run(seed, only=[])
     heal = next(number for number, line in enumerate(lines) if line.get("event") == "heal")
     seen = {line.get("event") for line in lines[:heal]}

@@ -121,7 +121,7 @@ def test_successive_runs_use_several_hash_seeds():
     assert [met.count(seed) for seed in dict.fromkeys(met)] == [1, 2, 3, 1]
 
 
-def test_hash_dependence_is_missed_without_a_second_process():
+def test_hash_seed_dependence_goes_undetected_without_a_second_process():
     assert violations(TakesAny, second_process=False) == []
 
 

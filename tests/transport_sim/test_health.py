@@ -23,11 +23,11 @@ def report_after_an_answer(advanced_ms, followers=("n2",)):
         health.reported(host, FollowerHealth("n1", id, True))
 
 
-def test_response_may_arrive_just_after_a_stuck_follower_report():
+def test_checker_accepts_a_response_just_after_a_stuck_follower_report():
     report_after_an_answer(advanced_ms=NOW_MS)
 
 
-def test_response_may_arrive_just_after_several_stuck_follower_reports():
+def test_checker_accepts_a_response_just_after_several_stuck_follower_reports():
     # Seed 26200414: the first report took all answers, so the second one seemed wrong.
     report_after_an_answer(advanced_ms=NOW_MS, followers=("n3", "n2"))
 

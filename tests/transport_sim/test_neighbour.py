@@ -44,7 +44,7 @@ def test_derived_cluster_shares_a_history_prefix_and_then_diverges(monkeypatch, 
     assert len(second.memberships.newest.voters) == 3
 
 
-def test_each_origin_of_the_second_cluster_is_drawn_in_proportion(monkeypatch):
+def test_each_kind_of_second_cluster_is_drawn_with_the_expected_frequency(monkeypatch):
     monkeypatch.setattr(neighbour, "SHARES", {BOOTSTRAPPED: 0.2, RECOVERED: 0.2, RESTORED: 0.2})
     origins = [Simulation(seed, nodes=1).neighbour for seed in range(60)]
 

@@ -112,7 +112,7 @@ def test_heal_restores_every_link():
     assert wire.arrived == [("b", 1)]
 
 
-def test_messages_delayed_by_earlier_conditions_are_tracked_until_they_arrive():
+def test_messages_delayed_by_earlier_network_conditions_are_tracked_until_they_arrive():
     # Seed 25801544: they kept followers from voting, in weather that was good enough to expect an election.
     wire = Wire(NetworkConditions(reorder=0.3, late_us=2_000_000))
     wire.send(200)

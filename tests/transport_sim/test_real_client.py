@@ -54,7 +54,7 @@ def test_bug_in_the_client_is_found(monkeypatch, plant, message):
     simulate(violation.seed).run().check()
 
 
-def test_unacknowledged_reply_must_stay_cached(monkeypatch):
+def test_checker_detects_an_unacknowledged_reply_dropped_from_the_cache(monkeypatch):
     propose = Host.propose
 
     def forgetful(self, data, reply):

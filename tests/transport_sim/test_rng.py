@@ -28,7 +28,7 @@ def test_split_partitions_items_into_two_non_empty_groups(seed, count):
     assert sorted(left + right) == items
 
 
-def test_certain_outcome_consumes_no_randomness():
+def test_zero_probability_consumes_no_randomness():
     first, second = RandomSource(1), RandomSource(1)
     assert not first.happens(0.0)
     assert first.unit() == second.unit()

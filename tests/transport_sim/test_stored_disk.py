@@ -339,7 +339,7 @@ def test_checker_detects_a_reported_but_unsynced_batch_after_a_crash(monkeypatch
     assert broken > 2
 
 
-def test_hypothetical_crashes_detect_a_missing_sync(monkeypatch):
+def test_checker_detects_a_missing_sync_without_an_actual_crash(monkeypatch):
     monkeypatch.setattr(Log, "flush", without_sync(Log.flush))
     with pytest.raises(InvariantError, match=r"D[15]: n1 "):
         for seed in range(8):

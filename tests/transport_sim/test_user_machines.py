@@ -401,7 +401,7 @@ def test_exception_in_a_client_process_is_a_violation(process, told):
 
 
 @pytest.mark.system
-def test_unstorable_result_raises_result_not_kept():
+def test_unencodable_result_raises_result_not_kept():
     class Odd(Account):
         def apply(self, command):
             return object()

@@ -115,7 +115,7 @@ def test_clients_cannot_set_limits(tmp_path, closing):
 
 
 @pytest.mark.parametrize("session", [0, -1, 1 << 63])
-def test_leave_request_with_an_invalid_session_is_malformed(session):
+def test_session_close_request_with_an_invalid_session_is_malformed(session):
     with pytest.raises(Refusal) as caught:
         farewell(Request(client_codec.LEAVE, 1, 1, session))
 

@@ -40,7 +40,7 @@ def others(nodes, node):
     return [other for other in nodes if other is not node]
 
 
-def test_a_cluster_elects_replicates_and_survives_its_leader(nodes):
+def test_cluster_elects_replicates_and_survives_leader_loss(nodes):
     put(nodes, b"k", b"1")
     wait_until(lambda: have(nodes, b"k", b"1"))
 

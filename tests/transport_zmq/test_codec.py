@@ -201,7 +201,7 @@ def test_message_with_a_wrong_field_count_is_rejected():
 
 
 @pytest.mark.contract("C4")
-def test_sizes_are_checked_before_anything_is_read():
+def test_frame_limits_are_checked_before_decoding():
     limits = Limits(frame_bytes=1000, frame_items=10, queue_bytes=1)
 
     assert refused(b"\xc1" * 1001, limits) == TOO_LARGE

@@ -21,7 +21,7 @@ FRAME = (
 )  # fmt: skip
 
 
-def test_context_frame_format_is_stable():
+def test_trace_context_frame_format_is_stable():
     assert contexts.question("n1", "n2").hex() == QUESTION
     assert contexts.frame_of("n1", "n2", 0xC1, [(41, 7, CONTEXT)]).hex() == FRAME
 
@@ -30,7 +30,7 @@ def test_context_frame_format_is_stable():
     assert contexts.contexts_in(body) == [(41, 7, CONTEXT)]
 
 
-def test_older_releases_read_a_context_query_as_an_empty_greeting():
+def test_older_releases_read_a_trace_context_query_as_an_empty_greeting():
     header, body = split(bytes.fromhex(QUESTION))
 
     header.check(PEER, "n2", 0xC1)
@@ -49,7 +49,7 @@ def test_arbitrary_bytes_are_decoded_or_rejected(body):
         assert len(rows) <= len(body) // 41
 
 
-def test_contexts_per_frame_are_limited():
+def test_trace_contexts_per_frame_are_limited():
     body = split(contexts.frame_of("n1", "n2", 0, [(1, 1, CONTEXT)] * 2000))[1]
     assert len(contexts.contexts_in(body)) == contexts.MAX_ROWS
     with pytest.raises(Refusal, match="more than 1024"):

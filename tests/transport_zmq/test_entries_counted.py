@@ -52,7 +52,7 @@ def calls_for(count):
     return calls
 
 
-def test_only_the_constructor_is_called_per_entry():
+def test_only_per_entry_function_call_is_the_entry_constructor():
     few, many = calls_for(FEW), calls_for(MANY)
 
     each = {step: (many[step] - few[step]) // (MANY - FEW) for step in few}

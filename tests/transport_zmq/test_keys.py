@@ -64,7 +64,7 @@ NOBODYS = max(os.getgroups(), default=MINE) + MINE + 1
         (0o602, 0, MINE, True),
     ],
 )
-def test_group_readable_secret_requires_root_owner_and_a_process_group(mode, owner, group, is_exposed):
+def test_group_readable_secret_must_be_owned_by_root_and_one_of_the_process_groups(mode, owner, group, is_exposed):
     status = os.stat_result((stat.S_IFREG | mode, 1, 1, 1, owner, group, 41, 0, 0, 0))
 
     assert _is_exposed(status) is is_exposed

@@ -80,7 +80,7 @@ def test_lone_frame_is_processed_before_the_socket_is_polled_again(sender, owner
         assert send(sender, owner, b"alone") == [b"alone", "done", "asked"]
 
 
-def test_frames_following_a_presumed_single_frame_are_read(sender, owner):
+def test_burst_is_read_completely_when_only_one_frame_was_expected(sender, owner):
     send(sender, owner, b"alone")
     frames = [b"%d" % number for number in range(10)]
 

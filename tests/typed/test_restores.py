@@ -47,7 +47,7 @@ def test_generated_machines_survive_a_restore_at_a_random_point(seed):
     assert list(disagreements(range(seed, seed + 50))) == []
 
 
-def test_generated_machines_detect_lost_object_sharing(monkeypatch):
+def test_restore_test_detects_lost_object_sharing_in_generated_machines(monkeypatch):
     monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
     assert len(list(disagreements(range(10)))) >= 5
 

@@ -215,7 +215,7 @@ def member_with(id, log):
 
 
 @pytest.mark.contract("S1", "S4", "S5")
-def test_history_detects_contradictions():
+def test_conflicting_elections_and_commits_are_detected():
     history = History(elected=(Elected(2, "n1", ()),), committed=(A, C), committed_in=(1, 2))
 
     with pytest.raises(InvariantError, match="S1: n1 and n2 were both elected in term 2"):

@@ -75,7 +75,7 @@ def test_small_space_is_fully_explored_with_any_number_of_processes(whole):
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_walk_stops_exactly_at_the_state_limit(jobs):
+def test_exploration_stops_exactly_at_the_state_limit(jobs):
     progress = Walk(THREE_NODES, jobs).run(Limits(states=10_001))
 
     assert progress.states == 10_001
@@ -83,7 +83,7 @@ def test_walk_stops_exactly_at_the_state_limit(jobs):
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_interrupted_walk_resumes_from_its_checkpoint(jobs, whole, tmp_path):
+def test_interrupted_exploration_resumes_from_its_checkpoint(jobs, whole, tmp_path):
     file = tmp_path / "walk"
     for states in (5_000, 23_457):
         progress = Walk(THREE_NODES, jobs, file=file).run(Limits(states=states))
@@ -94,7 +94,7 @@ def test_interrupted_walk_resumes_from_its_checkpoint(jobs, whole, tmp_path):
     assert (progress.states, progress.depth, progress.complete) == (whole.states, whole.depth, True)
 
 
-def test_resuming_a_complete_walk_changes_nothing(tmp_path):
+def test_resuming_a_complete_exploration_changes_nothing(tmp_path):
     file = tmp_path / "walk"
     first = Walk(TWO_NODES, file=file).run()
 
@@ -104,12 +104,12 @@ def test_resuming_a_complete_walk_changes_nothing(tmp_path):
     assert (again.states, again.transitions) == (first.states, first.transitions)
 
 
-def test_walk_stops_at_the_time_limit_or_on_request():
+def test_exploration_stops_at_the_time_limit_or_on_request():
     assert not Walk(Bounds()).run(Limits(seconds=0.2)).complete
     assert Walk(Bounds()).run(Limits(stopped=lambda: True)).states == 1
 
 
-def test_killed_walk_can_be_resumed(whole, tmp_path):
+def test_killed_exploration_can_be_resumed(whole, tmp_path):
     file = tmp_path / "walk"
     Walk(THREE_NODES, file=file).run(Limits(states=2_000))
     run = (
@@ -143,7 +143,7 @@ def test_death_of_a_worker_is_reported():
             shares.call_all("begin")
 
 
-def test_checkpoint_from_another_walk_is_rejected(tmp_path):
+def test_checkpoint_from_another_exploration_is_rejected(tmp_path):
     file = tmp_path / "walk"
     Walk(TWO_NODES, file=file).run(Limits(states=100))
 

@@ -55,7 +55,7 @@ def test_explanation_blames_the_later_of_conflicting_reads():
     assert [each.line for each in explanation.prefix] in ([1, 3, 2, 4], [1, 2, 3, 4])
 
 
-def test_read_of_a_never_written_value_is_explained_alone():
+def test_explanation_for_a_read_of_a_never_written_value_cites_only_that_read():
     explanation = check(history("0 put 1 0-1\n0 get = 1 2-3\n0 get = 5 4-5\n0 get = 1 6-7"), "register").explanation
 
     assert [each.line for each in explanation.core] == [3]
@@ -72,7 +72,7 @@ def test_violation_in_a_long_history_gets_a_small_explanation():
     assert explanation.operation in explanation.core
 
 
-def test_first_violated_key_is_explained():
+def test_explanation_covers_the_first_non_linearizable_key():
     bad = history("0 get = 5 0-1", "b") + history("1 get = 7 0-1", "a")
 
     verdict = check([replace(each, line=line) for line, each in enumerate(bad, 1)], "register")
@@ -105,7 +105,7 @@ def counted(monkeypatch):
 
 
 @pytest.mark.long
-def test_explanation_has_no_core_if_the_conflict_search_exceeds_its_budget(stale):
+def test_explanation_has_no_conflict_set_if_the_search_exceeds_its_budget(stale):
     stuck_at = check(stale, "kv").keys[0].stuck_at
     for most in (0, 2000, 4000, 8000):
         budget = Budget(most)
@@ -138,7 +138,7 @@ def test_search_for_the_inconsistent_operation_stays_within_its_budget(stale, co
 
 
 @pytest.mark.long
-def test_core_search_stays_within_its_budget(stale, counted, monkeypatch):
+def test_conflict_search_stays_within_its_budget(stale, counted, monkeypatch):
     monkeypatch.setattr(core, "ALL_TRIES", 10_000)
 
     explanation = check(stale, "kv").explanation
@@ -149,7 +149,7 @@ def test_core_search_stays_within_its_budget(stale, counted, monkeypatch):
 
 
 @pytest.mark.long
-def test_core_search_continues_after_one_attempt_exceeds_its_budget(stale, counted, monkeypatch):
+def test_conflict_search_continues_after_one_attempt_exceeds_its_budget(stale, counted, monkeypatch):
     monkeypatch.setattr(core, "TRY", 5000)
 
     explanation = check(stale, "kv").explanation
@@ -171,7 +171,7 @@ def test_exhausted_budget_is_not_treated_as_a_contradiction(most, monkeypatch):
     assert Search(problem_of(history_of_them, "register"), Budget()).run().order is None
 
 
-def test_core_falls_back_to_all_completed_operations_after_the_deadline():
+def test_conflict_set_falls_back_to_all_completed_operations_after_the_deadline():
     operations = history("0 put 1 0-1\n0 put 2 2-3\n1 put 3 3-?\n1 get = 1 4-5")
     answers = [each for each in operations if each.end is not None]
     late = Core(operations, "register", 0.0, deadline=-math.inf)

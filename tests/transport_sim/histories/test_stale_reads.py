@@ -33,7 +33,7 @@ def test_read_result_is_no_older_than_its_consistency_allows(read, is_right):
     assert check(history(WRITES + read), "register").linearizable is is_right
 
 
-def test_allowance_covers_a_heartbeat_in_flight():
+def test_staleness_allowance_covers_a_heartbeat_in_flight():
     operations = history(WRITES + "1 get = 2 30-31 stale 8.9")
 
     assert check(operations, "register", allowance_s=0.05).linearizable is False

@@ -124,7 +124,7 @@ def test_passage_of_time_alone_pushes_no_update(served, closing):
     until(lambda: watcher.statuses[-1]["transport"]["connected"])
 
 
-def test_watcher_that_saw_a_transient_change_is_sent_the_reversal(served, closing):
+def test_watcher_that_saw_a_transient_status_is_updated_when_it_reverts(served, closing):
     first = watch(served, closing)
     served.told["term"] = 2
     second = watch(served, closing)
