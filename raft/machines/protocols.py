@@ -151,10 +151,11 @@ class NumberingMachine(SnapshotMachine, Protocol):
         """Continue after `max(last + count, floor)`, where `last` is the last number that was issued.
 
         The lost cluster may have issued up to `count` numbers after the backup was taken. `floor` is the wall-clock
-        time in microseconds, below 2**52; it keeps this cluster's numbers above those of clusters restored earlier. If
-        the method has no `floor` parameter, `count` is the greater of the two values.
+        time in microseconds since 2020, below 2**52; it keeps this cluster's numbers above those of clusters restored
+        earlier. If the method has no `floor` parameter, `count` is the greater of the two values; if the machine then
+        raises an exception, the call is repeated on a fresh machine with the original `count`, and a warning is logged.
 
-        `quorate restore` and `quorate recover` call this once, between `restore` and `snapshot`. Members never call it.
+        `quorate restore` and `quorate recover` call this between `restore` and `snapshot`. Members never call it.
         """
 
 
