@@ -109,7 +109,7 @@ def _with_best(speeds: Speeds) -> Speeds:
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("parts", nargs=-1, type=click.Choice(PARTS))
 @click.option("--outstanding", callback=depths, default="1,64,512", show_default=True, metavar="N,...",
-              help="Number of requests under way; one measurement for each number.")  # fmt: skip
+              help="Number of requests in flight; one measurement for each number.")  # fmt: skip
 @click.option("--rounds", type=click.IntRange(1, 100), default=5, show_default=True,
               help="Turns of each system; medians are shown.")  # fmt: skip
 @click.option("--seconds", type=NumberRange(0.1, 60), default=1.0, show_default=True,

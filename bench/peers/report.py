@@ -25,7 +25,7 @@ def of_speeds(title: str, speeds: list[Speeds]) -> Iterator[str]:
     """Return a table of rates and latencies, and bars for each load."""
     first, *others = [name for name in speeds[0].found if name != FLOOR]
     floor = FLOOR in speeds[0].found
-    header = [f"{title}, under way"]
+    header = [f"{title} in flight"]
     for name in (first, *others):
         header += [f"{name}", "p50", "p99"]
     for name in others:
@@ -44,7 +44,7 @@ def of_speeds(title: str, speeds: list[Speeds]) -> Iterator[str]:
         rows.append(row)
     yield from table(header, rows)
     for each in speeds:
-        yield from ("", f"{title} per second, {each.load.outstanding} under way:")
+        yield from ("", f"{title} per second, {each.load.outstanding} in flight:")
         yield from bars({name: each.rate(name) for name in each.found})
 
 

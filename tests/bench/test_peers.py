@@ -47,7 +47,7 @@ def test_missing_system_is_skipped_with_install_instructions(tmp_path):
 
     assert ran.returncode == 0, ran.stderr
     assert f"etcd is left out. To install it: {etcd.INSTALL}" in ran.stderr.splitlines()
-    assert ran.stdout.startswith("| writes, under way | Quorate | p50 | p99 | of the floor |\n")
+    assert ran.stdout.startswith("| writes in flight | Quorate | p50 | p99 | of the floor |\n")
 
 
 @pytest.mark.parametrize(

@@ -34,7 +34,7 @@ CLUSTERS = (
         "        cluster=cluster,\n        feature_level=",
         "        cluster=old.cluster,\n        feature_level=",
     ),
-    in_core("log time begins anew in a restored cluster", "members/recovery", "backup.stamp_ms, new)", "0, new)"),
+    in_core("log time restarts in a restored cluster", "members/recovery", "backup.stamp_ms, new)", "0, new)"),
     in_core(
         "backup without sessions",
         "driver/machine_reads",

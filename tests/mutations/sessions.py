@@ -53,7 +53,7 @@ SESSIONS = (
         "tests/transport_sim/test_scenarios_sessions.py",
     ),
     _in_table(
-        "a session that others have opened anew",
+        "a session that others have reopened",
         "        if id in self._sessions:\n            return Reply(CROWDED",
         "        if False:\n            return Reply(CROWDED",
     ),

@@ -188,7 +188,7 @@ STORAGE_FILES = (
         "            self.download.size_bytes += 200\n",
     ),
     in_downloads(
-        "download begins anew with another leader",
+        "download restarts with another leader",
         "snapshots",
         "        if download is None or not download.is_of(chunk.snapshot, chunk.fingerprint):\n",
         "        if download is None or self._source != chunk.sender:\n",

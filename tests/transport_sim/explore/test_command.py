@@ -136,9 +136,9 @@ def test_interrupted_exploration_saves_its_checkpoint(tmp_path):
         text=True,
         start_new_session=True,
     )
-    patience = Patience(60)
+    deadline = Patience(60)
     while not handles(process, signal.SIGTERM):  # its handler for SIGINT is installed just before
-        assert not patience.is_over
+        assert not deadline.is_over
         time.sleep(0.05)
     try:
         process.communicate(timeout=4)
