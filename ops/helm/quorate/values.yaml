@@ -119,7 +119,7 @@ backup:
 # remove this after the first sync.
 restore:
   from: "" # s3://bucket/folder/2026-01-31T030000Z.backup
-  gap: 100000000 # docs/backup.md#no-number-comes-twice
+  gap: 100000000 # docs/backup.md#revisions-are-never-reused
 
 nameOverride: ""
 fullnameOverride: ""
