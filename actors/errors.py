@@ -129,10 +129,10 @@ class WrongThread(UsageError):
 
     def __init__(self, thread: str | None, what: str = "cluster") -> None:
         super().__init__(
-            f"a {what} can only be used in the process that made it, not in a fork of it; make another {what} here"
+            f"a {what} can only be used in the process that created it; create a new {what} after the fork"
             if thread is None
-            else f"a {what} can only be used in the thread that made it, not in {thread}; use gevent.spawn there to do "
-            f"several things at once, or make another {what} in this thread"
+            else f"a {what} can only be used in the thread that created it, not in {thread}; use gevent.spawn there "
+            f"for concurrency, or create a new {what} in this thread"
         )
         self.thread = thread
 
@@ -212,7 +212,7 @@ class CommandRefused(ProposalRefused):
     """The key-value store rejected a command or query; nothing was changed."""
 
     def __init__(self, problem: str) -> None:
-        super().__init__(f"the store rejects the request: {problem}; nothing was changed")
+        super().__init__(f"the store rejected the request: {problem}; nothing was changed")
 
 
 class LeaseExpired(ProposalRefused):

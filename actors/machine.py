@@ -45,10 +45,10 @@ def import_machine(name: str) -> Callable[[], Any]:
         module = importlib.import_module(module_name)
     except Exception as error:
         problem = f"{module_name} cannot be imported ({type(error).__name__}: {error})"
-        raise InvalidConfig("machine", name, f"a class that can be imported, but {problem}") from error
+        raise InvalidConfig("machine", name, f"an importable class, but {problem}") from error
     found = getattr(module, class_name, None)
     if not callable(found):
-        problem = f"{module_name} has no {class_name}" if found is None else f"{class_name} is not one"
+        problem = f"{module_name} has no {class_name}" if found is None else f"{class_name} is not callable"
         raise InvalidConfig("machine", name, f"a class or function, but {problem}")
     made: Callable[[], Any] = found
     return made

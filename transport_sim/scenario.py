@@ -534,7 +534,7 @@ class Scenario:
 
     def _asked(self, outcome: PendingRequest, runs: bool) -> PendingRequest:
         if not runs:
-            raise self._failure(f"{outcome.what}: no node is running there")
+            raise self._failure(f"{outcome.what}: the target node is not running")
         return outcome
 
     # Expectations

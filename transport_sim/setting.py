@@ -75,7 +75,9 @@ def draw_setting(
         InvalidConfig: the real storage was requested where it is not supported.
     """
     if storage == REAL and (of_users or sync == NEVER.text):
-        raise InvalidConfig("storage", storage, "'model' with a user's state machine or with disks that never sync")
+        raise InvalidConfig(
+            "storage", storage, "'model' when simulating a custom state machine or disks that never sync"
+        )
     if sync is None and not of_users and storage != REAL:
         policy = _draw_policy(rng.fork("policy"))
     else:

@@ -107,7 +107,7 @@ class InvalidAllowList(KeyFileError):
 
     def __init__(self, path: object, line: int, why: str) -> None:
         super().__init__(
-            path, f"line {line}: {why}; a line has a name, roles and a key, for example: n1 peer,admin <40 characters>"
+            path, f"line {line}: {why}; expected a name, roles and a key, for example: n1 peer,admin <40 characters>"
         )
 
 
@@ -115,7 +115,7 @@ class InvalidBoardKeys(KeyFileError):
     """A board key file has an invalid line."""
 
     def __init__(self, path: object, line: int, why: str) -> None:
-        super().__init__(path, f"line {line}: {why}; a line has the id of a board and a key of 64 hexadecimal digits")
+        super().__init__(path, f"line {line}: {why}; expected a board id and a key of 64 hexadecimal digits")
 
 
 class NoBoardKey(KeyFileError):

@@ -12,7 +12,7 @@ from raft.errors import OutcomeUnknown
 T = TypeVar("T")
 
 LATE_S = 1.0  # grace period after the timeout; a call that takes longer means that the thread is blocked
-BLOCKED = "something blocks the background thread, for example a state machine"
+BLOCKED = "the background thread is blocked, possibly by a state machine"
 
 
 def in_time(call: Callable[[], T], timeout: float, *, is_read: bool = False) -> T:

@@ -38,7 +38,7 @@ from raft.machines.session_table import (
 from .deadline import MAX_BACK_OFF_S, Deadline, Pause
 from .requester import Requester
 
-_ALLOW_MORE = "allow more (SessionLimits; for daemons see quorate serve --help)"
+_ALLOW_MORE = "raise the limit (SessionLimits; for daemons see quorate serve --help)"
 
 Done = Callable[[Exception | None, Any], object]
 Submit = Callable[[list[Propose]], bool]
@@ -313,7 +313,7 @@ class SessionClient:
                     "no earlier command of the session was answered",
                     deadline.timeout_s,
                     {},
-                    f"at most {self._limits.window} may be pending at once",
+                    f"at most {self._limits.window} commands may be pending at once",
                 )
             if not session.expired:
                 return session, sequence
@@ -324,7 +324,7 @@ class SessionClient:
         session = self._usable(self._now_s())
         if session is None:
             if not await self._client.loop.acquire(self._opening, deadline.left_s):
-                raise Unavailable("another caller has not opened the session", deadline.timeout_s, {})
+                raise Unavailable("a concurrent call did not finish opening the session", deadline.timeout_s, {})
             try:
                 session = self._usable(self._now_s())
                 if session is None:
@@ -353,9 +353,9 @@ class SessionClient:
                 return _Session(reply.value, asked_s, self._limits.window, self._client.loop)
             assert reply.outcome == CROWDED, reply
             refusal = Unavailable(
-                f"no session could be opened beside {reply.value or self._limits.sessions} others",
+                "no session could be opened",
                 deadline.timeout_s,
-                {"the leader": "there are too many"},
+                {"the leader": f"the session limit of {reply.value or self._limits.sessions} is reached"},
                 f"close clients that you no longer need, wait until sessions expire, or {_ALLOW_MORE}",
             )
             await self._client.loop.sleep(pause.take_s())
@@ -399,7 +399,7 @@ class SessionClient:
                 return reply.value
             if reply.outcome == UNSUPPORTED:
                 if reply.value == NOT_KEPT:
-                    raise ResultNotKept(NOT_KEPT, f"read what it has changed, or {_ALLOW_MORE}")
+                    raise ResultNotKept(NOT_KEPT, f"read the state to see the command's effect, or {_ALLOW_MORE}")
                 raise ResultNotKept(str(reply.value))
             # The command has not been applied, but an earlier in-doubt attempt may still arrive at a node.
             assert reply.outcome in (FULL, AHEAD), reply
@@ -417,11 +417,11 @@ class SessionClient:
                 "no earlier command of the session was answered",
                 deadline.timeout_s,
                 {"the leader": NARROWED},
-                f"have fewer pending at once, or {_ALLOW_MORE}",
+                f"send fewer commands at once, or {_ALLOW_MORE}",
             )
         return Unavailable(
-            "the replies kept for clients took too many bytes",
+            "the reply cache had no space for the command's result",
             deadline.timeout_s,
-            {"the leader": f"at most {reply.value or self._limits.session_reply_bytes} are kept"},
-            f"let commands return less, have fewer pending at once, or {_ALLOW_MORE}",
+            {"the leader": f"the limit is {reply.value or self._limits.session_reply_bytes} bytes"},
+            f"return smaller results, send fewer commands at once, or {_ALLOW_MORE}",
         )

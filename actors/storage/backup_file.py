@@ -35,7 +35,7 @@ class FileIsThere(StorageError):
     """
 
     def __init__(self, file: Path) -> None:
-        super().__init__(f"{file} exists already: name another file, or allow it to be replaced (--force)")
+        super().__init__(f"{file} already exists: choose another file, or overwrite it with --force")
         self.file = file
 
 
@@ -47,7 +47,7 @@ class NoOrdinaryFile(StorageError):
     """
 
     def __init__(self, file: Path) -> None:
-        super().__init__(f"{file} is not a regular file and is never replaced: name another file")
+        super().__init__(f"{file} is not a regular file and cannot be overwritten: choose another file")
         self.file = file
 
 

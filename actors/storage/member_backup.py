@@ -131,7 +131,7 @@ def stored_by(directory: Path) -> tuple[str, Snapshot]:
 
 def _witness(found: Recovered) -> NothingToBackUp:
     return NothingToBackUp(
-        f"{found.identity.node!r} is a witness and stores no commands: name the directory of another member"
+        f"{found.identity.node!r} is a witness and stores no commands: use another member's directory"
     )
 
 
@@ -140,7 +140,7 @@ def _described(found: Recovered) -> Snapshot:
     log = _log(found)
     configuration = log.configurations.newest
     if not log.last_index or not configuration.members:
-        raise NothingToBackUp(f"{found.identity.node!r} has stored nothing yet: name the directory of another member")
+        raise NothingToBackUp(f"{found.identity.node!r} has stored nothing yet: use another member's directory")
     return Snapshot(log.last_index, log.last_term, log.last_stamp_ms, configuration.replaced(cluster=0))
 
 

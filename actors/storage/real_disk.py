@@ -33,7 +33,7 @@ class DirectoryInUse(NoEffect):
     """
 
     def __init__(self, directory: Path) -> None:
-        super().__init__(f"{directory} is in use by another node: stop that one first, or name another directory")
+        super().__init__(f"{directory} is in use by another node: stop that node first, or choose another directory")
         self.directory = directory
 
 

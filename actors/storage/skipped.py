@@ -83,7 +83,9 @@ def _entry_of(found: Recovered, receipts: Sequence[str]) -> Entry:
         raise CannotSkip(f"{member} is a witness and applies no commands; start it without skipping")
     number = receipts[0].rpartition(":")[0].rpartition(":")[2]
     if not (number.isascii() and number.isdigit() and len(number) < 20):
-        raise CannotSkip(f"{receipts[0]!r} is not a receipt; copy it from the log of the stopped member")
+        raise CannotSkip(
+            f"{receipts[0]!r} is not a valid receipt; copy the receipt from the stopped member's log output"
+        )
     index = int(number)
     if restored.snapshot is not None and restored.snapshot.index >= index:
         raise CannotSkip(f"{member} has a snapshot after entry {index}, so it is too late to skip that entry")

@@ -365,5 +365,5 @@ def _keys_for(addresses: list[Address], keys: KeyPair | None, server_keys: str |
         )
     for key in given:
         if not is_key(key):
-            raise InvalidConfig("server_keys", key, "public keys of nodes, each with 40 characters of Z85")
+            raise InvalidConfig("server_keys", key, "the nodes' public keys, 40 Z85 characters each")
     return [[key] for key in (given * len(addresses) if len(given) == 1 else given)]

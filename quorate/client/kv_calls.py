@@ -512,7 +512,7 @@ class AsyncKeyValueCalls:
             raise OutOfBounds(
                 "key",
                 "given with a prefix" if key is not None else "missing",
-                "given if and only if there is no prefix",
+                "given unless prefix is given: pass exactly one of the two",
             )
         is_prefix = key is None
         watched = as_bytes("key", prefix if is_prefix else key)

@@ -236,7 +236,7 @@ class LocalCore:
                 return leader
             if not await leadership.wait(seen, deadline.left_s):
                 states = {status.id: status.state for status in self.nodes.statuses()}
-                raise Unavailable("no leader was agreed on", deadline.timeout_s, states)
+                raise Unavailable("the nodes did not agree on a leader", deadline.timeout_s, states)
 
     async def stop(self, node: str | int, deadline: Deadline) -> None:
         """Stop a member, after transferring leadership if it is the leader."""

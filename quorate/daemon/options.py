@@ -182,7 +182,7 @@ def peers(text: str, read: Callable[[str], str] = reachable) -> dict[str, str]:
         except Unreadable:
             raise Unreadable(f"a list name=host:port,name=host:port,…, but one entry is {part!r}", text) from None
         if id in found:
-            raise Unreadable(f"a list that names each member once, but {id} is in it twice", text)
+            raise Unreadable(f"a list without duplicates, but {id} appears twice", text)
         found[id] = where
     if len(found) > MAX_MEMBERS:
         raise Unreadable(f"at most {MAX_MEMBERS} members", text)

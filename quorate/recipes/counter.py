@@ -77,7 +77,10 @@ class AsyncCounter:
             found = outcome.results[0]
             if not deadline.left_s:
                 raise Unavailable(
-                    "the update lost every race with other clients", deadline.timeout_s, {}, "allow more time"
+                    "every attempt to update the counter conflicted with another client",
+                    deadline.timeout_s,
+                    {},
+                    "increase the timeout",
                 )
 
     def _number(self, value: bytes) -> int:

@@ -169,7 +169,7 @@ class Kinds:
         if collection in _COLLECTIONS:
             if not parts and annotation != tuple[()]:
                 example = example_of(collection) or f"{collection.__name__}[…]"
-                raise InvalidMachine(f"{text} lacks its item types; write {example}, for example")
+                raise InvalidMachine(f"{text} is missing its type parameters; write {example}, for example")
             return self._collection(text, collection, parts)
         if isinstance(annotation, type):
             return self._class(annotation, text)
@@ -200,12 +200,12 @@ class Kinds:
             for inner in reachable([key]):
                 if isinstance(inner, Composite) and inner.is_linked:
                     raise InvalidMachine(
-                        f"{text} hashes {inner.text}, which is mutable and recursive; use a list, or ids"
+                        f"{text} cannot hash {inner.text}, which is mutable and recursive; use a list, or store ids"
                     )
 
     def _alias(self, alias: Any, is_whole: bool) -> Kind:
         if alias in self._aliases:
-            raise InvalidMachine(f"the alias {alias.__name__} contains itself; use a dataclass, or Any")
+            raise InvalidMachine(f"the type alias {alias.__name__} is recursive; use a dataclass, or Any")
         self._aliases.append(alias)
         try:
             return self.of(alias.__value__, is_whole)
@@ -224,7 +224,7 @@ class Kinds:
             return Items(text, cls, first)
         item = self.of(int if cls is Counter else parts[1], False)
         if cls is defaultdict and item.empty is None:
-            raise InvalidMachine(f"there is no empty {item.text} to be the default of {text}; use a dict")
+            raise InvalidMachine(f"{text} needs a default value, but {item.text} has no empty value; use a dict")
         if cls in _DICTS:
             return Mapping(text, cls, first, item)
         return OneOf(text, [Mapping(each.__name__, each, first, item) for each in _DICTS], dict)

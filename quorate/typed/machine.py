@@ -122,7 +122,7 @@ class Machine:
         # Cancel before rescheduling: `set` would keep the old arguments, which may be equal but differ in snapshots (1
         # and 1.0).
         if not inside.is_first and not inside.alarms.cancel(alarm) and len(inside.alarms) >= MAX_ALARMS:
-            raise OverflowError(f"{MAX_ALARMS:,} alarms are pending; cancel some, or let one alarm serve many items")
+            raise OverflowError(f"{MAX_ALARMS:,} alarms are pending; cancel some, or use one alarm for many items")
         inside.alarms.set(alarm, due_ms)
 
     def cancel_alarm(self, method: Callable[[*Args], object], *args: *Args) -> bool:
@@ -203,7 +203,7 @@ class Machine:
         def __setattr__(self, name: str, value: object) -> None:
             if name not in self._typed.fields:
                 raise AttributeError(
-                    f"{type(self).__name__} has no field {name}: annotate it in the class, so that snapshots have it"
+                    f"{type(self).__name__} has no field {name}: annotate it in the class, so that snapshots include it"
                 )
             super().__setattr__(name, value)
 
@@ -281,7 +281,7 @@ class Machine:
 def _alarm_of(machine: Machine, method: Callable[..., object], args: tuple[Any, ...]) -> Alarm:
     name = getattr(method, "__name__", "")
     if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
-        raise TypeError(f"{method!r} is no method of this machine, so other members could not call it")
+        raise TypeError(f"{method!r} is not a method of this machine, so other members could not call it")
     if not PLAIN.issuperset(map(type, args)):
         raise TypeError(f"the arguments of an alarm must be None, bool, int, float, str or bytes: {name}")
     return Alarm(name, args)

@@ -128,7 +128,9 @@ class Replica:
         alarms = Alarms()
         for due_ms, method, args in found.values.get(snapshots.ALARMS, ()):
             if not hasattr(machine, method):
-                raise ValueError(f"an alarm in the snapshot calls {method}, which {name} lacks; keep it")
+                raise ValueError(
+                    f"an alarm in the snapshot calls {method}, which {name} does not define; keep the method"
+                )
             alarms.set(Alarm(method, args), due_ms)
         self.version = self.made_by = found.version
         self.is_first, self.now_ms, self.alarms = found.is_first, found.now_ms, alarms

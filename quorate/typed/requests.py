@@ -214,7 +214,8 @@ class Declared:
             problem = f"this client cannot read it: the result must be {self.result.text}"
         machine = self._machine
         raise self._without_result(
-            problem, f"it has version {machine.version} of {machine.__name__}, and needs the class that the members run"
+            problem,
+            f"the client has version {machine.version} of {machine.__name__}, and needs the class that the members run",
         )
 
     def answer_or_none(self, data: bytes | None) -> Any:
@@ -408,7 +409,7 @@ class Requests:
 def _parameter(place: str, each: inspect.Parameter, annotations: dict[str, Any], kinds: Kinds) -> Parameter:
     name = each.name
     if each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
-        raise InvalidMachine(f"{place} takes any number of arguments; name each, or take a list")
+        raise InvalidMachine(f"{place} takes variadic arguments; declare each argument, or take a list")
     if name not in annotations:
         raise InvalidMachine(f"{place}: the argument {name} has no type; write {name}: str, for example")
     if name in OWN_ARGUMENTS:

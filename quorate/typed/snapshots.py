@@ -106,8 +106,8 @@ def _batches(
 
 def _wrong(machine: str, name: str, misfit: Misfit) -> WrongState:
     return WrongState(
-        f"{machine}: {misfit.describe(name)}, or a snapshot could not be restored; correct the annotation, or the "
-        "command that has stored it"
+        f"{machine}: {misfit.describe(name)}, or snapshots cannot be restored; correct the annotation, or the "
+        "command that stored the value"
     )
 
 

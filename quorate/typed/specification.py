@@ -132,7 +132,7 @@ def _with_default(cls: type, field: Field, annotation: Any) -> Field:
         return field._replace(default=partial(field.kind.copy, default))
     if field.kind.empty is None:
         raise InvalidMachine(
-            f"{cls.__name__}.{field.name}: there is no empty {written(annotation)}; give the field a default, "
+            f"{cls.__name__}.{field.name}: {written(annotation)} has no empty value; give the field a default, "
             "or allow None"
         )
     return field._replace(default=field.kind.empty)

@@ -86,7 +86,7 @@ def read_hard_state(disk, incarnation: int) -> "tuple[HardState, bool]":
     first, second = copies
     if first is None:
         if second is None:
-            raise DamagedStorage(FILE, 0, "the checksums of both copies do not match")
+            raise DamagedStorage(FILE, 0, "neither copy has a valid checksum")
         return second, True
     if second is None:
         return first, True

@@ -84,7 +84,7 @@ def read_identity(disk) -> Identity:
     except ValueError:
         node, end = None, 25
     if node is None:
-        raise DamagedStorage(FILE, 25, "it names no node")
+        raise DamagedStorage(FILE, 25, "it contains no node id")
     return Identity(node, incarnation, bool(is_witness), data[end:])
 
 

@@ -204,7 +204,11 @@ def _replay(disk, found: Recovered) -> Replayed:
                 # reused.
                 found.repairs += [(DELETE, file_name(number)), (SYNC_DIRECTORY,)]
                 break
-            raise damaged(number - 1, scanned.end, f"the next segment says that it ended at {header.previous_end}")
+            raise damaged(
+                number - 1,
+                scanned.end,
+                f"according to the next segment, this one should end at offset {header.previous_end}",
+            )
         log.highest = 0
         scanned = SegmentScan(disk, number, incarnation, chain, end_of(disk, number, incarnation))
         bases = [(0, log.base)]
@@ -266,7 +270,9 @@ def _snapshots(disk, found: Recovered, log: Replayed):
     reaches = newest.index if newest is not None else 0
     if reaches < log.base[0] and not (log.entries and log.entries[0].index <= reaches + 1):
         raise damage or DamagedStorage(
-            snapshots.file_name(log.base[0], log.base[1]), 0, "it is missing, and the log begins after it"
+            snapshots.file_name(log.base[0], log.base[1]),
+            0,
+            "this snapshot is missing, and the log no longer has the entries it covered",
         )
     _received(disk, found, max(reaches, log.base[0]))
     return newest

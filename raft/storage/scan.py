@@ -99,7 +99,7 @@ class SegmentScan:
         """
         window = self._window
         if window.size > MAX_SEGMENT_BYTES:
-            raise damaged(self._number, 0, "it is larger than a segment can be")
+            raise damaged(self._number, 0, "it exceeds the maximum segment size")
         while self._limit is None or self.end < self._limit:
             header = read_batch(window.read(self.end, BATCH_BYTES), place(self._incarnation, self._number, self.end))
             first = self.end + BATCH_BYTES

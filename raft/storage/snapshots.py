@@ -287,7 +287,7 @@ class SnapshotFile:
             fits = at == self._begin + size + pieces * _PIECE_HEADER_BYTES and marker == _END_SIZE
             if fits and checksum == crc32(data[4:], pieces):
                 return size, fingerprint
-        raise DamagedStorage(self.name, max(at, 0), "its end or some of its pieces are missing")
+        raise DamagedStorage(self.name, max(at, 0), "it is truncated, or some chunks are missing")
 
     def read(self, offset: int, limit: int) -> bytes:
         """Return at most `limit` bytes of the content, from an offset on.
@@ -329,6 +329,6 @@ class SnapshotFile:
         data = self._disk.read(self.name, at, _PIECE_HEADER_BYTES + size)
         header = struct.pack(_PIECE, crc32(data[_PIECE_HEADER_BYTES:], number), size)
         if data[:_PIECE_HEADER_BYTES] != header:
-            raise DamagedStorage(self.name, at, "the checksum of a piece does not match")
+            raise DamagedStorage(self.name, at, "a chunk's checksum does not match")
         content: bytes = data[_PIECE_HEADER_BYTES:]
         return content

@@ -84,11 +84,11 @@ def test_calls_keep_their_timeouts_while_a_state_machine_hangs(monkeypatch):
 
     with LocalCluster(1, machine=Machine, background=True) as cluster:
         cluster.propose(b"", T)
-        with pytest.raises(OutcomeUnknown, match="something blocks the background thread, for example a state machine"):
+        with pytest.raises(OutcomeUnknown, match="the background thread is blocked, possibly by a state machine"):
             cluster.propose(b"hang", 0.1)
-        with pytest.raises(Unavailable, match="something blocks the background thread"):
+        with pytest.raises(Unavailable, match="the background thread is blocked"):
             cluster.read("query", 0.1)
-        with pytest.raises(Unavailable, match="something blocks the background thread"):
+        with pytest.raises(Unavailable, match="the background thread is blocked"):
             cluster.propose(b"late", 0.1)
         goes_on.set()
         assert cluster.read("query", T) == "query"
@@ -97,7 +97,7 @@ def test_calls_keep_their_timeouts_while_a_state_machine_hangs(monkeypatch):
 
 def test_forked_child_cannot_use_or_close_the_parents_cluster(cluster):
     told = in_a_fork(lambda: cluster.get("key", T))
-    assert told.startswith("WrongThread: a cluster can only be used in the process that made it")
+    assert told.startswith("WrongThread: a cluster can only be used in the process that created it")
     assert in_a_fork(cluster.close) == "None"
     assert cluster.get("key", T) == b"value"
 

@@ -221,7 +221,7 @@ def test_backup_file_is_written_atomically(tmp_path):
         file = cluster.backup(tmp_path / "backup").file
         assert list(tmp_path.iterdir()) == [file]
         content = file.read_bytes()
-        with pytest.raises(FileIsThere, match="backup exists already: name another file"):
+        with pytest.raises(FileIsThere, match="backup already exists: choose another file"):
             cluster.backup(file)
         cluster.machine("n1").fails = True
         with pytest.raises(ValueError, match="no more"):

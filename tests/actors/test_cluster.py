@@ -317,7 +317,9 @@ def test_calls_from_another_thread_are_rejected(cluster):
 
     assert {type(outcome) for outcome in outcomes} == {WrongThread}
     assert len(outcomes) == 17
-    assert str(outcomes[0]).startswith("a cluster can only be used in the thread that made it, not in another thread; ")
+    assert str(outcomes[0]).startswith(
+        "a cluster can only be used in the thread that created it, not in another thread; "
+    )
     assert cluster.get("key", T) == b"1"
     assert cluster.leader() == leader
 

@@ -17,7 +17,7 @@ def test_cluster_is_usable_only_in_the_process_that_created_it(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
         cluster.put("key", "parent", T)
         told = in_a_fork(lambda: cluster.put("key", "child", T))
-        assert told.startswith("WrongThread: a cluster can only be used in the process that made it")
+        assert told.startswith("WrongThread: a cluster can only be used in the process that created it")
         assert in_a_fork(cluster.close) == "None"
         assert cluster.get("key", T) == b"parent"
 

@@ -79,7 +79,7 @@ def test_write_without_a_majority_never_succeeds(cluster):
         cluster.put("key", "3", timeout=0.1)
     with pytest.raises(Unavailable):
         cluster.get("key", timeout=0.1)
-    with pytest.raises(Unavailable, match="no leader was agreed on within 0.1 s"):
+    with pytest.raises(Unavailable, match="the nodes did not agree on a leader within 0.1 s"):
         cluster.wait_for_leader(timeout=0.1)
 
 

@@ -258,7 +258,7 @@ def test_restore_with_the_wrong_machine_fails_and_creates_no_files(tmp_path):
 def test_recover_rejects_a_running_member(tmp_path):
     with LocalCluster(1, directory=tmp_path / "old") as cluster:
         cluster.put("a", "1", T)
-        with pytest.raises(DirectoryInUse, match="stop that one first"):
+        with pytest.raises(DirectoryInUse, match="stop that node first"):
             recover(tmp_path / "old" / "n1", tmp_path / "new", ONE)
     assert not (tmp_path / "new").exists()
 

@@ -300,7 +300,7 @@ def test_waiting_for_another_caller_to_open_the_session_times_out():
         opens = gevent.spawn(caught, cluster.propose, b"1", T)
         gevent.sleep(0)
 
-        with pytest.raises(Unavailable, match="another caller has not opened the session within 0.1 s"):
+        with pytest.raises(Unavailable, match="a concurrent call did not finish opening the session within 0.1 s"):
             cluster.propose(b"1", 0.1)
 
         cluster.heal()
@@ -329,7 +329,7 @@ def test_session_limit_blocks_new_sessions_until_others_expire():
     limits = SessionLimits(sessions=1, timeout_ms=1500)
     with LocalCluster(1, machine=SavedCounter, limits=limits) as cluster:
         ask(cluster, register())
-        with pytest.raises(Unavailable, match="no session could be opened beside 1 others within 0.3 s"):
+        with pytest.raises(Unavailable, match="no session could be opened within 0.3 s .*session limit of 1 is"):
             cluster.propose(b"1", 0.3)
 
         assert cluster.propose(b"1", T) == 1
@@ -342,7 +342,7 @@ def test_full_reply_cache_blocks_commands_until_a_session_expires_at_level_1():
     with LocalCluster(1, machine=SavedCounter, limits=limits, config=level_1) as cluster:
         other = ask(cluster, register()).value
         assert ask(cluster, in_session(other, 1, 1, b"1")).outcome == APPLIED
-        with pytest.raises(Unavailable, match="the replies kept for clients took too many bytes within 0.3 s"):
+        with pytest.raises(Unavailable, match="the reply cache had no space for the command's result within 0.3 s"):
             cluster.propose(b"1", 0.3)
 
         assert cluster.propose(b"1", T) == 2
@@ -354,7 +354,7 @@ def test_in_doubt_command_stays_in_doubt_if_the_retry_hits_a_limit():
 
     with pytest.raises(OutcomeUnknown, match="the connection was lost"):
         client.call(b"1", 0.1)  # the first attempt may yet arrive
-    with pytest.raises(Unavailable, match="took too many bytes"):
+    with pytest.raises(Unavailable, match="reply cache had no space"):
         client.call(b"2", 0.1)
 
 
@@ -362,9 +362,9 @@ def test_in_doubt_command_stays_in_doubt_if_the_retry_hits_a_limit():
 @pytest.mark.parametrize(
     ("refusal", "why"),
     [
-        (Reply(FULL, 7), "took too many bytes.* at most 7 are kept"),
-        (Reply(FULL, NARROWED), "no earlier command of the session was answered.* fewer pending"),
-        (Reply(AHEAD), "no earlier command of the session was answered.* fewer pending"),
+        (Reply(FULL, 7), "reply cache had no space.* the limit is 7 bytes"),
+        (Reply(FULL, NARROWED), "no earlier command of the session was answered.* fewer commands"),
+        (Reply(AHEAD), "no earlier command of the session was answered.* fewer commands"),
     ],
 )
 def test_rejection_names_the_limit_that_was_hit(refusal, why):

@@ -59,7 +59,7 @@ def test_skip_command_rejects_missing_or_invalid_member_receipts(receipts, tmp_p
     for arguments, problem in (
         (receipts[:2], "no receipt from n3, which may have applied entry"),
         ([*receipts[:2], receipts[0].replace("n1", "n3")], "is not a member's receipt"),
-        (["wash"], "is not a receipt"),
+        (["wash"], "is not a valid receipt"),
         (["n1:1:0"], "has no command at entry 1"),
     ):
         refused = skip(directory, *arguments)

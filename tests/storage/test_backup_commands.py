@@ -208,8 +208,8 @@ def test_existing_files_are_not_overwritten(made, tmp_path):
     (taken / "mine").write_text("mine")
     member, backup = made / "data" / "n1", made / "cluster.backup"
 
-    refused(run("backup", member, file, *STORE), 2, f"{file} exists already: name another file, or allow")
-    refused(run("snapshot", "export", member, file), 2, f"{file} exists already")
+    refused(run("backup", member, file, *STORE), 2, f"{file} already exists: choose another file, or overwrite")
+    refused(run("snapshot", "export", member, file), 2, f"{file} already exists")
     for place in (taken, file, member):
         refused(run("restore", backup, place, "--members", "n1"), 2, f"{place} exists and is not an empty directory")
         refused(run("snapshot", "import", backup, place, "--node", "n9"), 2, f"{place} exists and is not an empty")
@@ -230,7 +230,7 @@ def test_non_regular_file_is_never_replaced(made, tmp_path):
             ("backup", made / "data" / "n1", place, *STORE),
             ("snapshot", "export", made / "data" / "n1", place),
         ):
-            refused(run(*command, "--force"), 2, f"{place} is not a regular file and is never replaced")
+            refused(run(*command, "--force"), 2, f"{place} is not a regular file and cannot be overwritten")
     assert pipe.is_fifo()
     assert (tmp_path / "link").is_symlink()
 

@@ -138,7 +138,7 @@ def test_inconsistent_log_fails_commands_with_a_one_line_error(tmp_path):
 
 
 def test_oversized_segment_is_rejected_without_scanning():
-    with pytest.raises(DamagedStorage, match="larger than a segment can be"):
+    with pytest.raises(DamagedStorage, match="exceeds the maximum segment size"):
         recover(MemoryDisk(stored(), {LOG: MAX_SEGMENT_BYTES}))
 
 

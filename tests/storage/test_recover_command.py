@@ -98,7 +98,7 @@ def test_recover_accepts_members_and_gap_and_prints_json(made, tmp_path):
 def test_unrecoverable_directory_is_rejected_with_a_remedy(made, tmp_path):
     new = tmp_path / "new"
     refused(
-        run("recover", made / "data" / "n3", new, "--yes"), 2, "'n3' is a witness and stores no commands: name the "
+        run("recover", made / "data" / "n3", new, "--yes"), 2, "'n3' is a witness and stores no commands: use another"
     )
     refused(run("recover", made / "data", new, "--yes"), 2, "contains some; choose one")
     refused(run("recover", tmp_path / "none", new, "--yes"), 2, "none: No such file or directory")
@@ -131,7 +131,7 @@ def test_recover_rejects_a_running_member(made, tmp_path):
     with LocalCluster(directory=tmp_path / "data") as cluster:
         cluster.wait_for_leader(T)
         ran = run("recover", tmp_path / "data" / "n1", tmp_path / "new", "--yes")
-    refused(ran, 2, "n1 is in use by another node: stop that one first")
+    refused(ran, 2, "n1 is in use by another node: stop that node first")
     assert not (tmp_path / "new").exists()
     assert run("recover", tmp_path / "data" / "n1", tmp_path / "new", "--yes").exit_code == 0
 

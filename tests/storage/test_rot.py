@@ -132,7 +132,7 @@ def test_hard_state_without_an_intact_copy_stops_the_node():
     for at in (5, 4096 + 5):
         disk.flip("ballot", at, 0x41)
 
-    with pytest.raises(DamagedStorage, match="checksums of both copies"):
+    with pytest.raises(DamagedStorage, match="neither copy has a valid checksum"):
         Store(disk, SEGMENT_BYTES)
 
 

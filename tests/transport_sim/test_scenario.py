@@ -117,7 +117,7 @@ def test_an_expected_error_is_returned():
 
 
 def test_request_to_a_stopped_node_is_a_script_error():
-    with pytest.raises(ScenarioError, match="no node is running there"), Scenario() as cluster:
+    with pytest.raises(ScenarioError, match="the target node is not running"), Scenario() as cluster:
         cluster.elect("n1")
         cluster.crash("n2")
         cluster.propose("n2")

@@ -97,7 +97,7 @@ def test_long_replay_command_is_abridged():
 @pytest.mark.system
 def test_run_without_a_violation_cannot_be_shrunk():
     simulation = Simulation(1, 3, seconds=1, machine=Locks, clients=[work])
-    with pytest.raises(NothingToShrink, match="seed 1 breaks no promise"):
+    with pytest.raises(NothingToShrink, match="seed 1 violates no guarantee"):
         shrink(simulation)
 
 

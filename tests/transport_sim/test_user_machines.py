@@ -489,7 +489,9 @@ def test_user_machine_trace_can_be_read_but_not_replayed_without_the_machine(tmp
     with opened(path) as trace:
         subjects = [event["subject"] for event in trace.events() if event["event"] == "propose"]
     assert any("withdraw 10" in subject for subject in subjects)
-    with pytest.raises(MalformedTrace, match="Account is a user's state machine; repeat the test that recorded it"):
+    with pytest.raises(
+        MalformedTrace, match="Account is a custom state machine; rerun the test that recorded the trace"
+    ):
         replay(path)
 
 

@@ -109,7 +109,7 @@ def test_boards_for_a_running_cluster_wait_to_be_added(files):
         (["d=192.168.1.11"], "is the address of several members"),
         (["d=192.168.1.14", "--server", "n1=192.168.1.2"], "can only be a witness"),
         (["d=192.168.1.14", "--witness", "e"], "not one of the boards being created"),
-        (["d=192.168.1.14", "d=192.168.1.15"], "d is named twice"),
+        (["d=192.168.1.14", "d=192.168.1.15"], "d is listed twice"),
         (["d"], "must be ID=HOST"),
         (["../d=192.168.1.14"], "must be ID=HOST"),
         (["d=0.0.0.0"], "must be ID=HOST"),

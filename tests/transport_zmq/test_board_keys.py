@@ -38,11 +38,11 @@ def test_each_board_has_its_own_key(file):
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        (f"b1 {KEY}0", "line 1: it must have an id and a key"),
-        (f"\n{KEY}", "line 2: it must have"),
-        (f"b1 {KEY} more", "line 1: it must have"),
-        (f"b1 {KEY}\nb1 {'1f' * 32}", "line 2: the board is on an earlier line"),
-        (f"b1 {KEY}\nb2 {KEY}", "line 2: the key is on an earlier line"),
+        (f"b1 {KEY}0", "line 1: malformed line"),
+        (f"\n{KEY}", "line 2: malformed line"),
+        (f"b1 {KEY} more", "line 1: malformed line"),
+        (f"b1 {KEY}\nb1 {'1f' * 32}", "line 2: duplicate board id"),
+        (f"b1 {KEY}\nb2 {KEY}", "line 2: duplicate key"),
         ("#" * 65_537, "at most 65,536 bytes"),
     ],
 )

@@ -165,7 +165,7 @@ def test_backup_command_saves_a_restorable_file(shell, tmp_path):
 
     told = shell.json("backup", str(file))
     assert (told["ok"], told["file"], told["members"]) == (True, str(file), ["n1", "n2", "n3"])
-    assert "exists already" in shell("backup", str(file), code=2)
+    assert "already exists" in shell("backup", str(file), code=2)
     assert shell.json("backup", str(file), code=2)["error"] == "FileIsThere"
     assert f"{file}: entry " in shell.run("backup", str(file), "--force").stderr
     assert f"{tmp_path / 'no'}: No such file or directory" in shell("backup", str(tmp_path / "no" / "folder"), code=2)

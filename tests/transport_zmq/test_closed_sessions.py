@@ -95,7 +95,7 @@ def test_session_limit_error_names_the_cause_and_the_remedy(tmp_path, closing, l
     with pytest.raises(Unavailable) as caught:
         second.put("k", "1", timeout=1)
 
-    assert "no session could be opened beside 1 others" in str(caught.value)
+    assert "the session limit of 1 is reached" in str(caught.value)
     assert "close clients that you no longer need" in str(caught.value)
     assert "majority" not in str(caught.value)
 
@@ -111,7 +111,7 @@ def test_clients_cannot_set_limits(tmp_path, closing):
 
     wait_until(lambda: told)
     assert isinstance(told[0], ProposalRefused)
-    assert "only members set" in str(told[0])
+    assert "only members may set" in str(told[0])
 
 
 @pytest.mark.parametrize("session", [0, -1, 1 << 63])

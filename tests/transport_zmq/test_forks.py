@@ -79,5 +79,7 @@ def test_watch_continues_after_a_fork(client):
 
 def test_pipeline_cannot_be_used_after_a_fork(client):
     pipeline = client.pipeline()
-    assert in_a_fork(pipeline.wait).startswith("WrongThread: a pipeline can only be used in the process that made it")
+    assert in_a_fork(pipeline.wait).startswith(
+        "WrongThread: a pipeline can only be used in the process that created it"
+    )
     assert in_a_fork(lambda: pipeline.put("key", "1")).startswith("WrongThread: ")

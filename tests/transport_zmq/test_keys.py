@@ -154,8 +154,8 @@ def test_name_may_have_several_keys_and_a_key_may_have_several_roles(tmp_path, p
         ("n1 peer", "three fields"),
         (f"n1 king {OTHER}", "must be one or more of peer, client, admin"),
         (f"n1 , {OTHER}", "must be one or more of"),
-        (f"n1 peer {OTHER[1:]}", "40 characters"),
-        (f"n1 peer {OTHER}\nn2 peer {OTHER}", "line 2: the key is on an earlier line"),
+        (f"n1 peer {OTHER[1:]}", "40 Z85 characters"),
+        (f"n1 peer {OTHER}\nn2 peer {OTHER}", "line 2: duplicate key"),
     ],
 )
 def test_unparsable_line_is_reported(tmp_path, line, complaint):

@@ -93,7 +93,7 @@ def test_names_may_contain_spaces_commas_and_hash_signs(tmp_path):
 
     assert {key: grant.name for key, grant in AllowList(path).grants.items()} == found
     assert [allow_list_file.revoke(path, name) for name in names] == [[key] for key in found]
-    with pytest.raises(InvalidAllowList, match="must not end like a list of roles"):
+    with pytest.raises(InvalidAllowList, match="must not look like a list of roles"):
         allow_list_file.allow(path, "ann peer,", ["client"], N1)
 
 
@@ -141,7 +141,7 @@ def test_wrong_encoding_is_reported_with_a_remedy(tmp_path, content, problem):
     ("line", "problem"),
     [
         (f"n2 king {N2}", "line 2: the roles must be one or more of"),
-        (f"n2 peer {N2[1:]}", "line 2: the key must have 40 characters"),
+        (f"n2 peer {N2[1:]}", "line 2: the key must be 40 Z85 characters"),
         (f"n2 {N2}", "line 2: expected three fields"),
     ],
     ids=["role", "key", "parts"],  # with a key in them, each process would call them something else

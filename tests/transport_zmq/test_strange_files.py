@@ -136,7 +136,7 @@ def test_path_that_resembles_a_key_is_shown_if_the_file_exists(tmp_path, monkeyp
     name = "a(strange)name+of+a+file%that+is+there"
     (tmp_path / name).write_text("no key", encoding="utf-8")
     (tmp_path / name).chmod(0o600)
-    with pytest.raises(KeyFileError, match="it has no secret key") as caught:
+    with pytest.raises(KeyFileError, match="contains no secret key") as caught:
         KeyPair.load(tmp_path / name)
     assert name in str(caught.value)
 

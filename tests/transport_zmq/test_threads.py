@@ -230,6 +230,6 @@ def test_calls_time_out_while_the_background_thread_is_blocked(client, monkeypat
     background.spawn(goes_on.wait)
     for call in (lambda: client.get("key", 0.1), lambda: client.put("key", "2", 0.1)):
         error = in_a_thread(call)
-        assert (type(error), "something blocks the background thread" in str(error)) == (Unavailable, True)
+        assert (type(error), "the background thread is blocked" in str(error)) == (Unavailable, True)
     goes_on.set()
     assert in_a_thread(lambda: client.get("key", T)) == b"1"

@@ -236,14 +236,14 @@ class Late:
     ("annotation", "told"),
     [
         (complex, "values of type complex cannot be replicated; use None, bool, int"),
-        (list, r"^list lacks its item types; write list\[int\], for example"),
+        (list, r"^list is missing its type parameters; write list\[int\], for example"),
         (
             list[Dict],  # noqa: UP006
-            r"^Dict lacks its item types; write dict\[str, int\], for example",
+            r"^Dict is missing its type parameters; write dict\[str, int\], for example",
         ),
         (list[complex], "values of type complex cannot"),
-        (Counter, "Counter lacks its item types"),
-        (defaultdict[str, Point], "there is no empty Point to be the default"),
+        (Counter, "Counter is missing its type parameters"),
+        (defaultdict[str, Point], "needs a default value, but Point has no empty value"),
         (Late, "Late.tags was added in version 2, so it needs a default"),
     ],
     ids=str,

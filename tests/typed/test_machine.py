@@ -283,7 +283,7 @@ def test_rescheduled_timers_do_not_leak_memory():
 
 def test_timer_calls_a_machine_method_with_simple_arguments():
     machine = First()
-    with pytest.raises(TypeError, match="no method of this machine"):
+    with pytest.raises(TypeError, match="not a method of this machine"):
         machine.alarm(5, First().free, "a")
     with pytest.raises(TypeError, match="must be None, bool, int"):
         machine.alarm(5, machine.free, ["a"])
@@ -429,7 +429,9 @@ def test_old_client_reports_an_unknown_result(decorate, error, then, now, result
 
     old, new = version(1, then)._typed.calls["do"], version(2, now)()
     what = {ResultNotKept: "the command was applied", NotAnswerable: "the query cannot be answered"}[error]
-    with pytest.raises(error, match=f"^{what}.*: this client {problem}; it has version 1 of Jobs, and needs the class"):
+    with pytest.raises(
+        error, match=f"^{what}.*: this client {problem}; the client has version 1 of Jobs, and needs the class"
+    ):
         old.answer((new.apply if decorate is command else new.read)(old.encode((), {})))
 
 
@@ -496,7 +498,9 @@ def test_timer_with_missing_method_is_reported_at_startup():
     machine = First()
     do(machine, "add", "a")
     do(machine, "claim", "a", "ann")
-    with pytest.raises(ValueError, match="an alarm in the snapshot calls free, which Other lacks; keep it"):
+    with pytest.raises(
+        ValueError, match="an alarm in the snapshot calls free, which Other does not define; keep the method"
+    ):
         copy(machine, Other)
 
 
@@ -542,7 +546,7 @@ async def waiting(self) -> None: ...
     ("body", "told"),
     [
         (fields(x=complex), "Bad.x: values of type complex cannot be replicated"),
-        (fields(x=Job), "Bad.x: there is no empty Job; give the field a default, or allow None"),
+        (fields(x=Job), "Bad.x: Job has no empty value; give the field a default, or allow None"),
         ({**fields(x=int), "x": "a"}, "Bad: x must be int, not str"),
         (fields(apply=int), "Bad.apply: this name is reserved by Machine"),
         (fields(x="Missing"), "annotations of Bad cannot be resolved: name 'Missing' is not defined"),
@@ -550,7 +554,7 @@ async def waiting(self) -> None: ...
         (method(untyped), "Bad.untyped has no return annotation; write -> None"),
         (method(endless), "Bad.endless: id: values of type complex cannot"),
         (method(silent), "Bad.silent has no return annotation"),
-        (method(many), "Bad.many takes any number of arguments"),
+        (method(many), "Bad.many takes variadic arguments"),
         (method(timed), "Bad.timed: the argument name timeout is reserved for the client"),
         (method(misfit), "Bad.misfit: the default of id must be str, not int"),
         (method(late), "Bad.late: id was added in version 2, so it needs a default"),

@@ -323,7 +323,7 @@ class Friend:
 
 
 def test_set_of_mutable_recursive_objects_is_rejected():
-    with pytest.raises(InvalidMachine, match="hashes Friend, which is mutable and recursive"):
+    with pytest.raises(InvalidMachine, match="cannot hash Friend, which is mutable and recursive"):
         holder(people=list[Friend])
 
 

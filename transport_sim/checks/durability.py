@@ -110,7 +110,7 @@ class Durability:
         membership = self._memberships.newest
         full = {id for half in membership.voter_sets for id in half if id not in membership.witnesses}
         if any(self._lost_power(id, index) for id in full) and not any(self._holds(id, index) for id in full):
-            raise CommittedLost(f"no full voter has the committed entry {index} any longer")
+            raise CommittedLost(f"committed entry {index} is no longer on any full voter")
         if is_quorum(full, membership.voter_sets):
             return
         for witness in membership.witnesses:

@@ -238,7 +238,7 @@ def _check_matches(host: Host, run: _Run) -> None:
             promise, why = "M6", "has acknowledged only with another disk"
         else:
             continue
-        raise InvariantError(promise, f"{host.id} counts entry {progress.match_index} for {member}, which {why}")
+        raise InvariantError(promise, f"{host.id} records match index {progress.match_index} for {member}, which {why}")
 
 
 def _check_commit(host: Host, run: _Run) -> None:

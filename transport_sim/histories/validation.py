@@ -129,7 +129,9 @@ def _check_consistency(operation: Operation) -> None:
     line, consistency, age = operation.line, operation.consistency, operation.age
     if consistency not in CONSISTENCIES:
         allowed = ", ".join(CONSISTENCIES)
-        raise InvalidHistory(line, "consistency", f"{_shown(consistency)} does not exist", f"one of {allowed}")
+        raise InvalidHistory(
+            line, "consistency", f"{_shown(consistency)} is not a consistency level", f"one of {allowed}"
+        )
     if consistency != LINEARIZABLE and operation.op != GET:
         bound = "only a get can be weaker than linearizable; omit the field"
         raise InvalidHistory(line, "consistency", f"a {operation.op} cannot be {consistency}", bound)
@@ -138,7 +140,7 @@ def _check_consistency(operation: Operation) -> None:
             line, "age", f"a {consistency} {operation.op} has no age", "only a stale get has one; omit the field"
         )
     if age is not None and (not _is_time(age) or age < 0):
-        raise InvalidHistory(line, "age", f"{_shown(age)} is not an age", "seconds, 0 or more, or null if unknown")
+        raise InvalidHistory(line, "age", f"{_shown(age)} is not a valid age", "seconds, 0 or more, or null if unknown")
 
 
 def _check_values(operation: Operation, model: str) -> None:
@@ -182,7 +184,7 @@ def _check_value(operation: Operation, field: str, value: Any, model: str) -> No
     line = operation.line
     if value is None:
         bound = 'null means "absent"; to remove a key use delete, if the model has it'
-        raise InvalidHistory(line, field, f"a {operation.op} of null", bound)
+        raise InvalidHistory(line, field, f"{operation.op} cannot have a null value", bound)
     if model == KV and not isinstance(value, str):
         bound = "model kv has only strings; use a string or --model register"
         raise InvalidHistory(line, field, f"{_shown(value)} is not a string", bound)

@@ -47,10 +47,12 @@ class Recipe:
         only = fields.get("only")
         storage = fields.get("storage", MODEL)  # older traces lack this field
         if header.kind != "run":
-            raise MalformedTrace(file, 1, f"a trace of kind {header.kind!r} has no seed to repeat")
+            raise MalformedTrace(file, 1, f"a trace of kind {header.kind!r} has no seed to replay")
         if "machine" in fields:
             raise MalformedTrace(
-                file, 1, f"{_shown(fields['machine'])} is a user's state machine; repeat the test that recorded it"
+                file,
+                1,
+                f"{_shown(fields['machine'])} is a custom state machine; rerun the test that recorded the trace",
             )
         checks = (
             ("seed", _is_count(fields.get("seed"), 0), "a non-negative integer"),
@@ -218,7 +220,7 @@ def _explore(header: Header, file: str, comparison: _Comparison) -> tuple[str, t
             if last["event"] == "violation":
                 broken = (str(last["promise"]), str(last["message"]))
     except (InvalidBounds, InvalidPath) as error:
-        raise MalformedTrace(file, 1, f"the recorded path cannot be repeated: {error}") from error
+        raise MalformedTrace(file, 1, f"the recorded path cannot be replayed: {error}") from error
     return str(last.get("digest", "")), broken
 
 

@@ -195,9 +195,9 @@ def search(
     begin = monotonic()
     first = next(runner.answers([recipe]))
     if isinstance(first, NoAnswer):
-        raise NothingToShrink(f"seed {recipe.seed} cannot be repeated: {first.why}")
+        raise NothingToShrink(f"seed {recipe.seed} cannot be reproduced: {first.why}")
     if first.broken is None:
-        raise NothingToShrink(f"seed {recipe.seed} breaks no promise, so there is nothing to shrink")
+        raise NothingToShrink(f"seed {recipe.seed} violates no guarantee, so there is nothing to shrink")
     runner.timeout_s = max(MIN_RUN_TIMEOUT_S, RUN_TIMEOUT_FACTOR * (monotonic() - begin))
     search = _Search(recipe, first, runner, monotonic() + seconds, progress)
     try:

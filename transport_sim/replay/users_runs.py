@@ -107,7 +107,7 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
     with Workers(_describe, 1, fork=True) as fork:
         described = next(fork.answers([found.after]))
     if isinstance(described, NoAnswer):
-        raise NothingToShrink(f"the smallest run cannot be repeated: {described.why}")
+        raise NothingToShrink(f"the smallest run cannot be reproduced: {described.why}")
     message, lines, replay = described
     return SmallRun(found, message, tuple(lines), replay)
 

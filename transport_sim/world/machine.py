@@ -171,9 +171,11 @@ class Machine:
         try:
             self._measure(TIME, self.inner.pass_time, now_ms)
         except Exception as error:
-            raise self._raised(error, f"raises {_format_error(error)} when time passes, on every member") from error
+            raise self._raised(
+                error, f"raises {_format_error(error)} when log time advances, on every member"
+            ) from error
         if self.typed is not None and self.typed.failures > failures:  # no client would ever see this exception
-            raise self._broken(f"raises {self.typed.inner.last_failure} when time passes, on every member")
+            raise self._broken(f"raises {self.typed.inner.last_failure} when log time advances, on every member")
         if self._journal is not None:
             self._journal.add("pass_time", now_ms, self._position)
 

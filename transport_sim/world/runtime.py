@@ -32,7 +32,7 @@ class SimFuture(Future[Any]):
     def get(self, *, timeout: float | None = None) -> Any:
         """Return the result or raise the error; raise RuntimeError if there is none yet."""
         if self._outcome is None:
-            raise RuntimeError("there is no answer yet: run the scheduler further")
+            raise RuntimeError("the result is not ready yet: keep running the scheduler")
         succeeded, value = self._outcome
         if not succeeded:
             raise value

@@ -117,7 +117,7 @@ class AllowList:
             return
         try:
             if self._grants and self.path.exists() and not self.path.is_file():
-                raise KeyFileError(self.path, "not a regular file, so it cannot be read again")  # a pipe would block
+                raise KeyFileError(self.path, "not a regular file, so it cannot be reloaded")  # a pipe would block
             with open(self.path, "rb") as file:
                 mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
                 content = file.read(MAX_FILE_BYTES + 1)
@@ -155,9 +155,9 @@ class AllowList:
                 problem = f"the roles must be one or more of {', '.join(ROLES)}, not {shown!r}"
                 raise InvalidAllowList(self.path, number, problem)
             if key not in self._grants and not is_key(key):  # checking a key is slow
-                raise InvalidAllowList(self.path, number, f"the key must have {KEY_LENGTH} characters of Z85")
+                raise InvalidAllowList(self.path, number, f"the key must be {KEY_LENGTH} Z85 characters")
             if key in grants:
-                raise InvalidAllowList(self.path, number, "the key is on an earlier line too")
+                raise InvalidAllowList(self.path, number, "duplicate key")
             grants[key] = Grant(name, frozenset(roles))
         return grants
 

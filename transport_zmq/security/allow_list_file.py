@@ -48,7 +48,9 @@ def allow(path: Path, name: str, roles: Iterable[str], key: str) -> None:
     line = f"{name} {','.join(roles)} {key}"
     added = entry_in(line)
     if added is None or added.name != name.strip():
-        raise InvalidAllowList(path, len(lines) + 1, f"a name must not end like a list of roles: got {name!r}")
+        raise InvalidAllowList(
+            path, len(lines) + 1, f"the last word of a name must not look like a list of roles: got {name!r}"
+        )
     place = next((number for number, entry in enumerate(entries) if entry and entry.key == key), len(lines))
     owner = entries[place] if place < len(lines) else None
     if owner is not None and owner.name != added.name:

@@ -66,14 +66,12 @@ class BoardKeys:
             if len(fields) > 2 and fields[2].startswith("#"):
                 del fields[2:]
             if len(fields) != 2 or not KEY.fullmatch(fields[1]):
-                raise InvalidBoardKeys(self.path, number, "it must have an id and a key")
+                raise InvalidBoardKeys(self.path, number, "malformed line")
             board, key = fields[0], bytes.fromhex(fields[1])
             if board in keys:
-                raise InvalidBoardKeys(self.path, number, "the board is on an earlier line too")
+                raise InvalidBoardKeys(self.path, number, "duplicate board id")
             if key in keys.values():
-                raise InvalidBoardKeys(
-                    self.path, number, "the key is on an earlier line too, but each board needs its own"
-                )
+                raise InvalidBoardKeys(self.path, number, "duplicate key (each board needs its own)")
             keys[board] = key
         self._keys = keys
 

@@ -46,7 +46,7 @@ class KeyPair:
         """
         secret = _key_in(read_secret(path, MAX_FILE_BYTES))
         if secret is None:
-            raise KeyFileError(path, "it has no secret key, which is 40 characters of Z85; create a new one")
+            raise KeyFileError(path, "the file contains no secret key (40 Z85 characters); create a new key")
         return cls(secret.encode())
 
     def save(self, path: Path) -> None:

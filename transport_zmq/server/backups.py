@@ -80,7 +80,7 @@ class Backups:
         copy = self._copies.get(connection)
         content = None if copy is None else copy.content
         if copy is None or content is None:
-            reply(ReadFailed(f"{self._member} has no such backup, or is busy with it"), None)
+            reply(ReadFailed(f"{self._member} has no such backup, or is still serving an earlier request for it"), None)
             return
         copy.content = None  # until this piece is built
         gevent.spawn(self._make, connection, copy, content, reply)

@@ -389,7 +389,7 @@ class ClientPort:
         caller = self._callers.get(connection)
         if caller is None:
             if len(self._callers) >= self._limits.clients:
-                raise Refusal(TOO_MANY_CLIENTS, f"{self._limits.clients} have pending requests")
+                raise Refusal(TOO_MANY_CLIENTS, f"{self._limits.clients} clients already have pending requests")
             assert self._listener is not None
             statistics, answer_bytes = self._network.statistics, self._limits.answer_bytes
             send, descriptor = self._listener.send, descriptor_of(frame)
@@ -444,7 +444,7 @@ class ClientPort:
         if machine is not None and not callable(getattr(machine, "snapshot", None)):
             raise TakesNoSnapshots(type(machine).__name__)
         if number in caller.pending:
-            raise Refusal(MALFORMED, "another pending request has the same number")
+            raise Refusal(MALFORMED, "another pending request has the same id")
         self._admission.check(caller, 0)
         pending = Pending(caller, [number], True, self._translator.encoder(request), 0, now_s + grace_ms / 1000)
         reply = partial(self._on_reply, pending)
@@ -481,7 +481,7 @@ class ClientPort:
         if actor is None or self._draining:
             raise NodeStopped(self._member)
         if number in caller.pending:
-            raise Refusal(MALFORMED, "another pending request has the same number")
+            raise Refusal(MALFORMED, "another pending request has the same id")
         if kind == WATCH:
             self._watches.check(caller, self._machine)
             grace_ms = min(grace_ms, MAX_WATCH_MS)

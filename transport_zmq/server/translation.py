@@ -74,7 +74,7 @@ def message_of(
     if kind == PROPOSE:
         assert type(argument) is bytes
         if argument[:1] == _LIMITS:
-            raise ProposalRefused("only members set the limits of sessions; see quorate serve --help")
+            raise ProposalRefused("only members may set session limits; see quorate serve --help")
         if argument[:1] in _OF_MEMBERS:
             raise ProposalRefused("only members may propose this internal state machine command")
         if len(argument) > UNCHECKED_BYTES:
@@ -110,7 +110,7 @@ def query_in(argument: bytes, budget: result_codec.Budget) -> Any:
     except result_codec.TooManyValues as error:
         if is_first:
             raise NotAnswerable(str(error)) from None
-        raise ReadFailed("the requests before it in the same frame have used up the time for decoding") from None
+        raise ReadFailed("earlier requests in the same frame used up the decoding budget") from None
     except ValueError as error:
         raise NotAnswerable(str(error)) from None
 

@@ -139,13 +139,13 @@ def error_in(answer: Answer) -> RaftError:
     """Return the error in an answer."""
     known = ERRORS.get(answer.code)
     if known is None:
-        return OutcomeUnknown(f"the node has answered with code {answer.code}, which is unknown to this client")
+        return OutcomeUnknown(f"the node answered with code {answer.code}, which is unknown to this client")
     kind, names = known
     try:
         text, attributes = result_codec.decode(answer.value if type(answer.value) is bytes else b"")
         return kind.received(text, {name: attributes[name] for name in names})
     except (ValueError, TypeError, KeyError):
-        return OutcomeUnknown("the node has answered with a malformed error")
+        return OutcomeUnknown("the node answered with a malformed error")
 
 
 def encode_changes(changes: list[Change]) -> bytes:
@@ -174,7 +174,7 @@ def decode_changes(data: bytes, budget: result_codec.Budget | None = None) -> li
     if len(changes) > MAX_CHANGES:
         raise ValueError(f"there are {len(changes)} changes in one request; the limit is {MAX_CHANGES}")
     if not all(_is_typed(change) for change in changes):
-        raise ValueError("a field of a change has the wrong type")
+        raise ValueError("a membership change has a field of the wrong type")
     return changes
 
 

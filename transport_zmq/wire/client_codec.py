@@ -187,14 +187,14 @@ class RowReader:
         requests: list[Request] = []
         for row in self._rows(body):
             if type(row) is not tuple or len(row) != 4:
-                raise Refusal(MALFORMED, "a request must be an array of four")
+                raise Refusal(MALFORMED, "a request must be an array of four items")
             kind, number, grace_ms, argument = row
             if type(kind) is not int:
                 raise Refusal(MESSAGE_KIND, "it must be a number")
             if type(number) is not int or not 1 <= number <= MAX_NUMBER:
-                raise Refusal(MALFORMED, f"the number of a request must be an integer from 1 to {MAX_NUMBER}")
+                raise Refusal(MALFORMED, f"the request id must be an integer from 1 to {MAX_NUMBER}")
             if type(grace_ms) is not int or not 1 <= grace_ms <= MAX_GRACE_MS:
-                raise Refusal(MALFORMED, f"the timeout of a request must be an integer from 1 to {MAX_GRACE_MS}")
+                raise Refusal(MALFORMED, f"the request timeout must be an integer from 1 to {MAX_GRACE_MS}")
             if kind not in _ARGUMENTS:
                 row = (kind, number, grace_ms, None)  # from a later release; the receiver rejects it
             elif type(argument) not in _ARGUMENTS[kind]:
@@ -208,10 +208,10 @@ class RowReader:
         answers: list[Answer] = []
         for row in self._rows(body):
             if type(row) is not tuple or len(row) != 3:
-                raise Refusal(MALFORMED, "an answer must be an array of three")
+                raise Refusal(MALFORMED, "an answer must be an array of three items")
             number, code, value = row
             if type(number) is not int or not 0 <= number <= MAX_NUMBER or type(code) is not int:
-                raise Refusal(MALFORMED, "the number and the code of an answer must be integers in their bounds")
+                raise Refusal(MALFORMED, "an answer's request id and code must be integers in the valid range")
             if type(value) not in _VALUES:
                 raise Refusal(MALFORMED, f"the value of an answer must not be a {type(value).__name__}")
             answers.append(new_row(Answer, row))
@@ -233,7 +233,7 @@ class RowReader:
             if len(rows) > self._limit_rows:
                 raise Refusal(TOO_MANY, f"more than {self._limit_rows}")
             if unpacker.tell() != end:
-                raise Refusal(MALFORMED, "data after the end")
+                raise Refusal(MALFORMED, "unexpected trailing data")
         except Refusal:
             self._unpacker = self._fresh()
             raise

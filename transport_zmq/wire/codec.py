@@ -164,7 +164,7 @@ class MessageUnpacker:
             unpacker.feed(body)
             messages = self._messages(long_rows(body, unpacker) if by_field else unpacker, header)
             if unpacker.tell() != end:
-                raise Refusal(MALFORMED, "data after the end")
+                raise Refusal(MALFORMED, "unexpected trailing data")
         except Refusal:
             self._unpacker = self._fresh()
             raise

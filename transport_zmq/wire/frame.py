@@ -79,9 +79,9 @@ class Header(NamedTuple):
         if self.kind != kind:
             raise Refusal(FRAME_KIND, f"{self.kind}; this port reads only {kind}")
         if self.receiver != receiver:
-            raise Refusal(RECEIVER, f"this is {receiver}")
+            raise Refusal(RECEIVER, f"this member is {receiver}")
         if cluster and self.cluster and self.cluster != cluster:
-            raise Refusal(CLUSTER, f"{self.cluster:x}, this is {cluster:x}")
+            raise Refusal(CLUSTER, f"got cluster id {self.cluster:x}, expected {cluster:x}")
 
 
 def split(frame: bytes) -> tuple[Header, memoryview]:

@@ -93,7 +93,7 @@ def create(
     for given, is_server in [(text, False) for text in boards] + [(text, True) for text in servers]:
         id, member = _by_radio(given, channel, witnesses) if channel else _member(given, is_server, witnesses)
         if id in new:
-            raise click.UsageError(f"{id} is named twice")
+            raise click.UsageError(f"{id} is listed twice")
         new[id] = member
     if not new:
         raise click.UsageError("name at least one board, as ID=HOST")

@@ -196,7 +196,7 @@ def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout:
     """Return the status of a joining node."""
     found = client.status_of(endpoint, timeout, server_key=key)
     if found.node is None:
-        raise Unavailable("cannot reach the new node", timeout, {endpoint: str(found.problem)}, _AT_NEW_NODE)
+        raise Unavailable("the new node could not be reached", timeout, {endpoint: str(found.problem)}, _AT_NEW_NODE)
     if found.node["id"] != id:
         raise InvalidChange(id, f"the node at {endpoint} is {found.node['id']}")
     return found.node

@@ -77,7 +77,7 @@ def _members(context: click.Context, option: click.Parameter, text: str | None) 
         if not id:
             raise click.BadParameter(f"{text!r} has a member without an id; write n1,n2,n3 or n1=address,n2=address")
         if id in members:
-            raise click.BadParameter(f"{id!r} is named twice; each member needs an id of its own")
+            raise click.BadParameter(f"{id!r} is listed twice; member ids must be unique")
         members[id] = address
     return members
 

@@ -36,7 +36,7 @@ def command(trace: Path, format: str, output: Path, as_json: bool) -> None:
     from transport_sim.whole_file import replacing
 
     if os.path.realpath(output) == os.path.realpath(trace):
-        raise click.BadParameter("must not be the trace itself; name another file", param_hint="--output")
+        raise click.BadParameter("must not overwrite the input trace; choose another file", param_hint="--output")
     count = 0
     try:
         with opened(trace) as reader, replacing(output) as out:

@@ -41,7 +41,7 @@ def command(trace: Path, output: Path | None, as_json: bool) -> None:
 
     page = output or trace.with_suffix(".html")
     if os.path.realpath(page) == os.path.realpath(trace):
-        raise click.BadParameter("must not be the trace itself; name another file", param_hint="--output")
+        raise click.BadParameter("must not overwrite the input trace; choose another file", param_hint="--output")
     try:
         count = explain(trace, page)
     except (TraceError, UnwritablePage) as error:

@@ -130,7 +130,7 @@ class RequestHandler:
         try:
             result: Result = future.get(timeout=deadline.left_s)
         except (ReadFailed, ProposalRefused, Timeout) as error:
-            raise _Refused(f"the read has failed ({error})") from None
+            raise _Refused(f"the read failed ({error})") from None
         return result
 
     # Commands, which only the leader accepts
@@ -174,7 +174,7 @@ class RequestHandler:
             try:
                 return self._machine.decode_result(_bytes_in(body, "result"))
             except (_NoBytes, ValueError, IndexError):
-                raise Failure(CRASH, f"{leader} has sent a malformed answer") from None
+                raise Failure(CRASH, f"{leader} sent a malformed response") from None
         if body.get("code") == TEMPORARILY_UNAVAILABLE:
             raise _Refused(f"{leader}: {body.get('text')}")
         raise Failure(CRASH, f"{leader}: {body.get('text')}")

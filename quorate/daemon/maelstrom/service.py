@@ -119,9 +119,11 @@ class MaelstromService:
         id, ids = body.get("node_id"), body.get("node_ids")
         if not (isinstance(id, str) and isinstance(ids, list) and id in ids and _are_ids(ids)):
             needed = f"node_ids, 1 to {MAX_MEMBERS} strings of at most {MAX_ID_LENGTH} characters"
-            return Failure(MALFORMED_REQUEST, f"init must have {needed}, and node_id, one of them").body
+            return Failure(MALFORMED_REQUEST, f"init must have {needed}, and a node_id that is in node_ids").body
         if self._member is not None:
-            return Failure(MALFORMED_REQUEST, f"this node is {self._id} already; start another process").body
+            return Failure(
+                MALFORMED_REQUEST, f"this node is already initialized as {self._id}; start another process"
+            ).body
         settings = member_settings(self._given, id)
         logger.configure(extra={"node": id})
         self._id = id

@@ -103,7 +103,7 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         (json.dumps(PUT).replace("1.25", "1e999").encode(), "start", "inf is not a time"),
         ({**PUT, "end": 1.2}, "end", "1.2 is before the start, 1.25"),
         ({**PUT, "end": "never"}, "end", "'never' is not a time; .* or null if there was no answer"),
-        ({**PUT, "value": None}, "value", 'a put of null; null means "absent"'),
+        ({**PUT, "value": None}, "value", 'put cannot have a null value; null means "absent"'),
         ({**PUT, "value": 5}, "value", "5 is not a string; .* --model register"),
         ({**PUT, "expected": "a"}, "expected", "expected null for a put"),
         ({**PUT, "result": "a"}, "result", "expected null for a put, got 'a'"),
@@ -118,11 +118,11 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         (
             {**GET, "consistency": "eventual"},
             "consistency",
-            "'eventual' does not exist; one of linearizable, lease, stale",
+            "'eventual' is not a consistency level; one of linearizable, lease, stale",
         ),
-        ({**GET, "consistency": ["stale"]}, "consistency", "does not exist"),
+        ({**GET, "consistency": ["stale"]}, "consistency", "is not a consistency level"),
         ({**GET, "age": 1}, "age", "a linearizable get has no age"),
-        ({**GET, "consistency": "stale", "age": -1}, "age", "-1 is not an age; seconds, 0 or more"),
+        ({**GET, "consistency": "stale", "age": -1}, "age", "-1 is not a valid age; seconds, 0 or more"),
     ],
 )
 def test_invalid_line_is_reported_with_its_number_and_field(tmp_path, line, field, text):
@@ -142,7 +142,7 @@ def test_invalid_line_is_reported_with_its_number_and_field(tmp_path, line, fiel
         ("register", {**PUT, "op": "append"}, "op", "model register has no 'append'"),
         ("list", {**GET, "result": "a"}, "result", "'a' is not a list"),
         ("list", {**GET, "result": [1, None]}, None, None),
-        ("list", {**PUT, "op": "append", "value": None}, "value", "an append of null|a append of null"),
+        ("list", {**PUT, "op": "append", "value": None}, "value", "append cannot have a null value"),
         ("counter", {**PUT, "op": "add", "value": 1.5}, "value", "1.5 is not an integer; .* smaller units"),
         ("counter", {**PUT, "op": "add", "value": 2.0}, None, None),
         ("counter", {**PUT, "op": "add", "value": True}, "value", "True is not an integer"),

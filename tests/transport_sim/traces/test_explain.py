@@ -176,7 +176,7 @@ def test_output_must_not_be_the_trace_itself(trace):
     ran = CliRunner().invoke(command, [str(trace), "--output", str(trace)])
 
     assert ran.exit_code == 2
-    assert "must not be the trace itself" in ran.stderr
+    assert "must not overwrite the input trace" in ran.stderr
 
 
 def test_page_replaces_a_symlink_loop(trace, tmp_path):

@@ -170,7 +170,7 @@ def test_header_with_outdated_settings_diverges_at_line_1(changed):
 
 BAD_HEADERS = {
     "another version": ({"version": 2}, NoTrace, "the format has version 2"),
-    "an exploration of nothing": ({"kind": "explore"}, MalformedTrace, "the recorded path cannot be repeated: bounds"),
+    "an exploration of nothing": ({"kind": "explore"}, MalformedTrace, "the recorded path cannot be replayed: bounds"),
     "another simulator": ({"simulator": None}, MalformedTrace, "another release of Quorate recorded this trace"),
     "no seed": ({"seed": None}, MalformedTrace, "'seed' of the header must be a non-negative integer"),
     "a seed below 0": ({"seed": -1}, MalformedTrace, "'seed' of the header must be"),

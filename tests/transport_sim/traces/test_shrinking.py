@@ -80,7 +80,7 @@ def test_shrunk_run_has_the_same_violation_and_is_minimal(name, nodes, seconds, 
 
 
 def test_run_without_a_violation_cannot_be_shrunk():
-    with pytest.raises(NothingToShrink, match="seed 1 breaks no promise, so there is nothing to shrink"):
+    with pytest.raises(NothingToShrink, match="seed 1 violates no guarantee, so there is nothing to shrink"):
         shrink(Recipe(1, 3, (), 1.0), 1, 60, lambda runs, left: None)
 
 
@@ -199,7 +199,7 @@ def good(tmp_path):
 def test_run_without_a_violation_exits_with_code_2(good, tmp_path):
     ran = CliRunner().invoke(command, [str(good), "-o", str(tmp_path / "small.ndjson"), "--jobs", "1", "--json"])
     assert ran.exit_code == 2
-    assert "seed 1 breaks no promise, so there is nothing to shrink" in ran.stderr
+    assert "seed 1 violates no guarantee, so there is nothing to shrink" in ran.stderr
     assert ran.stdout == ""
     assert not (tmp_path / "small.ndjson").exists()
 
@@ -228,7 +228,7 @@ def test_truncated_trace_is_rejected(good, tmp_path):
     ran = CliRunner().invoke(command, [str(cut), "-o", str(tmp_path / "small.ndjson"), "--jobs", "1"])
 
     assert ran.exit_code == 2
-    assert "breaks no promise" not in ran.stderr
+    assert "violates no guarantee" not in ran.stderr
     assert not (tmp_path / "small.ndjson").exists()
 
 
@@ -239,7 +239,7 @@ def test_trace_without_a_seed_cannot_be_shrunk(tmp_path):
     path.write_text("\n".join([json.dumps(header), *lines[1:]]) + "\n", encoding="utf-8")
     ran = CliRunner().invoke(command, [str(path), "-o", str(tmp_path / "small.ndjson")])
     assert ran.exit_code == 2
-    assert "no seed to repeat" in ran.stderr
+    assert "no seed to replay" in ran.stderr
 
 
 def test_help_shows_an_example():

@@ -164,7 +164,7 @@ def test_config_file_can_be_set_by_environment_variable(tmp_path):
         ("peers", "n1=udp://h:1", "it is not a board"),
         ("client-peers", "b=udp://h:1", "but one entry is 'b=udp://h:1'"),
         ("advertise", "udp://h:1", "host:port"),
-        ("peers", "n1=h:1,n1=h:2", "n1 is in it twice"),
+        ("peers", "n1=h:1,n1=h:2", "n1 appears twice"),
         ("peers", "n2=h:1", "a list that includes this member, as n1=HOST:PORT"),
         ("peers", ",".join(f"m{i}=h:1" for i in range(65)), "at most 64 members"),
         ("advertise", "0.0.0.0:1", "others can connect to"),
