@@ -22,7 +22,6 @@ from quorate.client.admin import ClusterAdmin
 from quorate.client.deprecated import deprecated
 from quorate.client.dispatch import Dispatcher, Runner
 from quorate.client.kv_calls import KeyValueCalls
-from quorate.client.thread_dispatch import BackgroundRunner
 from raft.changes import Change
 from raft.config import Config
 from raft.errors import (
@@ -157,7 +156,12 @@ class LocalCluster(KeyValueCalls):
                     members.create(id, witness=id in voters.witnesses, configuration=voters)
             return LocalCore(members, limits, metrics, any_thread=background)
 
-        runner = BackgroundRunner(background_thread.call(start)) if background else Runner(start())
+        if background:
+            from quorate.client.thread_dispatch import BackgroundRunner  # most clusters need no thread
+
+            runner: Runner[LocalCore] = BackgroundRunner(background_thread.call(start))
+        else:
+            runner = Runner(start())
         self._core = runner.core
         self._nodes = runner.core.nodes
         self._dispatcher = Dispatcher(runner)
