@@ -56,8 +56,9 @@ class ClusterClock:
 
     def now_ms(self) -> int:
         read_ms = self._source.now_ms()
-        self._now_ms += min(read_ms - self._read_ms, self._longest_stretch_ms)
-        self._read_ms = read_ms
+        if read_ms != self._read_ms:
+            self._now_ms += min(read_ms - self._read_ms, self._longest_stretch_ms)
+            self._read_ms = read_ms
         return self._now_ms
 
     def _count_waiting(self) -> None:

@@ -77,7 +77,7 @@ class StateDigest:
     @property
     def size_factor(self) -> int:
         """The factor that stretches the comparison interval for a large state, to keep the cost per command fixed."""
-        return max(1, self._size_bytes // EVERY_BYTES)
+        return self._size_bytes // EVERY_BYTES or 1
 
     @property
     def pause_entries(self) -> int:

@@ -122,14 +122,17 @@ class StateComparison:
     def _comparison_ms(self, now: int) -> "int | None":
         """Return when to propose a comparison, or to ask the leader for one."""
         state, node = self._state, self._node
+        is_wanted = state.suspect_index is not None
+        if node.leading is None and not is_wanted:  # the common case on a follower
+            self._written_ms = None
+            return None
         index = node.log.applied_index
         is_prompt = state.every_ms and node.features.level >= PROMPT_LEVEL
-        is_wanted = state.suspect_index is not None
         if is_wanted:
             state.suspect_index = min(state.suspect_index, node.log.last_index)  # the log may have been truncated
         if node.leading is None:
             self._written_ms = None
-            if not (is_prompt and is_wanted and node.role.leader is not None and 0 < index == node.log.commit_index):
+            if not (is_prompt and node.role.leader is not None and 0 < index == node.log.commit_index):
                 return None
             due_ms = self._prompt_ms
         elif index - max(state.index, self._asked_index) >= state.pause_entries:
