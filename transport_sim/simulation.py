@@ -31,6 +31,7 @@ from transport_sim.workloads.processes import ClientProcess, Process, start_proc
 from transport_sim.workloads.product_client import ProductClient
 from transport_sim.workloads.proposer import Client
 from transport_sim.workloads.reader import Reader
+from transport_sim.workloads.real_client import RealClient
 from transport_sim.workloads.session_client import SessionClient
 from transport_sim.workloads.store import Oracle
 from transport_sim.workloads.verdict import allowance_s
@@ -166,6 +167,7 @@ class Simulation:
         self.workload: Workload | None = None
         self.clients: list[Client] = []
         self.session_clients: list[SessionClient | ProductClient] = []
+        self.real_clients: list[RealClient] = []
         if not user_test:
             self.workload = workload = Workload(
                 root.fork("workload"), oracle, cluster.loop.now_s, allowance_s(self.config), cluster.setting.drift_ppm
@@ -254,9 +256,10 @@ class Simulation:
 
     def _acknowledged_commands(self) -> int:
         callers = [process.caller for process in self.processes]
-        clients: list[Client | SessionClient | ProductClient | Caller] = [
+        clients: list[Client | SessionClient | ProductClient | RealClient | Caller] = [
             *self.clients,
             *self.session_clients,
+            *self.real_clients,
             *callers,
         ]
         return max([client.acknowledged_position for client in clients], default=0)
@@ -306,7 +309,8 @@ class Simulation:
         if self.neighbour is not None:
             self.neighbour.check()
         callers = [process.caller for process in self.processes]
-        retrying: list[SessionClient | ProductClient | Caller] = [*self.session_clients, *callers]
+        retrying: list[SessionClient | ProductClient | RealClient | Caller]
+        retrying = [*self.session_clients, *self.real_clients, *callers]
         at_most_once = [command for client in retrying for command in client.proposed]
         recovery.check_outcomes([*self.clients, *retrying], at_most_once)
         self.cluster.setting.application.ended(recovery.settled)
@@ -315,6 +319,8 @@ class Simulation:
 
     def close(self) -> None:
         """Stop every node."""
+        for client in self.real_clients:
+            client.stop()
         self.cluster.close()
         if self.neighbour is not None:
             self.neighbour.close()
@@ -417,6 +423,8 @@ class Simulation:
             client.paused = paused
         for session_client in self.session_clients:
             session_client.paused = paused
+        for real_client in self.real_clients:
+            real_client.paused = paused
         for process in self.processes:
             process.paused = paused
         self.operator.paused = paused
@@ -472,6 +480,8 @@ class Simulation:
             client.stop()
         for session_client in self.session_clients:
             session_client.stop()
+        for real_client in self.real_clients:
+            real_client.stop()
         for process in self.processes:
             process.stop()
         self.reader.stop()

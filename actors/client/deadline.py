@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 
 from actors.arguments import checked_timeout
+from actors.runtime.loop import VIRTUAL_CLOCK
 from raft.errors import OutcomeUnknown
 
 BACK_OFF_S = 0.01  # first pause after a transient refusal; it doubles each time
@@ -19,7 +20,7 @@ class Deadline:
     Args:
         timeout: seconds, 0 or more.
         begun_s: when the timeout began, by `now_s`; now when None.
-        now_s: the clock, which must match the caller's event loop; `time.monotonic` when None.
+        now_s: the clock, which must match the caller's event loop; by default `time.monotonic` or `VIRTUAL_CLOCK`.
 
     Raises:
         InvalidConfig: the timeout is not a number of seconds.
@@ -31,7 +32,7 @@ class Deadline:
     def __init__(self, timeout: float, begun_s: float | None = None, now_s: Callable[[], float] | None = None) -> None:
         self.timeout_s = checked_timeout(timeout)
         self.in_doubt: OutcomeUnknown | None = None
-        self._now_s = time.monotonic if now_s is None else now_s
+        self._now_s = now_s or VIRTUAL_CLOCK.get() or time.monotonic
         self._at = (self._now_s() if begun_s is None else begun_s) + self.timeout_s
 
     @property

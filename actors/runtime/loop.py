@@ -11,6 +11,7 @@ import time
 import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, Protocol, TypeVar
 
@@ -24,6 +25,9 @@ Stop = Callable[[], object]  # cancels a call or a watch; may be called once, ev
 warnings.filterwarnings(
     "ignore", "coroutine .* was never awaited", RuntimeWarning, r"(actors|quorate|transport_zmq)\.", append=True
 )
+
+VIRTUAL_CLOCK: ContextVar[Callable[[], float] | None] = ContextVar("VIRTUAL_CLOCK", default=None)
+"""The clock of the running task, in seconds, if the task is simulated."""
 
 after_run: Callable[[], None] | None = None  # called when `run` ends; `sigint` uses it to raise a deferred Ctrl-C
 

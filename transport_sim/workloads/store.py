@@ -29,13 +29,13 @@ SMALL_LIMITS = {
 SMALL_SHARE = 0.8  # share of runs with reduced store limits; the others use the production limits
 
 _SCAN = ("range", b"", None, 1000)
-_CONDITIONS = {
+CONDITIONS = {
     "value": kv_transactions.VALUE,
     "revision": kv_transactions.REVISION,
     "absent": kv_transactions.ABSENT,
     "present": kv_transactions.PRESENT,
 }
-_OPERATIONS = {"put": kv_commands.PUT, "get": kv_commands.GET, "delete": kv_commands.DELETE}
+OPERATIONS = {"put": kv_commands.PUT, "get": kv_commands.GET, "delete": kv_commands.DELETE}
 
 
 @cache
@@ -52,8 +52,8 @@ def _small_store() -> ModuleType:
 
 
 def _transaction(conditions: Iterable[Command], *branches: Iterable[Command]) -> bytes:
-    then, otherwise = ([(_OPERATIONS[kind], key, value, lease) for kind, key, value, lease in ops] for ops in branches)
-    return kv_transactions.encode([(_CONDITIONS[kind], key, arg) for kind, key, arg in conditions], then, otherwise)
+    then, otherwise = ([(OPERATIONS[kind], key, value, lease) for kind, key, value, lease in ops] for ops in branches)
+    return kv_transactions.encode([(CONDITIONS[kind], key, arg) for kind, key, arg in conditions], then, otherwise)
 
 
 def _encode(command: Command) -> bytes:

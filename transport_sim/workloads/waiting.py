@@ -25,25 +25,44 @@ CONNECTION_US = 300_000  # time until a client notices that its node has crashed
 
 
 class Waiting:
-    """Waits for one answer at a time, and sends nothing while `is_paused()`."""
+    """Sends the blocking queries of one client. Nothing is sent while `is_paused()`.
 
-    def __init__(self, cluster: Cluster, rng: RandomSource, is_paused: Callable[[], bool]) -> None:
+    Args:
+        announce: called with each query before it is sent.
+
+    Attributes:
+        pending: the queries that were sent, or are about to be sent, each with its node.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        rng: RandomSource,
+        is_paused: Callable[[], bool],
+        announce: Callable[[Any], None] = lambda query: None,
+    ) -> None:
+        self.pending: dict[WaitFor, Host] = {}
+        self._announce = announce
         self._scheduler = cluster.scheduler
         self._loop = cluster.loop
         self._leadership = cluster.leadership
         self._is_paused = is_paused
         self._hosts = {host.id: host for host in rng.shuffle(cluster.hosts)}
         self._waiter: Waiter | None = None
-        self._pending: WaitFor | None = None  # the query sent, or about to be sent, to a node
+
+    def new_waiter(self) -> Waiter:
+        """Return a waiter. Any number of them may wait at once."""
+        return Waiter(lambda: tuple(self._hosts), self._submit, self._leadership, lambda answer: answer)
 
     def ask(self, request: Wait, done: Done) -> None:
         """Wait until the machine's `watcher` answers; `done` receives the error or the answer."""
-        self._waiter = Waiter(lambda: tuple(self._hosts), self._submit, self._leadership, lambda answer: answer)
+        self._waiter = self.new_waiter()
         self._loop.spawn(partial(self._wait, self._waiter, request, done))
 
     def stop(self) -> None:
         """Stop waiting; a pending query is never answered."""
-        waiter, self._waiter, self._pending = self._waiter, None, None
+        waiter, self._waiter = self._waiter, None
+        self.pending.clear()
         if waiter is not None:
             waiter.close()
 
@@ -67,9 +86,12 @@ class Waiting:
             return outcome
         message = request(lambda error, result: None)
         if isinstance(message, WaitFor):
-            self._pending = message
-            message.reply = partial(self._replied, message.reply)
+            self._announce(message.query)
+            self.pending[message] = host
+            message.reply = partial(self._replied, message, message.reply)
             self._scheduler.after(CONNECTION_US, self._watch_for_crash, host, host.starts, message)
+        else:
+            self.pending.pop(message.wait, None)
         self._send(host, message)
         return outcome
 
@@ -81,15 +103,15 @@ class Waiting:
 
     def _watch_for_crash(self, host: Host, starts: int, message: WaitFor) -> None:
         """Fail a query whose node has crashed: messages in its mailbox are never answered."""
-        if self._pending is not message:
+        if message not in self.pending:
             return
         if host.actor is None or host.starts != starts:
             message.reply(ReadFailed(f"{host.id} is down"), None)
         else:
             self._scheduler.after(CONNECTION_US, self._watch_for_crash, host, starts, message)
 
-    def _replied(self, reply: Done, error: Exception | None, result: Any) -> None:
+    def _replied(self, message: WaitFor, reply: Done, error: Exception | None, result: Any) -> None:
         if isinstance(error, InvariantError):
             raise error  # a violation; the node would otherwise report it as a query error
-        self._pending = None
+        self.pending.pop(message, None)
         reply(error, result)

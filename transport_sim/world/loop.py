@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextvars import copy_context
+from functools import partial
 
+from actors.runtime.loop import VIRTUAL_CLOCK
 from actors.runtime.tasks import CoroutineTasks
 
 from .scheduler import Scheduler
@@ -14,13 +17,15 @@ class SimLoop(CoroutineTasks):
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
+        self._context = copy_context()
+        self._context.run(VIRTUAL_CLOCK.set, self.now_s)
 
     @property
     def now_s(self) -> Callable[[], float]:
         return lambda: self._scheduler.now_us / 1_000_000
 
     def call_next(self, call: Callable[[], None]) -> None:
-        self._scheduler.next(call)
+        self._scheduler.next(partial(self._context.run, call))  # every task is resumed from here
 
     def call_after(self, seconds: float, call: Callable[[], None]) -> None:
         # Rounded up, so that the timeout has passed on the coroutine's clock, too.
