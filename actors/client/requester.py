@@ -243,4 +243,4 @@ class Requester:
         leader = followed.pop() if len(followed) == 1 else None
         if leader is None or leader in members:
             return None
-        return f"no member knows the client address of {leader}: add its endpoint, or start members with --client-peers"
+        return f"the client has no address for the leader, {leader}: add its endpoint, or set the members' client-peers"

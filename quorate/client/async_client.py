@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
-from typing import Any, Self
+from typing import Any, Self, cast
 
 from actors.runtime import background
 from actors.tracing.client import ClientTracing
@@ -20,6 +20,7 @@ from .client_core import ClientCore, EndpointStatus
 from .deprecated import AsyncDeprecatedAdmin
 from .dispatch import Dispatcher, Runner
 from .kv_calls import AsyncKeyValueCalls
+from .member_list import Discovery
 
 
 class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
@@ -45,12 +46,16 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         keys: KeyPair | None = None,
         server_keys: str | Sequence[str] = (),
         tracing: ClientTracing | None = None,
+        discover: bool = True,
     ) -> None:
         loop = AsyncioLoop()
-        self._core = ClientCore(endpoints, machine, keys, server_keys, tracing, loop, look_up)
+        discovery = Discovery.of(discover)
+        self._core = ClientCore(endpoints, machine, keys, server_keys, tracing, loop, look_up, discovery)
         super().__init__(_LoopDispatcher(self._core, loop), loop)
         self._admin = AsyncClusterAdmin(self._dispatcher)
-        self._connect_blocking = partial(Client, endpoints, machine=machine, keys=keys, server_keys=server_keys)
+        self._connect_blocking = partial(
+            Client, endpoints, machine=machine, keys=keys, server_keys=server_keys, discover=cast(bool, discovery)
+        )
         self._blocking: Client | None = None  # created and closed only in the background thread, so it needs no lock
         self._uses_background = False
 
@@ -86,7 +91,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         """Return the status of the daemon at any "host:port", such as one that is waiting to be added."""
         self._dispatcher.here().core.check_open()
         keys = () if server_key is None else server_key
-        async with AsyncClient(endpoint, machine=None, keys=self._core.keys, server_keys=keys) as other:
+        async with AsyncClient(endpoint, machine=None, keys=self._core.keys, server_keys=keys, discover=False) as other:
             return (await other.status(timeout))[0]
 
     def in_background(self) -> Callable[[], Client]:

@@ -18,6 +18,7 @@ from .client_core import ClientCore, EndpointStatus
 from .deprecated import DeprecatedAdmin
 from .dispatch import Dispatcher
 from .kv_calls import KeyValueCalls
+from .member_list import Discovery
 
 if TYPE_CHECKING:
     from .pipeline import Pipeline
@@ -39,13 +40,15 @@ class Client(KeyValueCalls, DeprecatedAdmin):
     all other threads share a second set. After a fork, the child opens new connections.
 
     Args:
-        endpoints: the members' client addresses, each "host:port", as a list or separated by commas. One is enough if
-            the members know each other's client addresses; with all of them, the client can start while some are down.
+        endpoints: the members' client addresses, each "host:port", as a list or separated by commas. One is enough,
+            since the client discovers the others; with all of them, the client can start while some are down.
         machine: the cluster's state machine class, whose `decode_result` decodes results. None accepts any machine
             whose results `raft.machines.result_codec` can encode.
         keys: the client's key pair, for a cluster with keys.
         server_keys: the members' public keys: one for each endpoint, in order, or one for all.
         tracing: traces commands with OpenTelemetry.
+        discover: keep track of the members, and connect to them when the endpoints cannot serve a call. If False, the
+            client connects only to its endpoints, so writes fail unless one of them is the leader.
 
     Raises:
         InvalidAddress: an endpoint is malformed.
@@ -60,9 +63,12 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         keys: KeyPair | None = None,
         server_keys: str | Sequence[str] = (),
         tracing: ClientTracing | None = None,
+        discover: bool = True,
     ) -> None:
+        discovery = Discovery.of(discover)
+
         def new_core(loop: Loop, resolve: Resolve) -> ClientCore:
-            return ClientCore(endpoints, machine, keys, server_keys, tracing, loop, resolve)
+            return ClientCore(endpoints, machine, keys, server_keys, tracing, loop, resolve, discovery)
 
         self._dispatcher = self._connect(new_core)
         super().__init__(self._dispatcher)
@@ -118,7 +124,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         """
         self._core.check_open()
         keys = () if server_key is None else server_key
-        with Client(endpoint, machine=None, keys=self._core.keys, server_keys=keys) as other:
+        with Client(endpoint, machine=None, keys=self._core.keys, server_keys=keys, discover=False) as other:
             return other.status(timeout)[0]
 
     def check_thread(self) -> None:

@@ -36,6 +36,7 @@ from transport_zmq.wire.client_codec import DUMP, LOG_LEVEL, STATUS
 
 from .cluster_connections import ClusterConnections
 from .dispatch import DaemonRequest
+from .member_list import Discovery
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
@@ -90,6 +91,7 @@ class ClientCore:
         tracing: ClientTracing | None,
         loop: Loop,
         resolve: Resolve,
+        discovery: Discovery,
     ) -> None:
         addresses = _addresses(endpoints)
         ways = list(zip(addresses, _keys_for(addresses, keys, server_keys), strict=True))
@@ -102,7 +104,7 @@ class ClientCore:
         self.decode: Callable[[bytes], Any] = getattr(self._machine, "decode_result", result_codec.decode)
         security = None if keys is None else Security(keys, AllowList(None))
         self._network = Network(security, resolve=resolve, loop=loop)
-        self.links = ClusterConnections(self._network, ways)
+        self.links = ClusterConnections(self._network, ways, discovery)
         self._client = Requester(self.links.members, self.links.submit, self.links)
         self._session: SessionClient | None = None
         self._is_checked = False  # whether the cluster is known to run the client's state machine
@@ -252,7 +254,7 @@ class ClientCore:
         if all_members:
             with suppress(RaftError):  # on failure, each endpoint's status shows the reason
                 await self.links.find_others(Deadline(deadline.left_s / 2))
-        await self.links.wait_connected(deadline)
+        await self.links.wait_connected(deadline, discovered=all_members)
         found = []
         code = {"status": STATUS, "log_level": LOG_LEVEL, "dump": DUMP}[kind]
         for connection, future in self.links.ask_each(code, argument, all_members):
@@ -324,6 +326,10 @@ class ClientCore:
     async def _member(self, node: str | int, deadline: Deadline) -> str:
         if node not in self.links.members():
             await self.links.wait_connected(deadline)
+        if isinstance(node, str) and self.links.connect_to(node):
+            if node not in self.links.members():
+                await self.links.wait_connected(deadline, discovered=True)
+            return node
         members = self.links.members()
         if type(node) is int and 0 <= node < len(members):
             return members[node]

@@ -1,4 +1,9 @@
-"""A client's connections to the cluster's nodes, and its view of which node is the leader."""
+"""A client's connections to the cluster's nodes, and its view of which node is the leader.
+
+The connections to the endpoints are permanent. Every hello response lists the members, and an idle client keeps asking,
+but the client connects to a discovered member only when it needs to: to reach the leader, or because no connected node
+can serve it. So an announced address that this client cannot reach costs nothing while its endpoints work.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +14,17 @@ from typing import TYPE_CHECKING, Any
 
 from actors.client.deadline import Deadline
 from actors.client.requester import LeaderTracker
-from actors.errors import Unavailable
+from actors.errors import NodeStopped, Unavailable
 from actors.runtime.loop import PendingResult
 from raft.driver.requests import Propose
-from raft.errors import NotLeader, RaftError
+from raft.errors import NotLeader, RaftError, ReadFailed
 from raft.membership import MAX_MEMBERS
 from transport_zmq.errors import AnotherCluster, ClientClosed, InvalidAddress, NotAdmitted, NotConnected
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.alarm import Alarm
 from transport_zmq.sockets.network import Network
 
+from .member_list import Discovery
 from .node_connection import About, NodeConnection
 
 if TYPE_CHECKING:
@@ -29,6 +35,11 @@ REPLACED_S = 30.0  # if the cluster is unreachable this long, a node of another 
 PROBE_S = 0.025  # initial interval for polling all nodes while a caller waits for a leader
 MAX_PROBE_S = 1.0  # the interval backs off to this, because thousands of clients may poll the same busy nodes
 PROBE_SHARE = 8  # the interval is 1/8 of the time waited so far, which bounds the delay in finding a new leader
+REFRESH_S = 2.0  # interval for asking one node for the member list
+MAX_MISSED_REFRESHES = 2  # after this many in a row, the client connects to all members
+DIAL_S = 3.0  # time for a discovered member to respond, before errors from the other nodes count as final
+UNREACHABLE_S = 10.0  # how long a client that is being served keeps dialing a discovered member
+MAX_DISCOVERED = 2 * MAX_MEMBERS  # leaves room for removed members whose connections are not closed yet
 
 
 class ClusterConnections(LeaderTracker):
@@ -39,9 +50,13 @@ class ClusterConnections(LeaderTracker):
     Args:
         network: the client's network.
         endpoints: the addresses of nodes, each with the public keys that the node may have; no keys without CURVE.
+        discovery: the member list, shared with the client's other cores.
+
+    Attributes:
+        refreshed_s: when the refresh timer last ran. It falls behind while the event loop is not running.
     """
 
-    def __init__(self, network: Network, endpoints: list[tuple[Address, list[str]]]) -> None:
+    def __init__(self, network: Network, endpoints: list[tuple[Address, list[str]]], discovery: Discovery) -> None:
         super().__init__(network.loop)
         self._network = network
         self._cluster = 0
@@ -55,10 +70,16 @@ class ClusterConnections(LeaderTracker):
         self._probe_alarm = Alarm(PROBE_S, self._probe, network.loop)
         self._ready: dict[NodeConnection, str | None] = {}  # the ready nodes, and the leader that each reported
         self._lost_s = time.monotonic()  # when a ready node was last lost
-        self._nodes: list[NodeConnection] = []
-        self._endpoints = len(endpoints)
-        for address, keys in endpoints:
-            self._add(address, keys)
+        self.discovery = discovery
+        self._dialed_s: dict[NodeConnection, float] = {}  # the discovered nodes, and when each was opened
+        self._unconfirmed: set[NodeConnection] = set()  # those that have never responded as a member of the cluster
+        self._endpoints = [self._open(address, keys) for address, keys in endpoints]
+        self._nodes = list(self._endpoints)  # the endpoints come first, so that their indexes never change
+        self.refreshed_s = time.monotonic()
+        self._refreshes = self._missed_refreshes = 0
+        self._refresh_alarm = Alarm(REFRESH_S, self._refresh, network.loop)
+        if discovery.is_enabled:
+            self._refresh_alarm.set()
 
     def members(self) -> tuple[str, ...]:
         """Return the ids of all nodes. A node whose id is not known yet is listed by its address."""
@@ -74,7 +95,11 @@ class ClusterConnections(LeaderTracker):
             if isinstance(error, NotLeader):
                 if node in self._ready:
                     self._ready[node] = error.leader
-                self._follow(error)
+                self._leader, self._leader_node = error.leader, None
+                if error.leader is not None:
+                    self.connect_to(error.leader)
+            elif isinstance(error, (ReadFailed, NodeStopped)) and not isinstance(error, NotConnected):
+                self._connect_to_all()
             elif error is None and isinstance(message, Propose) and node is not None:
                 # Only a leader can apply a command.
                 self._leader, self._leader_node = node.member, node
@@ -118,28 +143,53 @@ class ClusterConnections(LeaderTracker):
     def ask_each(self, kind: int, argument: str | None, cluster: bool) -> list[tuple[NodeConnection, PendingResult]]:
         """Call `NodeConnection.ask_local` on each endpoint, or on every known node if `cluster` is true."""
         asked: list[tuple[NodeConnection, PendingResult]] = []
-        for node in self._nodes if cluster else self._nodes[: self._endpoints]:
+        for node in filter(self._is_distinct, self._nodes) if cluster else self._endpoints:
             future = self.loop.future()
             node.ask_local(kind, argument, future.answer)
             asked.append((node, future))
         return asked
 
     async def find_others(self, deadline: Deadline) -> None:
-        """Ask a node for the members' addresses, and connect to any new members."""
-        about = await self.about(deadline)
-        known = {node.member for node in self._nodes} | {node.endpoint for node in self._nodes}
-        for member, address in sorted(about.addresses.items()):
-            if address and member not in known and address not in known:
-                self._connect(address, about.keys.get(member, []))
+        """Wait for the member list, and connect to all members."""
+        await self.about(deadline)
+        self._close_unneeded()
+        self._connect_to_all()
 
-    async def wait_connected(self, deadline: Deadline) -> None:
-        """Wait until all nodes are ready.
+    def connect_to(self, member: str) -> bool:
+        """Connect to a member, unless a connection already leads to it; return whether it is in the member list."""
+        contact = self.discovery.members.contacts.get(member)
+        if contact is None:
+            return False
+        if self._closed or any(node.member == member and node.is_healthy for node in self._nodes):
+            return True
+        if self._network.security is not None and not contact.keys:
+            return True  # a later report may contain the keys
+        try:
+            address = Address.parse(contact.address)
+        except InvalidAddress:
+            return True  # a later report may contain a valid address
+        # An endpoint does not count if its address has passed to a member with other keys.
+        same = (node for node in self._nodes if node.address == address)
+        node = next((node for node in same if node.is_discovered or node.accepts_any(contact.keys)), None)
+        if node is None and len(self._dialed_s) < MAX_DISCOVERED:
+            node = self._open(address, contact.keys, is_discovered=True)
+            self._nodes.append(node)
+            self._unconfirmed.add(node)
+            self._dialed_s[node] = time.monotonic()
+            self._names = None
+        elif node is not None and node.is_discovered and node.about is None:
+            node.take_keys(contact.keys)
+        return True
+
+    async def wait_connected(self, deadline: Deadline, *, discovered: bool = False) -> None:
+        """Wait until all endpoints are ready, and optionally all discovered nodes.
 
         The first node gets up to half of the remaining time; the others get only a short grace period.
         """
         latest = Deadline(deadline.left_s / 2)  # leave some time for the requests
         soon = Deadline(min(CONNECT_GRACE_S, latest.left_s))
-        while len(self._ready) < len(self._nodes) and not self._closed:
+        nodes = self._nodes if discovered else self._endpoints
+        while not all(node in self._ready for node in nodes) and not self._closed:
             left_s = (soon if self._ready or self._refusal is not None else latest).left_s
             if not left_s:
                 break
@@ -159,7 +209,7 @@ class ClusterConnections(LeaderTracker):
                 raise ClientClosed
             seen = self.version
             for node in self._ready:
-                if node.about is not None and node.about.machine is not None:
+                if node.about is not None and node.about.machine is not None and node.is_trusted:
                     return node.about
             refusal = self._refusal
             if refusal is not None and self._is_refused_by_all:
@@ -198,6 +248,7 @@ class ClusterConnections(LeaderTracker):
             node.close()
         self._wake()
         self._probe_alarm.cancel()
+        self._refresh_alarm.cancel()
 
     def _blocking_error(self) -> RaftError | None:
         """Return the error that rules out sending to any node, or None."""
@@ -207,14 +258,30 @@ class ClusterConnections(LeaderTracker):
         return AnotherCluster() if self._is_replaced else None
 
     @property
+    def _confirmed(self) -> list[NodeConnection]:
+        """The nodes whose errors count. For this client, an announced address may lead to an unrelated server."""
+        return [node for node in self._nodes if node not in self._unconfirmed]
+
+    @property
+    def _may_be_served(self) -> bool:
+        """Whether a node is healthy, or a discovered member has not had time to respond."""
+        since_s = time.monotonic() - DIAL_S
+        silent = (node for node in self._unconfirmed if node.refusal is None and not node.is_elsewhere)
+        return self._is_served or any(self._dialed_s[node] > since_s for node in silent)
+
+    @property
+    def _is_served(self) -> bool:
+        return any(node.is_healthy for node in self._ready)
+
+    @property
     def _refusal(self) -> NotAdmitted | None:
         """The error from a node that refuses this client, or None."""
-        return next((node.refusal for node in self._nodes if node.refusal is not None), None)
+        return next((node.refusal for node in self._confirmed if node.refusal is not None), None)
 
     @property
     def _is_refused_by_all(self) -> bool:
         """Whether every node refuses this client."""
-        return all(node.refusal is not None for node in self._nodes)
+        return all(node.refusal is not None for node in self._confirmed) and not self._may_be_served
 
     @property
     def _is_replaced(self) -> bool:
@@ -223,42 +290,71 @@ class ClusterConnections(LeaderTracker):
         This needs reports from most nodes, or from one node if no other node has been reachable for `REPLACED_S`. A
         wrong endpoint must not stop a client whose cluster is about to return.
         """
-        elsewhere = sum(node.is_elsewhere for node in self._nodes)
+        nodes = self._confirmed
+        elsewhere = sum(node.is_elsewhere for node in nodes)
         is_alone = not self._ready and time.monotonic() - self._lost_s > REPLACED_S
-        return 2 * elsewhere > len(self._nodes) or (elsewhere > 0 and is_alone)
+        return (2 * elsewhere > len(nodes) or (elsewhere > 0 and is_alone)) and not self._may_be_served
 
-    def _add(self, address: Address, keys: list[str]) -> None:
-        node = NodeConnection(self._network, address, keys, self._check_cluster, lambda: self._on_change(node))
-        self._nodes.append(node)
-        self._names = None
+    def _open(self, address: Address, keys: list[str], *, is_discovered: bool = False) -> NodeConnection:
+        check = self._check_discovered if is_discovered else self._check_cluster
+        node: NodeConnection = NodeConnection(
+            self._network, address, keys, check, lambda: self._on_change(node), is_discovered=is_discovered
+        )
+        return node
 
     def _node(self, member: str) -> NodeConnection | None:
-        """Return the connection to a node, given by id or address. If several match, prefer one that is ready."""
+        """Return the best connection to a node, given by id or address; among equals, an endpoint."""
         nodes = [node for node in self._nodes if member in (node.member, node.endpoint)]
-        return next((node for node in nodes if node.problem is None), nodes[0] if nodes else None)
+        return max(nodes, key=_rank, default=None)
 
-    def _follow(self, refusal: NotLeader) -> None:
-        """Remember the leader, and connect to it if it is a new node."""
-        self._leader = refusal.leader
-        if refusal.leader is not None:
-            reported = [node.about.keys.get(refusal.leader, []) for node in self._ready if node.about is not None]
-            self._reach(refusal.leader, refusal.address, next((keys for keys in reported if keys), []))
+    def _is_distinct(self, node: NodeConnection) -> bool:
+        """Whether a node is an endpoint, or leads to a member that no other connection reaches as well."""
+        if not node.is_discovered:
+            return True
+        contacts = self.discovery.members.contacts
+        member = node.member or next((id for id in contacts if contacts[id].address == node.endpoint), node.endpoint)
+        return self._node(member) in (node, None)
 
-    def _reach(self, leader: str, address: str | None, keys: list[str]) -> None:
-        """Connect to the leader if its address is known and it is a new node."""
-        if not address or len(self._nodes) >= MAX_MEMBERS:
-            return
-        if not any(node.member == leader or node.endpoint == address for node in self._nodes):
-            self._connect(address, keys)
+    def _connect_to_all(self) -> None:
+        for member in sorted(self.discovery.members.contacts):
+            self.connect_to(member)
 
-    def _connect(self, address: str, keys: list[str]) -> None:
-        """Connect to a node that another node has reported."""
-        if self._network.security is not None and not keys:
-            return  # the node's keys are not known yet
-        try:
-            self._add(Address.parse(address), keys)
-        except InvalidAddress:
-            return  # this node may be misconfigured with a wrong address; other nodes may report the right one
+    def _refresh(self) -> None:
+        """Ask the next node for the member list, and adjust the connections to it."""
+        self.refreshed_s = time.monotonic()
+        self._refresh_alarm.set()
+        self._close_unneeded()
+        if not self._is_served or self._missed_refreshes >= MAX_MISSED_REFRESHES:
+            self._connect_to_all()
+        self._refreshes += 1
+        self._missed_refreshes += 1  # until a healthy node responds
+        ready = list(self._ready)
+        if ready:
+            ready[self._refreshes % len(ready)].greet(is_routine=True)
+
+    def _close_unneeded(self) -> None:
+        """Close the idle connections to discovered nodes that were removed, are redundant, or cannot be reached."""
+        contacts = self.discovery.members.contacts
+        addresses = {contact.address for contact in contacts.values()}
+        for node, dialed_s in list(self._dialed_s.items()):
+            if node in self._ready and node.is_trusted:
+                is_needed = node.member in contacts and self._is_distinct(node)
+            else:
+                is_late = time.monotonic() - dialed_s > UNREACHABLE_S
+                is_needed = node.endpoint in addresses and not (is_late and self._is_served and not self._waiting)
+            if not is_needed and not node.is_busy:
+                self._nodes.remove(node)
+                self._unconfirmed.discard(node)
+                self._ready.pop(node, None)
+                del self._dialed_s[node]
+                self._names = self._leader_node = None
+                node.close()
+
+    def _check_discovered(self, cluster: int, serves: bool = False) -> int:
+        """Like `_check_cluster`, but accept only the cluster that announced the address, even in a new client."""
+        if cluster and cluster != self.discovery.members.cluster:
+            raise AnotherCluster
+        return self._check_cluster(cluster, serves)
 
     def _check_cluster(self, cluster: int, serves: bool = False) -> int:
         """Check the cluster id that a node reports, and return the client's cluster id; 0 if it has none yet.
@@ -266,19 +362,26 @@ class ClusterConnections(LeaderTracker):
         A node left over from before a restore still responds. It follows no leader, so a new client must not adopt its
         cluster id.
         """
+        self._cluster = self._cluster or self.discovery.cluster
         if cluster and self._cluster and cluster != self._cluster:
             raise AnotherCluster
-        if serves:
-            self._cluster = cluster or self._cluster
+        if serves and cluster:
+            self._cluster = self.discovery.cluster = cluster
         return self._cluster
 
     def _on_change(self, node: NodeConnection) -> None:
         about = node.about
         self._names = None
-        if about is not None:
-            self._share_keys(about)
-        elif node in self._ready:
+        if about is None and node in self._ready:
             self._greet_others(node)
+        elif about is not None and node.is_trusted:
+            self._unconfirmed.discard(node)
+            self.discovery.learn(node.cluster, about)
+            self._share_keys(about)
+        if node.is_healthy:
+            self._missed_refreshes = 0
+        elif not self._is_served:
+            self._connect_to_all()
         if node.refusal is not None or node.is_elsewhere:
             self._may_be_refused = True
             self._wake()
@@ -288,7 +391,7 @@ class ClusterConnections(LeaderTracker):
                 self._lost_s = time.monotonic()
                 self._wake()
             return
-        leader = about.leader
+        leader = about.leader if node.is_trusted else None
         # Retry whenever a node reports itself as the leader. A report of another leader counts only if it is new.
         is_news = node not in self._ready or leader == about.member or leader not in (None, self._ready[node])
         self._ready[node] = leader
@@ -296,7 +399,7 @@ class ClusterConnections(LeaderTracker):
             self._leader = leader
         elif leader is not None and self._waiting:
             # In a new cluster, a node may know the leader before it knows the leader's client address.
-            self._reach(leader, about.addresses.get(leader), about.keys.get(leader, []))
+            self.connect_to(leader)
         if is_news:
             self._wake()
 
@@ -316,8 +419,16 @@ class ClusterConnections(LeaderTracker):
         if self._waiting and not self._closed:
             for node in self._nodes:
                 node.greet()
+            if not self._is_served:
+                self._connect_to_all()
+            if self._may_be_refused and self._blocking_error() is not None:
+                self._wake()  # the time for discovered members to respond has run out
             self._set_probe()
 
     def _set_probe(self) -> None:
         searched_s = time.monotonic() - self._search_s
         self._probe_alarm.set(min(max(PROBE_S, searched_s / PROBE_SHARE), MAX_PROBE_S))
+
+
+def _rank(node: NodeConnection) -> tuple[bool, bool]:
+    return node.is_healthy, node.problem is None and node.is_trusted

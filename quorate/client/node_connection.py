@@ -87,6 +87,8 @@ class About:
             level 1.
         traces: whether the node wants each command's trace context.
         machine_name: the name that all versions of its state machine share; empty if there is none.
+        members: the ids in its configuration; empty if it has none, or runs 0.1.
+        commit_index: its commit index, which shows how recent `members` is.
     """
 
     member: str
@@ -100,6 +102,8 @@ class About:
     feature_level: int = BASE_LEVEL
     traces: bool = False
     machine_name: str = ""
+    members: Sequence[str] = ()
+    commit_index: int = 0
 
 
 class ReadPiece:
@@ -128,12 +132,14 @@ class NodeConnection:
         cluster: called with the cluster id that the node reports (0 for none), and whether this node has served the
             client or follows a leader. Returns the client's cluster id; raises `AnotherCluster` if they differ.
         on_change: called when the node becomes ready, or disconnects.
+        is_discovered: whether the address came from another node, and not from the user.
 
     Attributes:
         address: the node's client address.
         endpoint: the address as text.
         about: what the node has reported about itself; None until it is ready.
         member: the node's id; None while unknown.
+        cluster: the cluster id in the node's last accepted frame; 0 if it has none.
         refusal: the error if the node refuses this client; None otherwise, or if that is not known.
         is_elsewhere: whether the node has reported, on the current connection, that it belongs to another cluster.
     """
@@ -145,8 +151,12 @@ class NodeConnection:
         server_keys: list[str],
         cluster: Callable[[int, bool], int],
         on_change: Callable[[], None],
+        *,
+        is_discovered: bool = False,
     ) -> None:
         self.address = address
+        self.is_discovered = is_discovered
+        self.cluster = 0
         self.endpoint = str(address)
         self.about: About | None = None
         self.member: str | None = None
@@ -164,6 +174,7 @@ class NodeConnection:
         self._flush_soon: Stop | None = None
         self._is_alone = False  # whether the last frame held a single response, which suggests a sequential caller
         self._greeted = False  # whether a hello is pending
+        self._is_routine = False  # whether that hello only refreshes the member list
         self._candidate = 0  # the node's cluster id, until the client has adopted one
         self._linger_ms = 0
         self._problem = "no connection"
@@ -187,6 +198,28 @@ class NodeConnection:
         until_s = self._avoid_until_s
         return "it does not answer" if until_s and time.monotonic() < until_s else None
 
+    @property
+    def is_trusted(self) -> bool:
+        """Whether the node may get requests. A discovered node without a cluster id could belong to any cluster."""
+        return bool(self.cluster) or not self.is_discovered
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the node is ready and, by its last report, is a member that follows a leader."""
+        about = self.about
+        if about is None or about.leader is None or about.machine is None or not self._can_be_asked:
+            return False
+        return not about.members or about.member in about.members
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a request other than a hello is pending."""
+        return any(kind != HELLO for kind, _, _ in self._pending.values())
+
+    def accepts_any(self, keys: list[str]) -> bool:
+        """Whether the node may have one of these public keys; always true without CURVE."""
+        return self._keys == [None] or any(key in self._keys for key in keys)
+
     def ask(self, message: Any) -> None:
         """Send a `raft.driver.requests` message to the node. Its `reply` is called once, with the error or result.
 
@@ -198,7 +231,7 @@ class NodeConnection:
             self._request([message])
             self._flush_later()
         else:
-            message.reply(NotConnected(self.name, self.problem or "the connection was just lost"), None)
+            message.reply(NotConnected(self.name, self.problem or "it has not joined the cluster"), None)
 
     def start(self, messages: Sequence[Any]) -> bool:
         """Send messages if the node is ready, and return True; otherwise do nothing, and return False.
@@ -227,10 +260,15 @@ class NodeConnection:
             self._ask(kind, [argument], ANSWER_S, [reply])
             self._flush_later()
 
-    def greet(self) -> None:
-        """Send another hello. When the response arrives, `about` is updated and `on_change` is called."""
+    def greet(self, *, is_routine: bool = False) -> None:
+        """Send another hello. When the response arrives, `about` is updated and `on_change` is called.
+
+        Args:
+            is_routine: do not avoid the node if the hello times out. No call waits for the response, so a blocking
+                client may stop running its loop before it arrives.
+        """
         if self._channel.connected and not self._greeted:
-            self._greeted = True
+            self._greeted, self._is_routine = True, is_routine
             self._ask(HELLO, [None], ANSWER_S, [self._on_hello])
             self._flush_later()
 
@@ -261,7 +299,7 @@ class NodeConnection:
 
     @property
     def _can_be_asked(self) -> bool:
-        return self.about is not None and not (self._avoid_until_s and self.problem is not None)
+        return self.about is not None and self.is_trusted and not (self._avoid_until_s and self.problem is not None)
 
     def _request(self, messages: Sequence[Any]) -> None:
         """Send messages, which must all be of one kind."""
@@ -369,6 +407,7 @@ class NodeConnection:
         except RaftError as error:
             self._lose_connection(error)
             return
+        self.cluster = cluster
         self._avoid_until_s = 0.0
         self._is_alone = len(answers) == 1
         for answer in answers:
@@ -422,7 +461,8 @@ class NodeConnection:
             until_s = max(due_s, self._bulk_s + ANSWER_S)
             if until_s < now_s:
                 del self._pending[number]
-                self._avoid_until_s = now_s + AVOID_S
+                if kind != HELLO or not self._is_routine:
+                    self._avoid_until_s = now_s + AVOID_S
                 reply(_in_doubt_error(kind, f"{self.name} did not answer in time"), None)
         if self.about is None:
             self.greet()

@@ -28,6 +28,7 @@ from actors.runtime.native_threads import new_lock
 from transport_zmq.errors import ClientClosed
 
 from .dispatch import C, Dispatcher, Runner
+from .idle_thread import when_idle
 
 if TYPE_CHECKING:
     from .client_core import ClientCore
@@ -83,6 +84,7 @@ class ThreadDispatcher(Dispatcher["ClientCore"]):
         self._shared: BackgroundRunner[ClientCore] | None = None
         if background.waits_by_gevent() or threading.current_thread() is threading.main_thread():
             self._own = _OwnRunner(self._connect())
+            when_idle(self._own.core, self._share)  # the shared core keeps the member list current meanwhile
         else:
             background.call(self._share)  # an event loop in this thread would leak its descriptors
         self._process = this_process()

@@ -25,32 +25,47 @@ class ClientAddresses(Mapping[str, str]):
     """
 
     def __init__(self, member: str, listen: Address, configured: Mapping[str, str], transport: PeerTransport) -> None:
-        self._fixed = {member: reachable(listen), **configured}
+        self._member = member
+        self._own = _announced(listen)
+        self._configured = configured
         self._transport = transport
 
     def announce(self, listens: str) -> None:
-        """Announce this member's client port to the other members."""
-        address = Address.parse(listens)
-        self._transport.set_client_address(f":{address.port}" if address.host in ANY_HOST else listens)
+        """Announce this member's client address to the other members: the configured one, or else the bound one."""
+        self._own = _announced(Address.parse(listens))
+        self._transport.set_client_address(self._configured.get(self._member, self._own))
 
     def __getitem__(self, member: str) -> str:
         """Return the client address of a member; raise `KeyError` if it is unknown."""
-        if member in self._fixed:
-            return self._fixed[member]
-        said = self._transport.client_addresses[member]
-        host = ""
-        if said.startswith(":"):
-            places = [self._transport.reached(member), *self._transport.book.addresses(member)]
-            host = next((place.rpartition(":")[0] for place in places if place), "")
-        try:
-            return str(Address.parse(host + said))
-        except InvalidAddress:
-            raise KeyError(member) from None
+        if member in self._configured:
+            return self._configured[member]
+        transport = self._transport
+        if member == self._member:
+            return _complete(self._own, [transport.book.own])
+        hosts = [transport.reached(member), *transport.book.addresses(member)]
+        address = _complete(transport.client_addresses[member], hosts)
+        if not address:
+            raise KeyError(member)
+        return address
 
     def __iter__(self) -> Iterator[str]:
-        return (
-            member for member in {**self._fixed, **self._transport.client_addresses} if self.get(member) is not None
-        )
+        members = dict.fromkeys([self._member, *self._configured, *self._transport.client_addresses])
+        return (member for member in members if member in self)
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
+
+
+def _announced(listen: Address) -> str:
+    """Return a listen address as it is announced: `:port` for a wildcard host."""
+    return f":{listen.port}" if listen.host in ANY_HOST else str(listen)
+
+
+def _complete(announced: str, peer_addresses: list[str]) -> str:
+    """Return an announced address, with the host of the first peer address if it has none; empty if it is unusable."""
+    if announced.startswith(":"):
+        announced = next((address.rpartition(":")[0] for address in peer_addresses if address), "") + announced
+    try:
+        return reachable(Address.parse(announced))
+    except InvalidAddress:
+        return ""

@@ -321,8 +321,8 @@ OPTIONS = (
         peers,
         "",
         "LIST",
-        "Client addresses of all members, in the form of --peers. Needed only if clients reach the members at "
-        "addresses other than their --client-listen.",
+        "Addresses at which clients reach members, in the form of --peers. Needed only if they differ from "
+        "--client-listen, as behind a load balancer. A member announces its own entry, so that one is enough.",
     ),
     Option(
         "http-peers",

@@ -85,7 +85,7 @@ def test_error_for_an_unresolvable_leader_hint_suggests_a_remedy(leadership, oth
 
     with pytest.raises(Unavailable) as caught:
         Requester(lambda: ("n2", "n3"), members.submit, leadership).call(b"", 0.05)
-    assert ("no member knows the client address of n1: add its endpoint" in str(caught.value)) == is_lost
+    assert ("the client has no address for the leader, n1: add its endpoint" in str(caught.value)) == is_lost
 
 
 def test_error_lists_a_member_once_despite_address_and_id_aliases(leadership):
@@ -96,7 +96,7 @@ def test_error_lists_a_member_once_despite_address_and_id_aliases(leadership):
         Requester(lambda: next(names, ("n2",)), members.submit, leadership).call(b"", 0.05)
     assert members.asked[0] == "db2:7201"
     assert list(caught.value.attempts) == ["n2"]
-    assert "no member knows the client address of n1" in str(caught.value)
+    assert "the client has no address for the leader, n1" in str(caught.value)
 
 
 def test_client_follows_a_leader_hint_and_caches_the_leader(leadership):

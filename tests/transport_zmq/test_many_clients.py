@@ -36,7 +36,7 @@ def test_many_concurrent_clients_are_served_over_one_connection_each(closing, tm
     put(nodes, b"k", b"v")
     leader = leading(nodes)
     members = len(nodes) - 1
-    clients = [closing(Client(endpoints_of(nodes))) for _ in range(CLIENTS)]
+    clients = [closing(Client(endpoints_of(nodes), discover=False)) for _ in range(CLIENTS)]
 
     asked = [gevent.spawn(client.get, "k", 30.0) for client in clients]
     assert [each.get() for each in asked] == [b"v"] * CLIENTS

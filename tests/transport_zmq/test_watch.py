@@ -105,7 +105,8 @@ def test_next_returns_none_on_timeout_and_the_watch_stays_usable(client, closing
         watch.next(timeout=-1)
 
 
-def test_idle_watch_sends_no_requests(nodes, client, closing):
+def test_idle_watch_sends_no_requests(nodes, closing):
+    client = closing(Client(endpoints_of(nodes), discover=False))  # or it would refresh the member list
     collector = closing(Collector(client.watch("a")))
     wait_until(lambda: sum(waiting_at(node)[0] for node in nodes) == 1, NEXT_S)
     gevent.sleep(0.1)

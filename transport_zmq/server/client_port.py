@@ -642,5 +642,10 @@ class ClientPort:
         leader = None if actor is None or self._draining else actor.leader
         limits = (None if actor is None else actor.session_limits) or self._session_limits
         about = greeting(self._member, leader, self._machine, limits, self._limits.frame_bytes)
-        known = {} if actor is None else {"feature_level": actor.feature_level, "traces": self.tracing is not None}
-        return {**about, **known, **ways(self._addresses, self._network.security)}
+        if actor is not None:
+            commit_index, committed = actor.committed
+            # Include both configurations, since a pending change may still be rolled back.
+            members = sorted({*committed.members, *actor.configuration.members})
+            about.update(members=members, commit_index=commit_index)
+            about.update(feature_level=actor.feature_level, traces=self.tracing is not None)
+        return {**about, **ways(self._addresses, self._network.security)}

@@ -167,7 +167,7 @@ class Cluster:
         return self.members[id].log.read_bytes()[self._logged[id] :].decode()
 
     def read(self, member, timeout=30):
-        with Client(member.client_address) as client:
+        with Client(member.client_address, discover=False) as client:
             return client.get(KEY, timeout)
 
     def command(self, *arguments, code=0, timeout=30):

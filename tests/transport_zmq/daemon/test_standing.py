@@ -47,7 +47,8 @@ def test_member_removed_while_down_reports_its_removal_and_can_be_re_added(servi
     away.start()
     until(lambda: "it was removed from the cluster" in why_not(away), away.told)
     until(lambda: "ready: it was removed from the cluster" in away.told, "systemd must not start it again and again")
-    with Client(away.client_address) as client, pytest.raises(Unavailable, match="this member was removed"):
+    client = Client(away.client_address, discover=False)
+    with client, pytest.raises(Unavailable, match="this member was removed"):
         client.put("key", "other", 1)
 
     run("member", "add", away.id, "--client-endpoint", away.client_address, *asked)
