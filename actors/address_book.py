@@ -30,7 +30,10 @@ Proven = dict[str, tuple[int, str]]
 
 
 class Entry(NamedTuple):
-    """An address in `--peers` at the last start. `counts` is true from a change until the cluster has caught up."""
+    """A peer's address from `--peers`, as of the last start.
+
+    `counts` is true from the time the address is changed until the cluster's configuration has caught up with it.
+    """
 
     address: str
     counts: bool = False
@@ -45,7 +48,7 @@ class Report(NamedTuple):
 
 
 class Moved(NamedTuple):
-    """The members whose address differs from the configuration.
+    """The members whose current address differs from their address in the cluster configuration.
 
     Attributes:
         changes: changes that correct the configuration. Request them all at once: members may have swapped addresses.
@@ -57,7 +60,7 @@ class Moved(NamedTuple):
 
 
 class AddressBook:
-    """The address hints and proofs of one member.
+    """One member's record of its peers' addresses: unverified hints, and addresses proven by a response.
 
     Args:
         member: the id of this member.
@@ -100,7 +103,7 @@ class AddressBook:
         self._led_as: dict[str, int] = {}  # the incarnation that last sent a leader's message, by member
 
     def begin(self, configuration: Configuration, last_index: int) -> None:
-        """Find the entries that have changed since the last start, given the newest configuration and log index."""
+        """Detect which peer addresses changed since the last start, given the newest configuration and log index."""
         self._last_index = last_index
         # A joining member's first peer list has no baseline to compare with, and may be older than the configuration.
         counts = bool(configuration.members or self.entries)
@@ -113,14 +116,14 @@ class AddressBook:
         self.follow(configuration)
 
     def follow(self, configuration: Configuration) -> None:
-        """Record the current configuration, committed or not, and forget the nodes that are not in it."""
+        """Record the current configuration, committed or not, and forget the addresses of non-members."""
         self._configuration = configuration
         for known in (self._reports, self._led_as, self.proofs, self.passed_on):
             for id in known.keys() - configuration.members:
                 del known[id]
 
     def settle(self, commit_index: int, committed: Configuration) -> bool:
-        """Stop counting entries that the cluster has caught up with; return whether anything changed.
+        """Retire the `--peers` entries that the configuration has caught up with; return whether any changed.
 
         A lagging member receives configurations that are older than its entries. In a cloned cluster these
         configurations hold the original's addresses, so a different address in the log is not enough to retire an
@@ -144,7 +147,7 @@ class AddressBook:
         return self.entries != before
 
     def hear(self, sender: str, address: str, incarnation: int, cluster: int, leads: bool = False) -> bool:
-        """Record a node's report, and whether it came from a leader; return whether hints may have changed."""
+        """Record a node's reported address and whether it is a leader; return whether hints may have changed."""
         if not address or (sender not in self._reports and len(self._reports) >= MAX_PEERS):
             return False
         before = self._report(sender)
@@ -162,7 +165,7 @@ class AddressBook:
         return self._report(member) is not None
 
     def hints(self, member: str) -> list[str]:
-        """Return the addresses to connect to and probe. The proven one, if any, is last."""
+        """Return a member's candidate addresses, to connect to and probe. A proven address comes last."""
         report, incarnation = self._report(member), self._incarnation(member)
         passed = [proven[member] for proven in self.passed_on.values() if member in proven]
         found = [report.address if report else NOWHERE, self._listed(member)]
@@ -171,17 +174,17 @@ class AddressBook:
         return hints[: next((end for end, at in enumerate(hints, 1) if self._is_proven(member, at)), None)]
 
     def addresses(self, member: str) -> list[str]:
-        """Return where to send a member's messages: to its proven address, or else to all hints."""
+        """Return the addresses to send a member's messages to: its proven address, or else all candidates."""
         hints = self.hints(member)
         return hints[-1:] if hints and self._is_proven(member, hints[-1]) else hints
 
     def proven(self) -> Proven:
-        """Return the peers' proven addresses, for relaying."""
+        """Return the peers' proven addresses, to relay to other members."""
         used = {id: address for id in self.proofs for address in self.addresses(id) if self._is_proven(id, address)}
         return {id: (self._incarnation(id), address) for id, address in used.items()}
 
     def namesake(self, member: str, message: Message) -> str | None:
-        """Return the address for a message when several nodes have used the same member id.
+        """Choose a message's destination address when several nodes have used the same member id.
 
         A refusal goes to the replaced node. A vote goes to its requester, because this member's log may be outdated.
 
@@ -199,13 +202,13 @@ class AddressBook:
         return NOWHERE
 
     def is_replaced(self, member: str) -> bool:
-        """Whether the last node to send frames under this id is not the incarnation in the configuration."""
+        """Whether the last node to send frames under this member id has a different incarnation than configured."""
         bound = self._configuration.incarnations.get(member, 0)
         return next(reversed(self._reports.get(member, {})), bound) not in (0, bound) and bound != 0
 
     @property
     def own(self) -> str:
-        """The address that this member reports; never an earlier incarnation's address from the log."""
+        """The address that this member advertises; never an earlier incarnation's address from the log."""
         bound = self._configuration.incarnations.get(self.member, 0)
         is_earlier = bound != self.incarnation and 0 not in (bound, self.incarnation)
         listed = NOWHERE if is_earlier or self._started_elsewhere else self._listed(self.member)
@@ -218,7 +221,7 @@ class AddressBook:
         return self.member in configuration.members and self.own != configuration.addresses.get(self.member, NOWHERE)
 
     def moved(self, reached: Callable[[str], str]) -> Moved:
-        """Return the members whose address differs from the configuration.
+        """Return the members whose current address differs from their address in the configuration.
 
         Args:
             reached: returns the address at which this member has reached the given member, which may be itself;
@@ -242,7 +245,7 @@ class AddressBook:
         return Moved(changes, disputes)
 
     def _candidate(self, member: str, incarnation: int) -> str | None:
-        """Like `namesake`, for a vote. A vote delivered to the wrong incarnation could elect two leaders."""
+        """Choose a vote's destination address. A vote delivered to the wrong incarnation could elect two leaders."""
         reports, addresses = self._reports.get(member, {}), self.addresses(member)
         proofs = self.proofs.get(member, {})
         if self._incarnation(member) in (0, incarnation):
@@ -255,7 +258,10 @@ class AddressBook:
         return NOWHERE if [report.address] == addresses else report.address
 
     def _listed(self, member: str) -> str:
-        """Return the entry or the configured address, never both: a cloned cluster must not probe the original."""
+        """Return a member's address from `--peers` or from the configuration.
+
+        Never both: a cloned cluster must not probe the original.
+        """
         entry = self.entries.get(member, Entry(NOWHERE))
         if entry.counts:
             return entry.address

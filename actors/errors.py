@@ -60,11 +60,11 @@ class SessionExpired(OutcomeUnknown):
 
 
 class TookEffect(QuorateError):
-    """The command was applied, but there is no result to return. Retrying it would apply it again."""
+    """The command was applied, but there is no result to return. A retry would apply the command twice."""
 
 
 class ResultNotKept(TookEffect):
-    """The command was applied, but its result is unavailable because the cluster cannot store it for retries."""
+    """The command was applied, but its result is unavailable: the cluster could not cache it for retries."""
 
     def __init__(
         self,

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class _Logger:
-    """Loguru's logger, imported on first use: clients and CLI commands rarely log anything."""
+    """A proxy that imports loguru's logger on first use, since clients and CLI commands rarely log."""
 
     _logger: Logger
 

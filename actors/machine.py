@@ -86,7 +86,7 @@ def make_machine(factory: object) -> StateMachine:
 
 
 def with_sessions(machine: StateMachine, limits: SessionLimits, wanted: SessionLimits | None = None) -> SessionMachine:
-    """Wrap a user's state machine for the core, adding client sessions and, if the machine supports them, snapshots.
+    """Wrap a user's state machine with client sessions and, if the machine supports them, snapshots.
 
     Args:
         limits: the session limits that apply until the log sets others.

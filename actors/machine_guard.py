@@ -83,7 +83,7 @@ class MachineGuard(MachineWrapper):
             raise
 
     def _named(self, entry: Entry) -> str:
-        """Return the command's name followed by a comma, if the machine provides a name."""
+        """Return the command's name plus a comma for use in messages, if the state machine names its commands."""
         name_of: Callable[[bytes], object] | None = getattr(self._machine, "command_name", None)
         if name_of is None:
             return ""

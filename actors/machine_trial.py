@@ -22,7 +22,7 @@ _tried: WeakSet[type] = WeakSet()
 
 
 def try_snapshots(factory: object) -> None:
-    """Snapshot a fresh machine, restore a second one from it, and log a warning if that fails or they differ."""
+    """Test a snapshot round trip on a fresh state machine; log a warning if it fails or changes the state."""
     if not isinstance(factory, type) or factory in _tried:
         return
     _tried.add(factory)
@@ -60,7 +60,7 @@ def _problem_of(factory: type) -> str:
 
 
 def _two_chunks(content: bytes) -> Iterator[bytes]:
-    """Yield the content in two chunks, because members may split it anywhere."""
+    """Yield a snapshot in two chunks, to test that `restore` accepts arbitrary chunk boundaries."""
     middle = len(content) // 2
     for half in (content[:middle], content[middle:]):
         if half:

@@ -47,7 +47,7 @@ class Storage(Protocol):
         """Return the durable state; called before `open`."""
 
     def open(self, mailbox: ActorRef[Any]) -> None:
-        """Start sending completion reports to `mailbox`."""
+        """Start posting I/O completion messages to `mailbox`."""
 
     def write(self, write: Write) -> bool:
         """Start a write. Return True if it and all earlier writes are already durable.
@@ -71,7 +71,7 @@ class Storage(Protocol):
         """Return the content of a stored snapshot."""
 
     def close(self) -> None:
-        """Send no more reports; unfinished writes and downloads may be lost. May be called when not open."""
+        """Stop posting completion messages; unfinished writes and downloads may be lost. Safe when not open."""
 
 
 class Observer(Protocol):

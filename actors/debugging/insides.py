@@ -20,7 +20,10 @@ _PARTS = ("role", "log", "snapshots", "reads", "outbox", "eligibility", "disk_sp
 
 
 def of_node(node: Node, now_ms: int, alarm_ms: int | None) -> dict[str, Any]:
-    """Return a node's fields, in-flight window per follower, and timers; `alarm_ms` is its next wake-up, if any."""
+    """Describe a node for debugging: its fields, timers and in-flight window per follower.
+
+    `alarm_ms` is the node's next wake-up time, if any.
+    """
     leader = node.leading
     deadlines = {
         "alarm": alarm_ms,

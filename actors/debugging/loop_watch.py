@@ -32,7 +32,7 @@ MAX_BLOCKS = 50
 
 
 class LoopWatch:
-    """Watches the event loop of the thread that creates it, until `close`."""
+    """A watchdog that records when the creating thread's event loop is blocked. Runs until `close`."""
 
     def __init__(self) -> None:
         self._since_s: float | None = None  # when the loop last stopped waiting; None while it waits
@@ -53,15 +53,15 @@ class LoopWatch:
         threading.Thread(target=self._look, name="loop watch", daemon=True).start()
 
     def blocks(self) -> list[dict[str, Any]]:
-        """Return recent blocks as JSON objects, oldest first: end time, duration and stack."""
+        """Return the recent event loop stalls as JSON objects, oldest first: end time, duration and stack."""
         return list(self._blocks)
 
     def interval_s(self, now_s: float) -> float:
-        """Return the current poll interval."""
+        """Return the watchdog's current poll interval, in seconds."""
         return LOOK_S if now_s - self._blocked_s < AGAIN_S else IDLE_POLL_S
 
     def close(self) -> None:
-        """Stop watching. Idempotent."""
+        """Stop the watchdog. Idempotent."""
         self._over.set()
         self._since_s = None
         for watcher in (self._before_waiting, self._after_waiting):

@@ -42,7 +42,7 @@ def without_passwords(text: str) -> str:
 
 
 def figures(thing: object) -> dict[str, Any]:
-    """Return the fields of a core object: numbers and strings by value, collections by size."""
+    """Summarize the fields of a Raft core object: numbers and strings by value, collections by size."""
     names = [name for kind in type(thing).__mro__ for name in getattr(kind, "__slots__", ())]
     fields = {
         **{name: getattr(thing, name) for name in names if hasattr(thing, name)},

@@ -16,7 +16,7 @@ _COLORS = {"TRACE": "\033[36m", "DEBUG": "\033[34m", "WARNING": "\033[33m", "ERR
 
 
 class Line(NamedTuple):
-    """One line of the log.
+    """One log record.
 
     Attributes:
         level: the severity, in upper case.

@@ -16,7 +16,7 @@ _LEVELS = ("CRITICAL", "ERROR", "WARNING", "INFO")
 
 
 class _Forward(logging.Handler):
-    """Forwards standard library records to the log."""
+    """Forwards records from the standard `logging` module to Quorate's log."""
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -45,7 +45,7 @@ def follow_level(level: str) -> None:
 
 
 def restore_hooks() -> None:
-    """Restore the default handling of uncaught exceptions once the log is closed."""
+    """Restore Python's default handling of uncaught exceptions. Call after closing the log."""
     sys.excepthook = sys.__excepthook__
     threading.excepthook = threading.__excepthook__
     hub: Any = get_hub()

@@ -31,7 +31,7 @@ class ProcessLog:
 
     Attributes:
         position: returns the term, the role and the commit index of the member, for lines that lack these fields.
-            Replace it once the member exists. It may be called in any thread.
+            Assign this callback once the member exists. It may be called in any thread.
     """
 
     def __init__(self, node: str, level: str, format: Format, descriptor: int = STDERR) -> None:
@@ -52,7 +52,10 @@ class ProcessLog:
         self._writer.flush_summaries()
 
     def close(self) -> None:
-        """Flush, with a short timeout in case nothing reads the log. Later lines are lost. Idempotent."""
+        """Flush and close the log, with a short timeout in case nothing reads it.
+
+        Lines logged afterwards are lost. Idempotent.
+        """
         with suppress(ValueError):  # other code has removed all handlers
             logger.remove(self._handler)
         other_loggers.restore_hooks()
@@ -75,7 +78,7 @@ class ProcessLog:
 
 
 def _nothing(record: object) -> str:
-    """An empty format; loguru would otherwise append a traceback."""
+    """Return an empty loguru format, which stops loguru from appending a traceback."""
     return ""
 
 

@@ -24,7 +24,7 @@ class _Known:
 
 
 class Repeats:
-    """Decides which lines to write. Lines are equal if their level, message and exception are."""
+    """Suppresses repeated log lines: those with the same level, message and exception."""
 
     def __init__(self) -> None:
         # One dict per interval in `AFTER_S`, each ordered by due time.
@@ -48,7 +48,7 @@ class Repeats:
         return False
 
     def sums(self, now_s: float, all: bool = False) -> list[Line]:
-        """Return the summaries that are due, or all pending ones."""
+        """Return summaries of the suppressed log lines: those that are due, or all pending ones."""
         told = []
         for stage in reversed(range(len(AFTER_S))):  # in reverse, so that no line is visited twice
             part = self._known[stage]

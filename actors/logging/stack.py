@@ -11,7 +11,7 @@ _OF_LIBRARIES = {*_OWN, "gevent", "greenlet", "pykka", *sys.stdlib_module_names}
 
 
 def stack_of(frame: FrameType | None) -> str:
-    """Format the stack whose innermost frame is given."""
+    """Format a call stack, given its innermost frame."""
     calls: list[str] = []
     while frame is not None and len(calls) < MAX_CALLS:
         calls.append(_call(frame.f_code, frame.f_lineno))

@@ -25,15 +25,15 @@ class _Gap:
 
 
 class _Sum:
-    """Asks the thread to flush all summaries of repeated lines."""
+    """A queue item that makes the writer thread flush all summaries of repeated lines."""
 
 
 class _End(_Sum):
-    """Stops the thread."""
+    """A queue item that stops the writer thread."""
 
 
 class Writer:
-    """Writes lines to a file descriptor, which it never closes. `node` labels the writer's own lines."""
+    """Writes log lines to a file descriptor, which it never closes. `node` labels the writer's own messages."""
 
     def __init__(self, descriptor: int, format: Format, node: str) -> None:
         self._descriptor = descriptor
@@ -81,7 +81,7 @@ class Writer:
                 self._write(lines)
 
     def _next_items(self) -> list[Any]:
-        """Wait for the next items, or until a summary is due."""
+        """Wait until items are queued or a summary of repeated lines is due."""
         due_s = self._repeats.due_s
         try:
             items = [self._queue.get(timeout=None if due_s is None else max(0.0, due_s - time.monotonic()))]
@@ -144,7 +144,7 @@ class Writer:
 
 
 def _at_once(sums: list[Line]) -> list[Line]:
-    """Stamp summaries with the current time, so that the log stays in order."""
+    """Stamp summaries of repeated lines with the current time, so that the log stays in order."""
     return [line._replace(time=_now()) for line in sums]
 
 

@@ -21,7 +21,7 @@ _SIZES = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 204
 
 
 class Metric(NamedTuple):
-    """One metric.
+    """The definition of one metric.
 
     Attributes:
         name: the name without the prefix; ends with the unit, if any, and with `_total` for a counter.

@@ -21,7 +21,7 @@ OTHER = "other"  # the label for all further names
 
 
 class CommandTimes:
-    """Command durations, accumulated across restarts of a node."""
+    """Measures how long the state machine takes to apply commands, across restarts of a node."""
 
     def __init__(self) -> None:
         self._by_name: dict[str, Histogram] = {}

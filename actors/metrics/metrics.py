@@ -69,7 +69,7 @@ class Metrics:
     # Called by the cluster
 
     def begin(self) -> None:
-        """Start measuring and sending.
+        """Start collecting metrics and, if configured, sending them to statsd.
 
         Raises:
             InvalidConfig: another cluster is using this instance.
@@ -82,7 +82,7 @@ class Metrics:
             self._statsd.begin()
 
     def end(self) -> None:
-        """Stop measuring and sending; a no-op if not started."""
+        """Stop collecting and sending metrics; a no-op if not started."""
         self._is_in_use = False
         self._loop.end()
         if self._statsd is not None:
@@ -96,13 +96,13 @@ class Metrics:
         return self._nodes[id]
 
     def of_disk(self, id: str, directory: Path) -> Histogram:
-        """Add a node's data directory, and return the histogram for its sync latency."""
+        """Start reporting on a node's data directory, and return the histogram for its sync latency."""
         disk = DiskMetrics(directory)
         self.registry.add(id, disk)
         return disk.fsyncs
 
     def forget(self, id: str) -> None:
-        """Remove a node that has left the cluster."""
+        """Drop the metrics of a node that has left the cluster."""
         self._nodes.pop(id, None)
         self.registry.remove(id)
 

@@ -62,7 +62,7 @@ class Member(Protocol):
 
     @property
     def actor_inbox(self) -> Sized:
-        """The mailbox."""
+        """The actor's mailbox."""
 
     def status(self) -> Status:
         """Return the status of the node."""
@@ -80,11 +80,11 @@ class Member(Protocol):
 
     @property
     def diverged(self) -> tuple[str, ...]:
-        """The members whose state has diverged; known only to the leader."""
+        """The members whose state machine has diverged; known only to the leader."""
 
 
 class NodeMetrics:
-    """An `Observer` and `Source` whose counters persist across restarts of the node."""
+    """Collects one node's metrics, as an `Observer` and a `Source`. Counters persist across node restarts."""
 
     level = INFO
 
@@ -132,7 +132,7 @@ class NodeMetrics:
             self._counts[name, (getattr(event, field),) if field else ()] += 1
 
     def after_turn(self, node: Node, began_s: float) -> None:
-        """Record what a batch appended and committed; `began_s` is its start, by `time.monotonic`."""
+        """Record the entries that a batch appended and committed; `began_s` is its `time.monotonic` start time."""
         log = node.log
         last_index = log.last_index
         uncommitted = self._uncommitted

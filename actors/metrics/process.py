@@ -50,7 +50,7 @@ class ProcessMetrics:
 
 
 class LoopMetrics:
-    """A `Source` for event loop lag: how late a timer that fires ten times a second would be.
+    """A metrics `Source` for event loop lag, measured as the delay of a 10 Hz timer.
 
     The timer is simulated, because a real one would wake an idle process. While the loop waits, the lag is zero.
     """
@@ -74,7 +74,7 @@ class LoopMetrics:
             self._watchers.append(watcher)
 
     def end(self) -> None:
-        """Stop measuring; a no-op if not started."""
+        """Stop measuring event loop lag; a no-op if not started."""
         for watcher in self._watchers:
             watcher.stop()
             watcher.close()

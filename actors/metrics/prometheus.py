@@ -18,7 +18,7 @@ class _Families:
         self._registry = registry
 
     def collect(self) -> Iterator[Family]:
-        """Group the samples by metric, as the format requires."""
+        """Return the samples grouped by metric, as the Prometheus format requires."""
         families: dict[str, Family] = {}
         for reading in self._registry.read():
             name, kind, meaning, *_ = reading.metric
@@ -29,7 +29,7 @@ class _Families:
 
 
 def exposition(registry: Registry) -> str:
-    """Return the current value of every metric."""
+    """Return the current value of every metric in Prometheus text format."""
     return generate_latest(_Families(registry)).decode()
 
 

@@ -42,7 +42,7 @@ class Sample(NamedTuple):
 
 
 class Reading(NamedTuple):
-    """A sample with its catalogue entry. `node` is empty for metrics that all members in this process share."""
+    """A metric sample with its definition. `node` is empty for metrics shared by all members in this process."""
 
     metric: Metric
     node: str
@@ -64,7 +64,7 @@ class Registry:
         self._sources: dict[tuple[str, str], Source] = {}
 
     def add(self, node: str, source: Source) -> None:
-        """Add a source, replacing any of the same class and member. An empty `node` means the whole process."""
+        """Register a metrics source, replacing any of the same class and member. An empty `node` means the process."""
         self._sources[node, type(source).__name__] = source
 
     def remove(self, node: str) -> None:

@@ -29,7 +29,7 @@ _NOT_IN_TAGS = re.compile("[^A-Za-z0-9_.-]+")
 
 
 class StatsdSink:
-    """Sends the metrics periodically until closed.
+    """Sends metrics to a statsd daemon periodically, until closed.
 
     Args:
         host, port: the address of the daemon. The name is looked up each time, since the daemon may move.
@@ -111,7 +111,7 @@ class StatsdSink:
         return "", f"|#{tags}" if tags else ""
 
     def _increase(self, key: str, value: float) -> float:
-        """Return the increase since the last send, allowing for a reset when the node restarts."""
+        """Return a counter's increase since the last send, allowing for a reset when the node restarts."""
         last = self._sent.get(key, 0.0)
         self._sent[key] = value
         return value - last if value >= last else value

@@ -26,7 +26,7 @@ _abandoned: list[Any] = []  # hubs inherited across a fork; garbage-collecting o
 
 
 class Affinity:
-    """The thread and process in which an object was created.
+    """Records the thread and process that created a cluster or client, to detect use from any other.
 
     Args:
         what: "cluster" or "client", for error messages.
@@ -59,7 +59,7 @@ class Affinity:
             raise WrongThread(threading.current_thread().name, self._what)
 
     def leave(self) -> None:
-        """Record that the object has shut down. Idempotent."""
+        """Record that the cluster or client has been closed. Idempotent."""
         _open.discard(self)
 
 
@@ -86,7 +86,7 @@ def this_process() -> object:
 
 
 def _take_over(abandoned: Any, fresh: Any) -> None:
-    """Hand an inherited loop to a new hub, after removing the parent's watchers and callbacks."""
+    """After a fork, move the inherited gevent loop to a new hub, without the parent's watchers and callbacks."""
     loop = fresh.loop
     loop.reinit()
     callback: Any = type(loop.run_callback(int))

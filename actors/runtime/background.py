@@ -32,7 +32,7 @@ END_S = 1.0  # how long process exit waits for the thread
 
 
 class Late(TimedOut, PortableError):
-    """A function in the background thread timed out.
+    """A call to the background thread timed out.
 
     Attributes:
         has_begun: whether the function started. If not, it never will, because something else is blocking the thread.
@@ -91,13 +91,13 @@ def is_here() -> bool:
 
 
 def waits_by_gevent() -> bool:
-    """Whether a caller in this thread lets other greenlets run while it waits."""
+    """Whether waiting in this thread is cooperative, so that its other greenlets keep running."""
     # In a monkey-patched program each "thread" is a greenlet, and blocking would stop them all.
     return get_hub_if_exists() is not None or monkey.is_module_patched("threading")
 
 
 class _Alarm(Protocol):
-    """Lets one thread wait for another."""
+    """A one-shot signal with which one thread wakes another."""
 
     def ring(self) -> None:
         """Wake the waiter; called once, by the other thread."""
@@ -107,7 +107,7 @@ class _Alarm(Protocol):
 
 
 class _BlockingAlarm:
-    """Blocks the waiting thread."""
+    """A cross-thread signal whose `wait` blocks the whole thread."""
 
     def __init__(self) -> None:
         self._lock = new_lock()
@@ -121,7 +121,7 @@ class _BlockingAlarm:
 
 
 class _GeventAlarm:
-    """Lets the other greenlets of the waiting thread run."""
+    """A cross-thread signal whose `wait` yields to other greenlets."""
 
     def __init__(self) -> None:
         self._rung = Event()
@@ -144,7 +144,7 @@ class _GeventAlarm:
 
 
 class _Work:
-    """A function that runs in the background thread. That thread calls `start` and `stop`."""
+    """A function call submitted to the background thread, which calls `start` and `stop`."""
 
     def __init__(self, function: Callable[[], object], alarm: _Alarm | None) -> None:
         self.error: BaseException | None = None
@@ -156,7 +156,7 @@ class _Work:
         self._untaken = [None]
 
     def take(self) -> bool:
-        """Claim the work; only the first caller gets True. The function runs only if `_run` claims it."""
+        """Claim this call atomically; only the first caller gets True. The function runs only if `_run` wins."""
         try:
             self._untaken.pop()
         except IndexError:
@@ -165,7 +165,7 @@ class _Work:
 
     @property
     def alarm(self) -> _Alarm:
-        """Signaled when the function has finished."""
+        """The signal that fires when the function has finished."""
         assert self._alarm is not None
         return self._alarm
 
@@ -190,7 +190,7 @@ class _Work:
 
 
 class _Thread:
-    """The thread and its event loop."""
+    """The background thread and its event loop."""
 
     def __init__(self) -> None:
         self._orders: deque[Callable[[], object]] = deque()

@@ -45,7 +45,7 @@ class _NoValue(Timeout, TimedOut):
 
 
 class GeventFuture(Future[T]):
-    """A future for gevent. Waiting for it lets other greenlets run."""
+    """A pykka future for gevent: waiting for the result yields to other greenlets."""
 
     # Class-level defaults: futures are numerous, and initializing each one would be slow.
     _is_set = False
@@ -56,7 +56,7 @@ class GeventFuture(Future[T]):
     _get_hook: Any = None  # pykka's attribute; only a future with a hook needs `Future.__init__`
 
     def __init__(self) -> None:
-        """Skip `Future.__init__`; see `_get_hook`."""
+        """Initialize the future without calling `Future.__init__`; see `_get_hook`."""
 
     def get(self, *, timeout: float | None = None) -> Any:
         """Wait for the value.
@@ -86,18 +86,20 @@ class GeventFuture(Future[T]):
         self._settle(None, error.with_traceback(traceback))
 
     def answer(self, error: Exception | None, value: Any) -> None:
-        """Set the error if there is one, else the value; raise `queue.Full` if the future is already set."""
+        """Complete the future with the error, if any, or else the value; raise `queue.Full` if already set."""
         self._settle(value, None if error is None else error.with_traceback(None))
 
     def set_get_hook(self, func: Any) -> None:
-        """Let `func(timeout)` compute the value on the first `get`; raise `queue.Full` if already set."""
+        """Register `func(timeout)` to compute the value on the first `get`; raise `queue.Full` if already set."""
         if self._is_set or self._get_hook is not None:
             raise queue.Full
         super().__init__()
         super().set_get_hook(func)
 
     def when_done(self, action: Callable[[BaseException | None], object]) -> None:
-        """Call `action` with the exception, or None, when the future is set; immediately if it already is.
+        """Register a callback for when the future completes; it receives the exception, or None.
+
+        If the future is already complete, the callback runs immediately.
 
         The code that sets the future makes the call, so `action` must neither block nor raise. A future supports only
         one action.
@@ -146,7 +148,7 @@ class GeventFuture(Future[T]):
 
 
 class GeventInbox:
-    """An actor's FIFO queue of bare messages and pykka envelopes.
+    """An actor's FIFO queue. It holds pykka envelopes, and bare (unwrapped) messages that need no reply.
 
     Attributes:
         may_wait: returns whether a message can be queued without waking the actor.
@@ -243,14 +245,14 @@ class GeventActor(Actor):
         self.actor_inbox.put_all(messages)
 
     def on_drained(self) -> None:
-        """Do the work shared by a batch of messages; called once, after the batch's last message."""
+        """Hook called once after the last message of each batch, for work that the messages share."""
 
     def is_late(self) -> bool:
         """Whether the batch has run long enough that non-urgent work should be deferred."""
         return time.monotonic() > self._until_s
 
     def on_undelivered(self, message: Any) -> None:
-        """Handle a message from `tell` that was still queued when the actor stopped."""
+        """Hook called for each message from `tell` that was still queued when the actor stopped."""
 
     def on_failure(
         self,
@@ -258,7 +260,7 @@ class GeventActor(Actor):
         exception_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        """Handle the exception that has stopped the actor. By default it is logged in one line."""
+        """Hook called with the exception that stopped the actor. By default, logs the exception in one line."""
         logger.error("{} has failed: {}", self, describe(exception_value))
 
     def crash(self) -> None:

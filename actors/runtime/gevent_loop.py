@@ -46,7 +46,7 @@ class GeventLoop(Loop):
         return future.get(timeout=timeout)
 
     async def run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
-        """Call the function directly: on gevent it already yields to other greenlets."""
+        """Call a blocking function directly, since on gevent it already yields to other greenlets."""
         return function(*arguments)
 
     def call_soon(self, call: Callable[[], None]) -> Stop:

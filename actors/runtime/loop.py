@@ -33,7 +33,7 @@ after_run: Callable[[], None] | None = None  # called when `run` ends; `sigint` 
 
 
 class TimedOut(Exception):
-    """There was no result in time."""
+    """A wait timed out before the result was available."""
 
 
 class Event(Protocol):
@@ -50,17 +50,17 @@ class Event(Protocol):
 
 
 class Lock(Protocol):
-    """A lock that one caller holds at a time; see `Tasks.acquire`."""
+    """A mutual exclusion lock for tasks; see `Tasks.acquire`."""
 
     def release(self) -> object:
         """Release the lock."""
 
 
 class PendingResult(Protocol):
-    """A future result; see `Tasks.outcome`."""
+    """A future: a result that is not available yet. Wait for it with `Tasks.outcome`."""
 
     def answer(self, error: Exception | None, value: Any) -> None:
-        """Set the error if there is one, else the value."""
+        """Complete the future with the error, if any, or else with the value."""
 
 
 class Tasks(ABC):
@@ -105,7 +105,7 @@ class Tasks(ABC):
 
 
 class Loop(Tasks):
-    """A complete event loop. Not thread-safe."""
+    """An event loop: `Tasks` plus callbacks, timers, threads and file descriptors. Not thread-safe."""
 
     async def run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
         """Call a blocking function while other tasks run, and return its result."""

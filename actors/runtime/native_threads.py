@@ -35,7 +35,7 @@ def start_thread(function: Callable[..., object], *arguments: Any) -> None:
 
 
 def new_lock() -> NativeLock:
-    """Return an unpatched lock."""
+    """Return a native lock, even if gevent has patched `threading`."""
     lock: NativeLock = original("_thread", "allocate_lock")()
     return lock
 

@@ -22,7 +22,7 @@ _Call = Callable[[], None]
 
 
 class PollLoop(CoroutineTasks, Loop):
-    """Runs due callbacks whenever its owner waits.
+    """An event loop without a thread of its own: it runs callbacks only while its owner waits.
 
     When the owner calls a coroutine that waits, the loop runs until the wait is over. Spawned coroutines wait
     concurrently.
@@ -77,7 +77,7 @@ class PollLoop(CoroutineTasks, Loop):
         return self.call_later(seconds, call)
 
     def block_on(self, wait: Wait) -> bool:
-        """Run the loop until the wait is over and return True; return False if called from inside the loop."""
+        """Run the loop until the given `Wait` ends and return True; return False if called from inside the loop."""
         if self._runs_call:
             return False
         while not wait.is_over:

@@ -16,7 +16,7 @@ _PYKKA = (ProxyCall, ProxyGetAttr, ProxySetAttr, _ActorStop)  # messages that py
 
 
 class BareRef(ActorRef[Actor]):
-    """A reference to an actor whose inbox takes envelopes and bare messages."""
+    """An actor reference that sends messages bare, without a pykka envelope."""
 
     def tell(self, message: Any) -> None:
         """Send a message without waiting for a reply; raise `pykka.ActorDeadError` if the actor has stopped."""

@@ -43,7 +43,7 @@ def hold() -> bool:
 
 
 def release() -> None:
-    """Undo one `hold`. After the last one Python handles Ctrl-C again, unless the program has set its own handler."""
+    """Undo one `hold`. The last release restores Python's Ctrl-C handling, unless the program has replaced it."""
     global _holders
     _holders -= 1
     if _holders == 0 and signal.getsignal(signal.SIGINT) is _handle:

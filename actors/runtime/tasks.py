@@ -11,7 +11,7 @@ from .loop import Stop, Tasks, TimedOut
 
 
 class Wait:
-    """A single suspension of a coroutine. The first call to `end` determines its result."""
+    """One suspension of a coroutine. The first call to `end` resumes it and determines the result."""
 
     def __init__(self, tasks: CoroutineTasks, timeout_s: float | None) -> None:
         self.resume: Callable[[], None] = lambda: None  # resumes the waiting task
@@ -83,7 +83,7 @@ class _Outcome:
 
 
 class CoroutineTasks(Tasks):
-    """Runs each coroutine until it waits. Subclasses decide how calls are scheduled."""
+    """A base class for `Tasks` that steps coroutines itself. Subclasses decide how calls are scheduled."""
 
     @abstractmethod
     def call_next(self, call: Callable[[], None]) -> None:
@@ -94,7 +94,7 @@ class CoroutineTasks(Tasks):
         """Call a function after a delay in seconds. The returned function, if any, cancels the call."""
 
     def block_on(self, wait: Wait) -> bool:
-        """Block until a wait is over, and return True. If the caller is a task of this loop, return False at once."""
+        """Block until the given `Wait` ends and return True; return False at once if called from a task."""
         return False
 
     async def sleep(self, seconds: float) -> None:

@@ -27,7 +27,7 @@ _MAX_BYTES = 1 << 20
 
 
 def encode(entries: Mapping[str, Entry]) -> bytes:
-    """Return the contents of the file."""
+    """Serialize peer address entries for the address file."""
     body = struct.pack("<H", len(entries))
     for id, entry in sorted(entries.items()):
         body += pack_text(id) + pack_text(entry.address) + struct.pack("<B", entry.counts)
@@ -35,7 +35,7 @@ def encode(entries: Mapping[str, Entry]) -> bytes:
 
 
 def decode(data: bytes) -> dict[str, Entry] | None:
-    """Return the entries in a file; None if it is damaged or has another format version."""
+    """Parse the address file; return None if it is damaged or has another format version."""
     if data[:12] != MAGIC + struct.pack("<I", VERSION) or not is_sealed(data[12:], VERSION):
         return None
     entries = {}
@@ -52,12 +52,12 @@ def decode(data: bytes) -> dict[str, Entry] | None:
 
 
 def creation(entries: Mapping[str, Entry]) -> Operations:
-    """Return the operations that durably create or replace the file."""
+    """Return the disk operations that durably create or replace the address file."""
     return replacement(FILE, encode(entries))
 
 
 def read(directory: Path) -> dict[str, Entry]:
-    """Return the entries of a data directory; none if the file is missing or cannot be read.
+    """Return the peer addresses stored in a data directory; empty if the file is missing or unreadable.
 
     A damaged file does not stop the member, since the file holds only old addresses.
     """
@@ -77,7 +77,7 @@ def read(directory: Path) -> dict[str, Entry]:
 
 
 def write(directory: Path, entries: Mapping[str, Entry]) -> None:
-    """Durably write the entries to a data directory."""
+    """Durably store peer addresses in a data directory."""
     disk = WritableDirectory(directory)
     try:
         perform(disk, creation(entries))

@@ -17,7 +17,7 @@ class Alarm(Protocol):
 
 
 class Alarms(Protocol):
-    """A clock that can schedule calls."""
+    """A clock that can also schedule callbacks."""
 
     def now_us(self) -> int:
         """Return microseconds since an arbitrary fixed point."""

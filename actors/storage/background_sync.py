@@ -17,7 +17,9 @@ IDLE_US = 1_000_000  # after this long without a write, the log records its dura
 
 
 class BackgroundSync:
-    """Syncs written entries under the `interval` policy; under `always`, records that they are durable.
+    """Syncs log entries in the background under the `interval` policy.
+
+    Under the `always` policy, it only records on disk that the entries are durable.
 
     Args:
         do: do(operations, done) queues operations, then calls done in the event loop.
@@ -41,7 +43,7 @@ class BackgroundSync:
         self._written_us = 0  # when the last write completed
 
     def written(self) -> None:
-        """Schedule a sync or a mark after a write."""
+        """After a write, schedule a sync, or a marker that records the entries as durable."""
         interval_ms = self._policy.interval_ms
         if interval_ms is None:
             return

@@ -23,7 +23,7 @@ MAX_BATCHES = 2  # one being synced and one queued; later writes join the next b
 
 
 class Do(Protocol):
-    """Queues disk operations; on a full disk the operations wait for space."""
+    """A callable that queues disk operations. On a full disk, the operations wait for space."""
 
     def __call__(self, operations: Operations, done: Callable[[], object], writes: Sequence[Write] = ()) -> None:
         """Perform operations, then call `done` in the event loop.
@@ -33,11 +33,11 @@ class Do(Protocol):
 
 
 class Batches:
-    """Passes a node's writes to its disk and reports their completion. Each node start creates a new instance.
+    """Batches a node's disk writes and reports their completion. Each node start creates a new instance.
 
     Args:
         tell: puts a message into the node's mailbox.
-        used: called when a write has used up reserved space, but only after the node has sent its acknowledgements.
+        used: callback for writes that consume reserved disk space; runs after acknowledgements are sent.
     """
 
     def __init__(
@@ -81,7 +81,7 @@ class Batches:
             self._flushing = None
 
     def write(self, write: Write) -> None:
-        """Start a write; `Persisted` follows when it is as durable as the policy requires."""
+        """Start a write; the node receives `Persisted` once the write is as durable as the sync policy requires."""
         self._waiting.append(write)
         if self._in_flight:
             self._flush_soon()
@@ -130,7 +130,7 @@ class Batches:
         self._alarms.soon(self._maintain)
 
     def _settle(self, position: tuple[int, int]) -> None:
-        """Record that a batch is complete: as durable as the policy requires."""
+        """Record that a batch of writes is as durable as the sync policy requires."""
         self._in_flight -= 1
         if self._policy is ALWAYS:
             self._store.synced(position)

@@ -63,13 +63,13 @@ MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON read
 
 
 class NotImportable(StorageError):
-    """This member cannot start from the snapshot; nothing was changed."""
+    """The snapshot cannot be imported for this member; nothing was changed."""
 
 
 class MachineFailed(StorageError):
     """The state machine raised an error while restoring or applying commands.
 
-    Either it is not the state machine that the cluster runs, or it also fails on the cluster's nodes.
+    Either the cluster runs a different state machine, or the same error also occurs on the cluster's nodes.
     """
 
     def __init__(self, error: Exception) -> None:
@@ -88,14 +88,14 @@ def import_snapshot(file: Path, directory: Path, node: str, told: ProgressCallba
     Args:
         file: an exported snapshot, or a backup of the cluster.
         directory: the new data directory; it must be empty or not exist.
-        node: the id of the new member; it must differ from every member id in the snapshot.
+        node: the new member's id, which must not appear in the snapshot's membership.
         told: progress callback, called with (bytes done, total bytes).
 
     Returns:
         The snapshot's index, term and configuration.
 
     Raises:
-        NotImportable: a member of the snapshot already has the id, or the snapshot does not name its cluster.
+        NotImportable: the id is already in the snapshot's membership, or the snapshot has no cluster id.
         DirectoryInTheWay: the directory is not empty.
         DamagedBackup, NewerFormat, ProgramTooOld: the file cannot be used.
         InvalidConfig: the id is invalid.

@@ -58,7 +58,7 @@ class DirectoryStorage:
     Args:
         directory: the data directory; created if it is missing.
         node: the id of the member.
-        first: the configuration of a new cluster that the member bootstraps; None if it joins one. Ignored if the
+        first: the initial configuration if the member bootstraps a new cluster; None if it joins one. Ignored if the
             directory holds data, even if the sync policy then deletes the data; in that case the member joins.
         segment_bytes: the size of a log segment. An entry that is larger than about half a segment never fits.
         may_wait: whether the event loop may block on a fast disk. Set it only if the loop serves no other member.
@@ -108,7 +108,7 @@ class DirectoryStorage:
 
     @property
     def incarnation(self) -> int:
-        """The incarnation of the directory; available after `load`."""
+        """The random id that the data directory got at creation; available after `load`."""
         return int(self._store.recovered.identity.incarnation)
 
     def load(self) -> Restored:
@@ -160,7 +160,7 @@ class DirectoryStorage:
         self._reserve.begin(self._is_full)
 
     def close(self) -> None:
-        """Stop sending reports. Writes in flight may or may not become durable. Safe to call when not open."""
+        """Stop posting completion messages. In-flight writes may or may not become durable. Safe when not open."""
         self._mailbox = None
         self._is_closed.set()
         self._opening += 1
@@ -175,7 +175,7 @@ class DirectoryStorage:
 
     @property
     def hangs_s(self) -> float:
-        """How long writes have been pending without any completing; 0 if none are pending."""
+        """Seconds for which writes have been pending without any completing; 0 if none are pending."""
         return self._worker.hangs_s
 
     def settle(self) -> None:
@@ -184,7 +184,10 @@ class DirectoryStorage:
             carry_out(self._real_disk, self._store.close())
 
     def begin_settling(self, is_wanted: Callable[[], bool]) -> None:
-        """Like `settle`, but in the worker thread; checks `is_wanted` before each step. `release` waits for it."""
+        """Start syncing all writes in the worker thread, like `settle`; `release` waits for the result.
+
+        `is_wanted` is checked before each step.
+        """
 
         def work() -> None:
             all(is_wanted() and carry_out(self._real_disk, [step]) for step in self._store.close())
@@ -193,7 +196,7 @@ class DirectoryStorage:
             self._worker.do(work, lambda *_: None)  # after an error, the next start redoes the last writes
 
     def _all_succeeded(self) -> bool:
-        """Wait for the thread to finish; return whether all operations succeeded."""
+        """Wait for the worker thread to finish; return whether all disk operations succeeded."""
         self._worker.join()
         return self.store is not None and self._disk is not None and not self._has_failed
 
@@ -208,7 +211,7 @@ class DirectoryStorage:
     # Writes
 
     def write(self, write: Write) -> bool:
-        """Start a write. Return True if it is as durable as the policy requires; else `Persisted` follows."""
+        """Start a write; return True if it already satisfies the sync policy, else post `Persisted` later."""
         batches = self._batches
         assert batches is not None, "the storage is not open"
         latency = self._latency if len(write.entries) > 1 else self._latency_alone
@@ -222,7 +225,7 @@ class DirectoryStorage:
             return False
 
     def _carry_out_if_small(self, operations: Operations) -> Operations:
-        """Perform a small write inline; return the operations left for the thread."""
+        """Perform a small write inline; return the operations left for the worker thread."""
         if not is_small(operations):
             return operations
         if self.policy is not ALWAYS and _syncs(operations):
@@ -231,7 +234,7 @@ class DirectoryStorage:
         return left
 
     def _carry_out_timed(self, operations: Operations) -> Operations:
-        """Perform operations until the disk is full, record their latency, and return the rest."""
+        """Perform disk operations until the disk is full, record their latency, and return those that remain."""
         began_s = time.perf_counter()
         left = operations[carry_out(self._real_disk, operations) :]
         took_s = time.perf_counter() - began_s
@@ -277,7 +280,10 @@ class DirectoryStorage:
         return carried_out
 
     def _carry_out_of_snapshot(self, operations: Operations, done: Callable[[int], object]) -> None:
-        """Perform operations in the thread, freeing the ballast if needed; then call `done` with the count."""
+        """Perform snapshot operations in the worker thread, deleting the ballast file if space runs out.
+
+        `done` is then called with the number of completed operations.
+        """
 
         def over(number: int) -> None:
             done(number)
@@ -303,7 +309,7 @@ class DirectoryStorage:
     # The worker thread
 
     def _do(self, operations: Operations, done: Callable[[], object], writes: Sequence[Write] = ()) -> None:
-        """Queue operations for the thread, and call `done` in the event loop when they are complete."""
+        """Queue operations for the worker thread, and call `done` in the event loop when they are complete."""
 
         def work() -> None:
             left = operations
@@ -314,7 +320,7 @@ class DirectoryStorage:
         self._run(work, lambda _: done())
 
     def _fill_reserve(self, operations: Operations, done: Callable[[int], None]) -> None:
-        """Perform operations in the thread until the disk is full; then pass the count to `done` in the loop."""
+        """Preallocate space in the worker thread; call `done` in the loop with the completed operation count."""
 
         def work() -> int:
             number = carry_out(self._real_disk, operations)
@@ -330,7 +336,7 @@ class DirectoryStorage:
         return self._disk
 
     def _drop_ballast(self) -> bool:
-        """Delete the ballast, in the thread, to make space for a snapshot; return whether it existed."""
+        """Delete the ballast file to make space for a snapshot; return whether it existed. Worker thread only."""
         is_there = self._delete(BALLAST)
         if is_there:
             self._ballast_is_gone = True
@@ -340,7 +346,7 @@ class DirectoryStorage:
         self._run(lambda: self._delete(name), lambda _: None)
 
     def _delete(self, name: str) -> bool:
-        """Delete a file, in the thread; return whether it existed."""
+        """Delete a file; return whether it existed. Worker thread only."""
         if name not in self._real_disk.names():
             return False
         self._real_disk.delete(name)
@@ -376,7 +382,10 @@ class DirectoryStorage:
             raise
 
     def _break(self, reason: str) -> None:
-        """Report a failure. No later write is reported as durable; only the next start reveals which survived."""
+        """Report a disk failure to the node. No later write is reported as durable.
+
+        Only the next start reveals which writes survived.
+        """
         self._tell(StorageBroke(reason))
         self._opening += 1
 

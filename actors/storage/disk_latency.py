@@ -17,7 +17,7 @@ MAX_QUICK_WRITES = 1 << 16
 
 
 class DiskLatency:
-    """Predicts from recent writes whether the next one will be fast.
+    """Predicts from recent disk latencies whether the next write will be fast enough to run inline.
 
     Each stall doubles the number of consecutive fast writes required; the requirement halves again after sixteen times
     that many fast writes. The event loop therefore soon stops blocking on a disk that stalls occasionally.

@@ -36,7 +36,7 @@ class StoredNode(NamedTuple):
 
 
 class StorageFactory(Protocol):
-    """Creates and disposes of the storage of nodes."""
+    """Creates and deletes each node's storage."""
 
     @property
     def forgets(self) -> bool:
@@ -70,13 +70,13 @@ class StorageFactory(Protocol):
         """Delete the data of a node that is down."""
 
     def undo_make(self, id: str, storage: Storage) -> None:
-        """Delete the data of a stopped node that failed to join, unless the data existed before `make`."""
+        """Roll back `make` for a stopped node that failed to join. Data that existed before `make` is kept."""
 
     def begin_settling(self, storage: Storage, is_wanted: Callable[[], bool]) -> None:
-        """Start syncing the data of a stopped node, checking `is_wanted` before each step."""
+        """Start syncing a stopped node's data to disk; `is_wanted` is checked before each step and can cancel it."""
 
     def release(self, storage: Storage) -> None:
-        """Let other processes use the data of a node that is down."""
+        """Unlock a stopped node's data, so that other processes can use it."""
 
 
 class MemoryFactory:

@@ -29,12 +29,12 @@ _MAX_BYTES = 1 << 16
 
 
 def encode(limits: SessionLimits) -> bytes:
-    """Return the contents of the file."""
+    """Serialize the initial session limits for their file in the data directory."""
     return MAGIC + struct.pack("<I", VERSION) + seal(limits.encode(), VERSION)
 
 
 def decode(data: bytes) -> SessionLimits:
-    """Return the limits in a file.
+    """Parse the file that stores the initial session limits.
 
     Raises:
         NewerFormat: the file was written by a newer release.
@@ -55,12 +55,12 @@ def decode(data: bytes) -> SessionLimits:
 
 
 def creation(limits: SessionLimits) -> Operations:
-    """Return the operations that write the file."""
+    """Return the disk operations that write the initial session limits to their file."""
     return replacement(FILE, encode(limits))
 
 
 def read(directory: Path) -> SessionLimits | None:
-    """Return the limits in a data directory; None if an older release created it without this file.
+    """Return a data directory's initial session limits; None if an older release did not store them.
 
     Raises:
         NewerFormat, DamagedStorage: see `decode`.

@@ -72,7 +72,7 @@ class MemoryStorage:
         self._mailbox = mailbox
 
     def write(self, write: Write) -> bool:
-        """Start a write; `Persisted` follows for each write, in order."""
+        """Start a write; the node receives one `Persisted` message per write, in order."""
         self._do_later(partial(self._store, write))
         return False
 
@@ -102,7 +102,7 @@ class MemoryStorage:
         return content_in_memory(b"".join(content for stored, content, _ in self._snapshots if stored == snapshot))
 
     def close(self) -> None:
-        """Send no more reports and drop unfinished requests; may be called when not open."""
+        """Stop posting completion messages and drop unfinished requests. Safe to call when not open."""
         if self._sync is not None:
             self._sync.stop()
             self._sync = None
@@ -141,7 +141,7 @@ class MemoryStorage:
         return Persisted(write.number)
 
     def _cut(self, index: int, term: int) -> None:
-        """Drop the log up to an entry, or the whole log if it does not contain that entry."""
+        """Compact the log up to an entry, or drop the whole log if it does not contain that entry."""
         position = index - self._base[0]
         holds = position <= len(self._entries) and self._entries[position - 1].term == term
         self._entries = self._entries[position:] if holds else []

@@ -32,7 +32,7 @@ _MAX_NAME_BYTES = 255
 
 
 class DirectoryInTheWay(StorageError):
-    """A new data directory would replace other files; nothing was changed.
+    """A new data directory would overwrite existing files; nothing was changed.
 
     Attributes:
         directory: the directory that is not empty.
@@ -47,7 +47,7 @@ class DirectoryInTheWay(StorageError):
 
 
 def names_a_folder(node: str) -> bool:
-    """Whether a member id is a valid directory name: neither a path, nor the name of an unfinished directory."""
+    """Whether a member id is a valid directory name: not a path, nor a name reserved for unfinished directories."""
     return not ("/" in node or "\0" in node or node in (".", "..") or is_unfinished(node)) and (
         len(os.fsencode(node)) <= _MAX_NAME_BYTES
     )
@@ -90,7 +90,7 @@ def identity_of(directory: Path) -> Identity | None:
 
 
 def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
-    """Check that a new member may use a directory that has no owner; the directory is not modified.
+    """Check that a new member may use a directory that no member owns; the directory is not modified.
 
     Args:
         directory: the directory; it need not exist.
@@ -113,7 +113,9 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
 
 
 def check_joins(directory: Path, owner: Identity, clusters: Collection[int]) -> None:
-    """Check that a stored member does not belong to a cluster other than the one it joins; nothing is changed.
+    """Check that a data directory does not belong to a different cluster than the one being joined.
+
+    The directory is not modified.
 
     Args:
         clusters: the possible ids of the cluster that the member joins.
@@ -154,7 +156,7 @@ def clear(directory: Path) -> None:
 
 
 def delete_stored(disk: RealDisk) -> None:
-    """Delete the files that members write, and no others.
+    """Delete Quorate's own files from a data directory, leaving any other files.
 
     The identity file is deleted first. After a crash midway, the remaining files then look like an unfinished new
     directory and not like a damaged one.

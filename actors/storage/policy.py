@@ -45,7 +45,7 @@ class InvalidPolicy(UsageError, ValueError):
 
 @dataclass(frozen=True)
 class SyncPolicy:
-    """When a member syncs its log.
+    """A policy for when a member syncs its log to disk.
 
     Attributes:
         text: the policy as users write it.

@@ -191,7 +191,7 @@ os.register_at_fork(after_in_child=_begin_in_child)
 
 @contextmanager
 def held(directory: Path) -> Iterator[None]:
-    """Keep nodes from opening a data directory for the duration of a `with` block; no files are modified.
+    """Lock a data directory against nodes for the duration of a `with` block; no files are modified.
 
     Raises:
         DirectoryInUse: a node uses the directory.

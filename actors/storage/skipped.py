@@ -34,13 +34,16 @@ class CannotSkip(StorageError):
 
 
 def receipt(member: str, entry: Entry) -> str:
-    """Return the proof that a member has stopped at an entry. It guards against mistakes, not against forgery."""
+    """Return a receipt: a token showing that a member stopped at this log entry.
+
+    Receipts guard against operator mistakes, not against forgery.
+    """
     checksum = binascii.crc32(f"{member} {entry.index} {entry.term} {entry.stamp_ms}".encode())
     return f"{member}:{entry.index}:{checksum:08x}"
 
 
 def read(directory: Path) -> dict[int, int]:
-    """Return the term of each skipped entry, by index.
+    """Return the log entries that a data directory marks as skipped, as a map from index to term.
 
     Raises:
         DamagedStorage: the file is damaged.
@@ -56,11 +59,11 @@ def read(directory: Path) -> dict[int, int]:
 
 
 def skip(directory: Path, receipts: Sequence[str], without: Collection[str] = ()) -> int:
-    """Make a stopped member skip the command that the receipts name, and return its index.
+    """Mark a failing command as skipped in a stopped member's data directory, and return its log index.
 
     Args:
         directory: the member's data directory.
-        receipts: one receipt from each member with a state machine, at least one.
+        receipts: tokens that identify the command, one from each member with a state machine; at least one.
         without: members that have no receipt, because they are lost or never received the entry.
 
     Raises:

@@ -30,7 +30,7 @@ _NO_SPACE = (errno.ENOSPC, errno.EDQUOT)
 
 
 def carry_out(disk: Any, operations: Operations, make_space: Callable[[], bool] = lambda: False) -> int:
-    """Perform operations in order, until one fails for lack of space.
+    """Perform disk operations in order, stopping early if the disk is full.
 
     The failed operation can be retried, since the retry overwrites any partial write. A failed sync must not be
     retried, because the unwritten data may already be gone from the page cache; a sync error is final.
@@ -59,7 +59,7 @@ def carry_out(disk: Any, operations: Operations, make_space: Callable[[], bool] 
 
 
 def is_small(operations: Operations) -> bool:
-    """Whether the operations are all writes and syncs, and write at most `SMALL_BYTES` in total."""
+    """Whether these disk operations are all writes and syncs, and write at most `SMALL_BYTES` in total."""
     size_bytes = 0
     for operation in operations:
         if operation[0] == WRITE:
@@ -70,7 +70,7 @@ def is_small(operations: Operations) -> bool:
 
 
 class Reserve:
-    """Keeps disk space reserved for one store, and tells the node how much space it may use.
+    """Preallocates disk space for one member's log, and tells the node how much space it may use.
 
     Args:
         run: run(operations, done) performs operations in the thread until the disk is full, then calls done(number of
@@ -98,14 +98,14 @@ class Reserve:
         self._alarm: Alarm | None = None
 
     def begin(self, is_full: bool) -> None:
-        """Report the reserve to a starting node; `is_full` says whether the initial fill hit a full disk."""
+        """Report the reserved space to a starting node; `is_full` says whether preallocation hit a full disk."""
         self.is_full = is_full
         self._report_limit()
         if is_full:
             self._try_later()
 
     def keep(self) -> None:
-        """Replenish the reserve, and report the new space before the node runs out."""
+        """Preallocate more disk space, and report it to the node before the node runs out."""
         if self._store.is_short:
             if self._alarm is None:
                 self._fill()

@@ -22,7 +22,7 @@ from .real_disk import held, make_directory
 
 
 class AssumedStore(KeyValue):
-    """A key-value store that fails if it cannot parse any of the cluster's commands.
+    """A key-value store that fails if none of the cluster's commands is a key-value command.
 
     Used when the caller does not specify a state machine. The plain store would reject the commands of another machine
     one by one, and end up empty without an error.
@@ -49,7 +49,7 @@ class AssumedStore(KeyValue):
 
 
 def check_place(survivor: Path, directory: Path) -> None:
-    """Check that new data directories may be created in a directory.
+    """Check that a directory can hold the data directories of a recovered cluster.
 
     Raises:
         InvalidConfig: the directory is inside the survivor's data directory.

@@ -30,7 +30,7 @@ SYNC_BYTES = 4 * 1024 * 1024
 def saving(
     store: Store, snapshot: Snapshot, chunks: Iterable[bytes], tell: Callable[[object], None]
 ) -> Iterator[Operations]:
-    """Yield the operations that store a snapshot; the caller completes each batch before requesting the next one.
+    """Yield batches of disk operations that store a snapshot; the caller completes each before taking the next.
 
     `tell` receives `SnapshotSaved`, or `SnapshotAborted` if reading `chunks` raises.
     """

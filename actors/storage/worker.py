@@ -36,12 +36,12 @@ class Worker:
 
     @property
     def is_idle(self) -> bool:
-        """Whether all work is done and reported."""
+        """Whether all jobs have finished and their callbacks have run."""
         return not self._in_flight
 
     @property
     def hangs_s(self) -> float:
-        """How long jobs have been pending without any completing; 0 if idle."""
+        """Seconds for which jobs have been pending without any completing; 0 if idle."""
         return time.monotonic() - self._since_s if self._in_flight else 0.0
 
     def do(self, work: Work, done: Done) -> None:
@@ -78,7 +78,7 @@ class Worker:
         return result
 
     def join(self) -> None:
-        """Wait, while the loop keeps running, until all work is done and reported."""
+        """Wait until all jobs have finished and their callbacks have run. The event loop keeps running."""
         self._is_idle.wait()
 
     def stop(self) -> None:

@@ -21,7 +21,7 @@ class Leadership(LeaderTracker):
         self._configurations: dict[str, Configuration] = {}  # each node's current configuration
 
     def begin(self, node: str, configuration: Configuration) -> None:
-        """Record the stored configuration with which a node has started."""
+        """Record the configuration that a node loaded from storage at startup."""
         self._configurations[node] = configuration
 
     def observe(self, event: object) -> None:

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class NodeActor(GeventActor):
-    """Runs one node.
+    """The actor that runs one Raft node.
 
     Args:
         id: must be in `configuration`, if one is given.
@@ -114,7 +114,7 @@ class NodeActor(GeventActor):
             metrics.begin(self, self._node)
 
     def status(self) -> Status:
-        """Return the node's status. It is consistent, because no other greenlet runs during a batch."""
+        """Return the node's status, which is never mid-update: no other greenlet runs during a batch."""
         return self._node.status()
 
     def staleness_ms(self) -> int | None:
@@ -145,12 +145,12 @@ class NodeActor(GeventActor):
 
     @property
     def cluster(self) -> int:
-        """The id of the cluster; 0 until it is known to be committed (contract M9)."""
+        """The cluster id; 0 until the node knows that the id is committed (contract M9)."""
         return self._node.identity.cluster
 
     @property
     def incarnation(self) -> int:
-        """Identifies this member's storage, so that peers detect a replaced disk; 0 if it has none (contract M6)."""
+        """The id of this member's storage, by which peers detect a replaced disk; 0 if it has none (contract M6)."""
         return self._node.identity.incarnation
 
     @property
@@ -180,11 +180,11 @@ class NodeActor(GeventActor):
 
     @property
     def receipt(self) -> str:
-        """The receipt that `quorate wal skip` needs if a command has stopped this member; otherwise empty."""
+        """The token that `quorate wal skip` needs if a failing command stopped this member; otherwise empty."""
         return "" if self._guard is None else self._guard.receipt
 
     def check_command(self, command: bytes) -> None:
-        """Raise `EntryTooLarge` if decoding a command of the state machine would exceed its limits (contract A3)."""
+        """Raise `EntryTooLarge` if a command exceeds the state machine's decoding limits (contract A3)."""
         if self._hooks is not None:
             self._hooks.check(command)
 
@@ -211,7 +211,7 @@ class NodeActor(GeventActor):
         return {"term": node.term, "role": role, "index": node.log.commit_index}
 
     def listen(self, level: int) -> None:
-        """Change the level of the events that the observer receives."""
+        """Set the minimum level of the events that the observer receives."""
         self._node.tracer.listen(level)
 
     def insides(self) -> dict[str, Any]:

@@ -22,7 +22,7 @@ PAUSE_S = 1e-6
 
 
 class GeventRestorer:
-    """Restores one node's state machine; `tell` posts to the node's mailbox."""
+    """Restores one node's state machine from a snapshot; `tell` posts to the node's mailbox."""
 
     def __init__(self, tell: Callable[[object], object]) -> None:
         self._tell = tell
@@ -30,7 +30,7 @@ class GeventRestorer:
         self._is_closed = False
 
     def restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int | None) -> bool:
-        """Return True if the restore completed synchronously; otherwise `MachineRestored` follows."""
+        """Start a restore; return True if it finished synchronously, else post `MachineRestored` later."""
         if size_bytes is not None and size_bytes <= SMALL_BYTES:
             machine.restore(chunks)
             return True

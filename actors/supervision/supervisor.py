@@ -148,7 +148,7 @@ class Supervisor:
         )
 
     def observe(self, event: object) -> None:
-        """Track whether peers reject this member, and log failed snapshots."""
+        """Handle a node event: track whether peers reject this member, and log failed snapshots."""
         if isinstance(event, SnapshotFailed) and self._actor is not None:
             logger.bind(event="SnapshotFailed").warning(
                 "the state machine of node {} gives no snapshot, so the log grows; next attempt in {:g} s: {}",
@@ -198,6 +198,6 @@ def hand_over(supervisor: Supervisor, deadline: Deadline) -> None:
 
 
 def leads_alone(node: Status) -> bool:
-    """Whether this member is the only one that could be the leader."""
+    """Whether this member is the only one eligible for leadership."""
     configuration = node.configuration
     return not [voter for voter in configuration.voters if voter != node.id and configuration.may_lead(voter)]

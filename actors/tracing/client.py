@@ -45,7 +45,7 @@ class ClientTracing:
         self._failed = trace.StatusCode.ERROR
 
     async def follow(self, call: Awaitable[T]) -> T:
-        """Await a command, tracing it if it is sampled or already part of a trace."""
+        """Await a command's result, tracing the command if it is sampled or already part of a trace."""
         if not self._get_current_span().is_recording() and random() >= self._sampling:
             return await call
         # An error message may contain user data, so the span gets only the error's type.

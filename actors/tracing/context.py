@@ -35,7 +35,7 @@ class TraceContext(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> TraceContext | None:
-        """Parse untrusted bytes; return None if they are invalid or the trace is not sampled."""
+        """Parse a trace context from untrusted bytes; return None if it is invalid or not sampled."""
         if len(data) != CONTEXT_BYTES:
             return None
         high, low, span_id, flags = _FORM.unpack(data)

@@ -59,7 +59,7 @@ class _Command:
 
 
 class MemberTracing:
-    """Creates the spans for one run of a node. Also an `Observer`.
+    """Creates a node's tracing spans, from one start until the node stops. Also an `Observer`.
 
     Args:
         sampling: the fraction of commands without a client trace that this member traces, from 0 to 1.
@@ -85,7 +85,7 @@ class MemberTracing:
     # At the leader
 
     def draw(self, numbers: Iterable[int]) -> set[int]:
-        """Pick a random sample of commands to trace, even if their clients do not trace them."""
+        """Randomly choose which commands to trace, including commands that their clients do not trace."""
         draw, sampling = self._draw, self._sampling
         return {number for number in numbers if draw() < sampling}
 
@@ -120,7 +120,7 @@ class MemberTracing:
         reply(error, result)
 
     def contexts(self, messages: Sequence[Message]) -> list[tuple[int, int, TraceContext]]:
-        """Return index, term and span of the traced entries in messages to a follower."""
+        """Return (index, term, span) for each traced entry in the messages to a follower."""
         if not (self._proposed or self.entries):
             return []
         appended = [message.entries for message in messages if type(message) is Append and message.entries]
@@ -130,7 +130,7 @@ class MemberTracing:
     # At a follower
 
     def follow(self, index: int, term: int, parent: TraceContext) -> None:
-        """Trace an entry that is about to arrive from the leader, whose span is the parent."""
+        """Trace an entry that is about to arrive from the leader, as a child of the leader's span."""
         known = self.entries.get(index)
         if index <= self._applied_index or (known is not None and known.term >= term):
             return  # a retransmission
@@ -142,7 +142,7 @@ class MemberTracing:
         self.entries[index] = _Command(span, None, index, term)
 
     def _give_up(self, command: _Command) -> None:
-        """Forget an entry that will not be applied here, because it was overwritten or is covered by a snapshot."""
+        """Stop tracing an entry that this member will not apply: it was overwritten, or a snapshot covers it."""
         del self.entries[command.index]
         if command.data is None:  # otherwise the reply ends the span
             command.span.attributes["quorate.applied"] = False
@@ -151,7 +151,7 @@ class MemberTracing:
     # At every member
 
     def write_begins(self, number: int, entries: Sequence[Entry]) -> None:
-        """Start the spans of a write to stable storage."""
+        """Start the tracing spans for a write to stable storage."""
         commands = self._traced(entries) if self._proposed or self.entries else []
         if commands:
             contexts = [command.span.context for command in commands]
@@ -170,7 +170,7 @@ class MemberTracing:
                 span.end()
 
     def apply(self, entry: Entry, apply: Callable[[Entry], Any]) -> Any:
-        """Apply an entry whose index is in `entries`, and return the result."""
+        """Apply a traced entry (its index must be in `entries`), and return the result."""
         command = self.entries[entry.index]
         if command.term != entry.term:
             self._give_up(command)
@@ -195,7 +195,7 @@ class MemberTracing:
             self._snapshot = None
 
     def trace_id(self, event: object) -> str:
-        """Return the id of the open trace to which an event belongs, for the log; empty if there is none."""
+        """Return the id of the open trace that an event belongs to, for log lines; empty if there is none."""
         span = None
         if isinstance(event, (CampaignBegun, CampaignWon, CampaignLost, RoleChanged)):
             span = self._election
@@ -233,7 +233,6 @@ class MemberTracing:
             self._download = None
 
     def _traced(self, entries: Sequence[Entry]) -> list[_Command]:
-        """Return the traced commands among consecutive entries."""
         proposed = self._proposed
         if proposed:
             for entry in entries:

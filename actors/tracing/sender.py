@@ -21,7 +21,7 @@ _QUEUE = "opentelemetry.sdk._shared_internal"  # the logger that reports a full 
 
 
 class Sender(BatchSpanProcessor):
-    """Sends spans in batches, from a separate thread.
+    """Sends spans to an OpenTelemetry collector in batches, from a separate thread.
 
     Spans that the collector does not accept in time are dropped. OpenTelemetry's environment variables `OTEL_BSP_*`,
     `OTEL_EXPORTER_OTLP_*` and `OTEL_RESOURCE_ATTRIBUTES` apply.
