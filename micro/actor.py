@@ -21,7 +21,7 @@ _STOP = "stop the actor"
 
 
 class ActorDeadError(Exception):
-    """The actor has stopped."""
+    """The message cannot be sent because the actor has stopped."""
 
 
 class MailboxFull(Exception):
@@ -35,7 +35,7 @@ class Future:
         self._wake = asyncio.Event()
 
     def set(self, value=None, error: "BaseException | None" = None) -> None:
-        """Set the value, or the exception that awaiting raises."""
+        """Complete the future with a value, or with an exception to raise in the awaiting task."""
         self._value, self._error = value, error
         self._wake.set()
 
@@ -100,7 +100,7 @@ class Actor:
         return actor.actor_ref
 
     def report(self, message: object) -> None:
-        """Queue a message from one of the actor's own components. Such messages use reserved slots and are not lost."""
+        """Queue an internal message from one of the actor's components. It uses a reserved slot, so is never lost."""
         self.actor_inbox.append(message)
         self._wake.set()
 

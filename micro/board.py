@@ -27,11 +27,11 @@ _ELSEWHERE = const(3)  # the command had no effect, because another member is th
 
 
 class Refused(Exception):
-    """The command had no effect."""
+    """The command was rejected and had no effect."""
 
 
 class Board(Actor):
-    """One member of a cluster.
+    """A cluster member that runs on a microcontroller board.
 
     Args:
         configuration: the initial members; None to join an existing cluster.
@@ -94,7 +94,9 @@ class Board(Actor):
         return await self.request(Read, key, LINEARIZABLE)
 
     async def add(self, member: str, incarnation: str) -> None:
-        """Add a board that was started with `"join": true`. Call this on the leader, whose peers must include it.
+        """Add a board that was started with `"join": true`. Call this on the leader.
+
+        The leader's peer list must include the new board.
 
         Args:
             incarnation: from the new board's `status()`.
@@ -234,7 +236,7 @@ class Board(Actor):
         self._raft.abandon(reason)
 
     def _serve(self, request: Request) -> None:
-        """Propose a member's command, or resend the response to a duplicate."""
+        """Propose a command forwarded by another member; for a duplicate, resend the earlier response."""
         sender = request.sender
         last = self._served.get(sender, -1)
         if last // NUMBERS == request.number // NUMBERS and last >= request.number:

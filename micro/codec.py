@@ -38,7 +38,7 @@ class Malformed(Exception):
 
 
 def _add_number(row: bytearray, code: int, value: int) -> None:
-    """Append a number in as few bytes as possible. Type `code` marks a 1-byte number, `code + 1` 2 bytes, and so on."""
+    """Append an integer in as few bytes as possible, tagged `code` for 1 byte, `code + 1` for 2, and so on."""
     if not 0 <= value < 1 << 64:
         raise Malformed  # a number has more than 64 bits
     width = 1

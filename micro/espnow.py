@@ -14,7 +14,7 @@ RECEIVE_BUFFER_BYTES = 4096  # 15 datagrams
 
 
 class EspNowTransport(DatagramTransport):
-    """The transport over ESP-NOW.
+    """A transport that sends datagrams over ESP-NOW.
 
     Args:
         link: `espnow:` and the channel.
@@ -34,7 +34,7 @@ class EspNowTransport(DatagramTransport):
 
 
 def channel_of(link: str) -> int:
-    """Parse the channel of a link."""
+    """Parse the Wi-Fi channel from an `espnow:` link setting."""
     name, _, channel = link.partition(":")
     if name != "espnow" or not channel.isdigit() or not 1 <= int(channel) <= 13:
         raise ValueError(f"the link must be like espnow:6, with a channel from 1 to 13, not {link}")
@@ -53,7 +53,7 @@ def address_of(text: str) -> bytes:
 
 
 class Radio:
-    """An ESP32's radio. ESP-NOW needs it exclusively, because an access point would choose the channel."""
+    """An ESP32's Wi-Fi radio, used only for ESP-NOW: joining an access point would dictate the channel."""
 
     def __init__(self, channel: int, now_ms) -> None:
         from espnow import ESPNow  # type: ignore[import-not-found]

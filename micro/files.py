@@ -10,7 +10,7 @@ _fsync = getattr(os, "fsync", None)
 
 
 def errors():
-    """Import the storage errors on first use, to save memory."""
+    """Return the storage errors module, which is imported on first use to save memory."""
     from raft.storage import errors
 
     return errors

@@ -35,7 +35,7 @@ _MARGIN_BYTES = const(1 << 14)  # a few blocks for the file system itself
 
 
 class Flash:
-    """One member's stored data.
+    """One member's stable storage on a board's flash file system.
 
     Args:
         files: the path of a directory for this member alone; created if necessary.
@@ -129,7 +129,10 @@ class Flash:
         return True
 
     def go_on(self) -> None:
-        """Resume a snapshot that is waiting for space. Call this periodically, since a full log gets no writes."""
+        """Resume saving a snapshot that is waiting for space.
+
+        Call this periodically: a full log gets no writes that would trigger a retry.
+        """
         if self._saving is not None:
             for _ in self._saving:
                 break
@@ -143,7 +146,7 @@ class Flash:
         self._wal.close()
 
     def _report_space(self, used_bytes: int) -> None:
-        """Report the log's free space for commands if that space has grown, or if the log's full state has changed.
+        """Report the log's free space to the node if it has grown, or the log has become or ceased to be full.
 
         The log is full when half of the reserve is used, or when it cannot be compacted because no snapshot fits.
         """
@@ -229,7 +232,7 @@ class Flash:
         self._report_space(0)
 
     def _keep(self, newest: SnapshotFile) -> None:
-        """Keep this snapshot and the previous one, which a follower may still be downloading."""
+        """Retain this snapshot and the previous one, which a follower may still be downloading."""
         while len(self._snapshots) > 1:
             self.files.remove(self._snapshots.pop(0).name)
         self._snapshots.append(newest)
@@ -254,7 +257,7 @@ def _reserve_bytes(capacity_bytes: int) -> int:
 
 
 def fitting(capacity_bytes: int, is_witness: bool = False, members=()) -> "dict[str, int]":
-    """Return `raft.config.Config` settings under which a log of this capacity never stays full.
+    """Return `raft.config.Config` settings that keep a log of this capacity from filling up permanently.
 
     The capacity is split into thirds: uncommitted entries, entries awaiting the next snapshot, and the tail kept after
     a snapshot. A follower thus always has space for the next command, even if it must first overwrite an earlier

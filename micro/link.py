@@ -65,7 +65,7 @@ QUEUE = "too much is waiting to be sent"
 
 
 class Link:
-    """The link to one peer.
+    """An authenticated datagram connection to one peer.
 
     Args:
         key: a 32-byte secret shared only by these two members.
@@ -118,7 +118,7 @@ class Link:
         return self._hello_at if repeat_at is None else min(self._hello_at, repeat_at)
 
     def send(self, messages, signature: "tuple[int, int]", now: int) -> "list[bytes]":
-        """Return the datagrams for these messages; the list is empty before the first session, or if memory runs out.
+        """Encode messages as datagrams to send; returns none before the first session, or if memory runs out.
 
         `signature` is this member's incarnation and cluster id. `now` is in milliseconds.
         """
@@ -141,7 +141,7 @@ class Link:
         return [], []
 
     def tick(self, now: int) -> "list[bytes]":
-        """Return the datagrams that are due."""
+        """Run the link's timers, and return the datagrams that are due to be sent."""
         datagrams = []
         if not self.connected and now >= self._hello_at:
             self._hello_at = now + HELLO_MS
@@ -198,7 +198,7 @@ class Link:
         self._departure = Departure(self._body_bytes)
 
     def _is_fresh(self, counter: int) -> bool:
-        """Record a counter; return whether it is new in this session."""
+        """Record a datagram's sequence number; return False if it is a replay, or too old to tell."""
         ahead = counter - self._newest
         if ahead > 0:
             self._newest = counter
@@ -280,7 +280,7 @@ class Link:
 
 
 def sender_of(datagram: bytes) -> "str | None":
-    """Return a datagram's claimed sender; None if it is not in our format."""
+    """Return the unauthenticated sender id in a datagram; None if the datagram is not in Quorate's format."""
     begin = len(_MAGIC) + 1
     if not datagram.startswith(_MAGIC) or len(datagram) < begin:
         return None

@@ -33,7 +33,7 @@ _WATCHDOG_MS = const(8000)  # the board resets unless the watchdog is fed within
 
 
 class Clock:
-    """Milliseconds since startup. Unlike the board's tick counter, this does not wrap around."""
+    """A millisecond clock that counts from startup and, unlike the board's tick counter, never wraps around."""
 
     def __init__(self) -> None:
         self._last: int = time.ticks_ms()  # type: ignore[attr-defined]  # MicroPython only

@@ -7,12 +7,12 @@ _DELETE = const(2)
 
 
 def put(key: str, value: str) -> bytes:
-    """Encode a put. Raises `ValueError` unless the key is 1 to 255 bytes in UTF-8."""
+    """Encode a put command. Raises `ValueError` unless the key is 1 to 255 bytes in UTF-8."""
     return _with_key(_PUT, key) + value.encode()
 
 
 def delete(key: str) -> bytes:
-    """Encode a delete."""
+    """Encode a delete command."""
     return _with_key(_DELETE, key)
 
 
@@ -24,7 +24,7 @@ def _with_key(kind: int, key: str) -> bytes:
 
 
 class Map:
-    """The state machine.
+    """A small key-value state machine for boards.
 
     `capacity_bytes` limits the total size of keys and values. It must be the same on every member, or replicas diverge.
     """

@@ -22,7 +22,7 @@ _MAXIMUM = const(4096)  # parts per body, so that the acknowledgement fits in a 
 
 
 class Arrival:
-    """Reassembles one body at a time, of at most `max_bytes`."""
+    """Reassembles a fragmented message body of at most `max_bytes`, one body at a time."""
 
     def __init__(self, max_bytes: int) -> None:
         self._capacity_bytes = max_bytes
@@ -33,9 +33,9 @@ class Arrival:
         self._size_bytes = 0
 
     def take(self, part: bytes) -> "tuple[bytes, bytes]":
-        """Return the body (empty until it is complete) and the acknowledgement.
+        """Add a fragment; return the message body (empty until complete) and the acknowledgement to send.
 
-        Raises `Malformed` if the part is inconsistent with the others, or the body would be too large.
+        Raises `Malformed` if the fragment is inconsistent with the others, or the body would be too large.
         """
         if len(part) <= _HEAD_BYTES:
             raise Malformed  # an empty part
@@ -67,7 +67,7 @@ class Arrival:
 
 
 class Departure:
-    """Sends bodies in parts of at most `part_bytes`, including the header.
+    """Sends message bodies as fragments of at most `part_bytes`, including the header.
 
     `repeat_at` is the retransmission time; None if nothing is in flight.
     """
@@ -83,14 +83,14 @@ class Departure:
         self._tries = 0
 
     def add(self, body: bytes) -> bool:
-        """Queue a body; return False if the queue is full."""
+        """Queue a message body; return False if the queue is full."""
         if len(self._waiting) == _WAITING:
             return False
         self._waiting.append(body)
         return True
 
     def begin(self, now: int) -> "list[bytes]":
-        """Return the first parts of the next body, unless a body is already in flight."""
+        """Return the first fragments of the next message body, unless a body is already in flight."""
         if self.repeat_at is not None or not self._waiting:
             return []
         self._number += 1
@@ -101,7 +101,7 @@ class Departure:
         return [self._part(index) for index in range(self._sent)]
 
     def got(self, answer: bytes, now: int) -> "list[bytes]":
-        """Handle an acknowledgement; return the next part, or the first parts of the next body."""
+        """Handle an acknowledgement; return the next fragment, or the first fragments of the next body."""
         number = int.from_bytes(answer[:4], "big")
         if number != self._number or self.repeat_at is None:
             return []
@@ -117,7 +117,7 @@ class Departure:
         return [self._part(self._sent - 1)]
 
     def repeat(self, now: int) -> "list[bytes]":
-        """Return the missing parts, if their retransmission is due."""
+        """Return the unacknowledged fragments, if their retransmission is due."""
         if self.repeat_at is None or now < self.repeat_at:
             return []
         self._tries += 1

@@ -10,7 +10,7 @@ _LOOK_MS = const(50)  # polling interval
 
 
 def serve(board: Board, pins) -> "list[asyncio.Task[None]]":
-    """Return the tasks that drive the configured pins."""
+    """Return the tasks that drive the configured GPIO pins."""
     import machine  # type: ignore[import-not-found]
 
     tasks = []
@@ -23,7 +23,7 @@ def serve(board: Board, pins) -> "list[asyncio.Task[None]]":
 
 
 async def show_role(board: Board, light) -> None:
-    """Show the role on the LED."""
+    """Show the member's Raft role on the LED."""
     count = 0
     while True:
         count = (count + 1) % 40
@@ -35,7 +35,7 @@ async def show_role(board: Board, light) -> None:
 
 
 async def propose_on_press(board: Board, button) -> None:
-    """Store the id of this board under `button` whenever the button is pressed."""
+    """Write this board's id to the key `button` whenever the button is pressed."""
     was_up = True
     while True:
         is_up = bool(button())

@@ -2,7 +2,7 @@
 
 
 class Request:
-    """Asks the leader to propose a command for the sender.
+    """A message that forwards a command to the leader, to be proposed on the sender's behalf.
 
     Attributes:
         number: chosen by the sender, and echoed in the response.

@@ -18,7 +18,7 @@ _HEADER_BYTES = const(21)  # less than OVERHEAD_BYTES, so entries never exceed t
 
 
 class RingIsFull(Exception):
-    """An entry does not fit in the log's memory."""
+    """An entry does not fit in the in-memory log buffer."""
 
     def __init__(self, entry: Entry, ring: "Ring") -> None:
         super().__init__(
@@ -28,7 +28,7 @@ class RingIsFull(Exception):
 
 
 class Ring:
-    """A list of consecutive entries, whose `Entry.size_bytes` total at most `capacity_bytes`.
+    """A ring buffer of consecutive log entries, whose `Entry.size_bytes` total at most `capacity_bytes`.
 
     A slice is a view: use it before the ring changes.
     """

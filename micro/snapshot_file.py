@@ -38,7 +38,7 @@ def name_of(index: int) -> str:
 
 
 class SnapshotFile:
-    """One snapshot, complete or being written.
+    """A snapshot file, complete or still being written.
 
     `fingerprint` covers the content so far; see `raft.driver.ports.Storage.receive_chunk`.
     """

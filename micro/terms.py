@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Terms(Ring):
-    """A list of consecutive entries without commands."""
+    """A witness's log: consecutive entries without their command data."""
 
     __slots__ = ("_begins", "_configurations", "_stamp_ms", "_terms")
 

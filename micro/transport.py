@@ -19,7 +19,7 @@ REST_MS = 100  # polling interval for the links while no datagrams arrive
 
 
 class DatagramTransport:
-    """The transport over any carrier.
+    """A transport over any datagram carrier, such as UDP or ESP-NOW.
 
     Args:
         peers: each peer's entry from `board.json`, by member id: its `address` and the shared `key`.
@@ -66,7 +66,7 @@ class DatagramTransport:
         yield _QUEUE._io_queue.queue_read(self._carrier.source)  # type: ignore[union-attr]
 
     async def _rest(self) -> None:
-        """Wait until a link's timer is due."""
+        """Wait until the timer of any peer link is due."""
         wait_ms = REST_MS
         if self._waiting or _QUEUE is None:
             wait_ms = LOOK_MS
@@ -98,7 +98,7 @@ class DatagramTransport:
         self._send()
 
     def look(self, tell) -> bool:
-        """Deliver received datagrams and send those that are due; return whether more may be waiting."""
+        """Deliver received datagrams and send those that are due; return whether more input may be waiting."""
         now = self._now()
         left = AT_ONCE
         while left:

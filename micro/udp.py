@@ -10,7 +10,7 @@ DATAGRAM_BYTES = 1200  # small enough to avoid IP fragmentation
 
 
 class UdpTransport(DatagramTransport):
-    """The transport over UDP.
+    """A transport that sends datagrams over UDP.
 
     Args:
         link: the listen address, like `udp://0.0.0.0:7400`.
@@ -37,7 +37,7 @@ def address_of(text: str):
 
 
 class Socket:
-    """A UDP socket as a carrier."""
+    """A UDP socket, as the carrier of a `DatagramTransport`."""
 
     def __init__(self, address) -> None:
         self.source = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)

@@ -38,9 +38,9 @@ _PIECE_BYTES = const(256)
 
 
 class Wal:
-    """The stored term, vote and log.
+    """A board's write-ahead log file, which stores the term, the vote and the log entries.
 
-    `ring` receives the stored entries, and is then kept up to date by the node's log.
+    The stored entries are loaded into `ring`, which the node's log then keeps up to date.
 
     Attributes:
         incarnation: drawn at random when the storage is created.
@@ -105,7 +105,7 @@ class Wal:
     # Reading
 
     def read(self) -> None:
-        """Read the file.
+        """Load the term, vote and entries from the file.
 
         Raises:
             DamagedStorage, NewerFormat: the file is not readable.
