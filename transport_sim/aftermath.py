@@ -16,7 +16,7 @@ from .recovery import HEALING_TIMEOUTS, Recovery
 
 
 class Aftermath:
-    """Takes over a cluster that has raised `CommittedLost`; its hosts then accept no more requests.
+    """Checks how a cluster behaves after `CommittedLost`. From then on, its hosts accept no more requests.
 
     A member that stops with a conflict is restarted once (`restarted`). If its snapshot contains a lost entry, the
     member stops again and must be replaced (`stranded`).
@@ -69,7 +69,7 @@ class Aftermath:
         return not any(self._could_lead(host) for host in self._cluster.hosts if host.actor is not None)
 
     def _is_followed(self, leader: Host) -> bool:
-        """Whether every running member has applied exactly the commands in the leader's log."""
+        """Whether every running member has applied exactly the commands in the given leader's log."""
         last_index, commands = leader.node.log.last_index, leader.machine.commands
         return all(
             host.node.log.readable_index == last_index and (host.is_witness or host.machine.commands == commands)

@@ -44,7 +44,7 @@ from transport_sim.world.scheduler import Scheduler
 
 @dataclass
 class Setting:
-    """The settings of a cluster.
+    """The settings of a simulated cluster.
 
     Attributes:
         ids: all hosts, both members and spares.
@@ -93,7 +93,7 @@ class Setting:
 
 
 class Cluster:
-    """The hosts and the network, built from a `Setting`. No host runs until `start`.
+    """A simulated cluster: hosts and a network, built from a `Setting`. No host runs until `start`.
 
     Args:
         scheduler: an existing scheduler, to share virtual time with another cluster.
@@ -228,7 +228,7 @@ class Cluster:
         return recorder
 
     def record(self, *what: object) -> None:
-        """Add an event to the digest."""
+        """Add an event to the run's digest, the hash by which replays are compared."""
         self._digest.update(repr((self.scheduler.now_us, what)).encode())
 
     def _record_sent(self, sender: str, messages: list[tuple[str, Message]]) -> None:
@@ -237,7 +237,7 @@ class Cluster:
         self._digest.update(f"{self.scheduler.now_us} {sender} {sent}".encode())
 
     def final_digest(self) -> str:
-        """Return the digest, after adding the final content of every log, entry by entry."""
+        """Add every log's final entries to the run's digest, and return the digest."""
         for host in self.hosts:
             for entry in host.disk.entries:
                 self.record(host.id, entry)
@@ -320,7 +320,7 @@ def _getter(fields: tuple[str, ...]) -> Callable[[Message], object]:
 
 
 def described(error: Exception) -> str:
-    """Return an error's message and source location."""
+    """Format an exception as its message and source location."""
     where = traceback.extract_tb(error.__traceback__)[-1]
     return f"{type(error).__name__}: {error} ({where.filename}:{where.lineno})"
 

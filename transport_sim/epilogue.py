@@ -20,7 +20,10 @@ SHARE = 0.15  # share of runs for each membership procedure; address changes hap
 
 
 class Epilogue:
-    """Runs a selection of procedures in random order. Each leaves all members running and all links healed."""
+    """Runs a random selection of operational procedures, such as replacing or moving a member.
+
+    The order is random. Each procedure leaves all members running and all links healed.
+    """
 
     def __init__(self, cluster: Cluster, recovery: Recovery) -> None:
         self._cluster = cluster

@@ -21,7 +21,7 @@ PLACE = "hash seed"
 
 
 class HashSeedCheck:
-    """Replays the commands of a run in a process with another hash seed.
+    """Detects a state machine's dependence on PYTHONHASHSEED by replaying a run's commands in a second process.
 
     Args:
         application: the machine under test; its commands are recorded from now on.
@@ -39,7 +39,7 @@ class HashSeedCheck:
         return self._comparison.problem
 
     def check(self) -> None:
-        """Compare the run with another process.
+        """Replay the run in a process with another hash seed, and compare the outputs.
 
         Raises:
             InvariantError: the machine depends on the hash seed.

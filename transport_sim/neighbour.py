@@ -66,7 +66,7 @@ WALL_CLOCK_S = EPOCH_S + 200_000_000  # the Unix time at which every run begins
 
 
 def draw_neighbour(first: Cluster, rng: RandomSource, seconds: float) -> Neighbour | None:
-    """Return the second cluster of a run whose faults last `seconds`, or None if the run has none."""
+    """Draw a second cluster to run beside the main one, or None; `seconds` is the duration of the faults."""
     unit = rng.fork("neighbour").unit()
     for origin, share in SHARES.items():
         if unit < share:
@@ -76,7 +76,7 @@ def draw_neighbour(first: Cluster, rng: RandomSource, seconds: float) -> Neighbo
 
 
 class Neighbour:
-    """Creates and drives the second cluster; `origin` is a key of `SHARES`.
+    """Runs a second cluster beside the main one, to test their isolation; `origin` is a key of `SHARES`.
 
     Attributes:
         cluster: the second cluster, or None until it exists.
@@ -170,7 +170,7 @@ class Neighbour:
         self._add()
 
     def _add(self) -> None:
-        """Add members one by one until there are enough."""
+        """Add members to the second cluster one by one, until it has its target size."""
         assert self.cluster is not None
         leader = self.cluster.leader()
         if leader is not None:
@@ -255,7 +255,8 @@ class Neighbour:
                 if start < issued:
                     raise InvariantError(
                         "M14",
-                        f"a second restore continues after {kind} {start}, but {host.id} has already issued {issued}",
+                        f"a second restore would reuse {kind}s: it resumes after {start}, "
+                        f"but {host.id} has already issued {issued}",
                     )
 
 
@@ -263,7 +264,7 @@ class Neighbour:
 
 
 def calm(first: Cluster, ids: Sequence[str]) -> Setting:
-    """Return the settings of a second cluster: the limits of the first, and no faults."""
+    """Return fault-free settings for a second cluster, with the first cluster's session limits."""
     return replace(
         first.setting,
         ids=ids,
@@ -281,7 +282,7 @@ def calm(first: Cluster, ids: Sequence[str]) -> Setting:
 
 
 def _successor_setting(first: Cluster, ids: Sequence[str]) -> Setting:
-    """Return the same settings, but with the state machine, feature level and storage of the first cluster."""
+    """Return fault-free settings with the first cluster's state machine, feature level and storage."""
     programs = dict.fromkeys(ids, LATEST) if first.programs.differ else {}
     storage = first.setting.storage
     application = first.setting.application.fresh_copy()
@@ -294,7 +295,7 @@ def _floor(cluster: Cluster) -> int:
 
 
 def _install_newest(cluster: Cluster, first: Cluster) -> None:
-    """Install the newest version of the state machine that any machine of the first cluster has."""
+    """Install the newest state machine version found on any host of the first cluster."""
     newest = max(first.programs.machine(host.id) for host in first.hosts)
     for host in cluster.hosts:
         cluster.programs.upgrade_machine(host.id, newest)

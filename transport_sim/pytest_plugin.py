@@ -39,7 +39,7 @@ _UNSAFE = re.compile(r"[^A-Za-z0-9_.-]+")
 
 @dataclass(frozen=True)
 class Settings:
-    """The arguments of the marker.
+    """The arguments of `@pytest.mark.simulation`.
 
     Attributes:
         seeds: the number of runs, 1 or more; their seeds are 0, 1, 2, …
@@ -76,7 +76,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker."""
+    """Register the `simulation` marker."""
     config.addinivalue_line(
         "markers",
         f"{MARKER}(seeds=20, nodes=3, faults='all', seconds=10): the runs of the fixture `simulation`",
@@ -207,7 +207,7 @@ def _run(
 
 
 def _shrunk(simulation: Simulation) -> str:
-    """Return the smallest run that fails in the same way, as text."""
+    """Shrink a failing run, and describe the smallest run that fails in the same way."""
     from .replay.shrinking import NothingToShrink
     from .replay.users_runs import shrink
 

@@ -45,7 +45,7 @@ class RecordingClient(Protocol):
 
 
 class Recovery:
-    """Checks a healed cluster; every method raises `InvariantError` on a violation.
+    """Checks that a cluster recovers once faults are healed; every method raises `InvariantError` if not.
 
     Hosts in `gone` are permanently lost and need not recover. After `converge`, `settled` lists the hosts that have
     every entry.
@@ -243,7 +243,7 @@ class Recovery:
 
 
 def _reached(host: Host, backlog: int | None = None) -> tuple[int, int, int]:
-    """Return numbers that change whenever a node makes progress, up to the index `backlog`."""
+    """Return progress counters that change whenever a node advances, up to the log index `backlog`."""
     if not host.starts:
         return 0, 0, 0
     node = host.node

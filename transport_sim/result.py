@@ -84,7 +84,7 @@ class SimulationFailed(FatalError, AssertionError):
 
 
 class NotVaried(UserWarning):
-    """The commands of a run could not be replayed with another hash seed."""
+    """The hash seed check was skipped: the run's commands could not be replayed in a second process."""
 
 
 @dataclass

@@ -51,11 +51,11 @@ MAX_LISTED_EVENTS = 40
 
 
 class ScenarioError(AssertionError):
-    """An expectation of the script was not met."""
+    """A `Scenario` expectation was not met."""
 
 
 class PendingRequest:
-    """A request made by the script, described by `what`. Once `settled`, it has an `error` or a `result`."""
+    """A request made by a `Scenario`, described by `what`. Once `settled`, it has an `error` or a `result`."""
 
     def __init__(self, what: str) -> None:
         self.what = what
@@ -78,7 +78,7 @@ class PendingRequest:
 
 
 class Scenario:
-    """A cluster controlled by a script.
+    """A simulated cluster that a test script controls step by step.
 
     Args:
         nodes: the number of initial members: n1, n2, …
@@ -208,7 +208,7 @@ class Scenario:
 
     @property
     def faults(self) -> Counter[str]:
-        """Number of faults so far, by kind."""
+        """The number of faults injected so far, by kind."""
         return self._cluster.faults
 
     def host(self, id: str) -> Host:
@@ -420,7 +420,7 @@ class Scenario:
         return self.traffic.add(Rule(kinds, sender, receiver, matches, holds=False))
 
     def release(self, rule: Rule) -> None:
-        """End a rule; held messages are delivered now."""
+        """End a `hold` or `drop` rule, and deliver any held messages now."""
         self._log_event(f"{len(rule.taken) if rule.holds else 'no'} held messages are released")
         self.traffic.end(rule)
 
@@ -476,7 +476,7 @@ class Scenario:
         return self._asked(outcome, host.propose(plain(command), reply))
 
     def read(self, at: str | None = None, consistency: str = LINEARIZABLE) -> PendingRequest:
-        """Read the number of applied commands; a stale result violates an invariant."""
+        """Read the number of applied commands from the cluster; a stale result raises an invariant violation."""
         host = self._at(at)
         outcome = PendingRequest(f"a {consistency} read at {host.id}")
         if consistency == STALE:

@@ -58,7 +58,7 @@ def draw_setting(
     sync: str | None = None,
     storage: str | None = None,
 ) -> Setting:
-    """Draw a random `Setting`.
+    """Draw random settings for a simulated cluster.
 
     Args:
         nodes: number of members, 1 to 9.

@@ -67,7 +67,7 @@ PRODUCT_CLIENT_SHARE = (
 
 
 class Simulation:
-    """A cluster under random faults, with clients, readers and an operator.
+    """A deterministic simulation of a cluster under random faults, with clients, readers and an operator.
 
     To test a state machine of your own with client processes that use it, see docs/simulate.md:
 
@@ -241,7 +241,7 @@ class Simulation:
 
     @property
     def settings(self) -> dict[str, Any]:
-        """The settings that replay a user's run: the fields of `replay.users_runs.UsersRecipe`."""
+        """The settings needed to replay a user's run: the fields of `replay.users_runs.UsersRecipe`."""
         return {
             "seed": self.seed,
             "nodes": len(self.cluster.setting.configuration.voters),

@@ -73,7 +73,7 @@ class UserTest:
         return _name(self.machine)
 
     def shown(self) -> str:
-        """Return the arguments as Python source."""
+        """Return the test's `Simulation` arguments as Python source."""
         names = [getattr(client, "__name__", repr(client)) for client in self.clients]
         made = "" if self.machine is None else f", machine={self.machine_name}"
         conditions = [
@@ -93,7 +93,7 @@ def _qualified_name(machine: Callable[[], Any]) -> str:
 
 
 def checked_kinds(faults: Sequence[str] | str) -> tuple[str, ...]:
-    """Return the kinds of faults that the argument names.
+    """Parse the `faults` argument into fault kinds.
 
     Raises:
         InvalidConfig: `faults` names an unknown kind.
@@ -105,7 +105,7 @@ def checked_kinds(faults: Sequence[str] | str) -> tuple[str, ...]:
 
 
 def checked_run(seed: object, nodes: object, seconds: object, climate: object, storage: object) -> None:
-    """Check the arguments that determine a run.
+    """Validate the arguments of a simulation run.
 
     Raises:
         InvalidConfig: an argument is out of range.

@@ -38,7 +38,7 @@ class TimeIsUpError(Exception):
 
 @dataclass(frozen=True)
 class NoAnswer:
-    """Stands in for the answer of a task that timed out (`hangs`) or whose process died."""
+    """A placeholder result for a task that timed out (`hangs`) or whose process died."""
 
     why: str
     hangs: bool
@@ -101,7 +101,7 @@ class Worker(Generic[Task, Answer]):
         self._send(task)
 
     def result(self) -> Answer | NoAnswer:
-        """Wait for the answer to the latest task. After a `NoAnswer`, the worker can only be killed."""
+        """Wait for the latest task's result. After a `NoAnswer`, the worker is unusable and must be killed."""
         while (answer := self.poll()) is _PENDING:
             _wait([self])
         return answer
@@ -161,7 +161,7 @@ class Workers(Generic[Task, Answer]):
         self._idle, self._busy = [], {}
 
     def answers(self, tasks: Iterable[Task], until: float = math.inf) -> Iterator[Answer | NoAnswer]:
-        """Yield the answers in the order of the tasks, which may be endless. A new call abandons the previous one.
+        """Yield the tasks' results in order; the tasks may be infinite. A new call abandons the previous one.
 
         Raises:
             TimeIsUpError: `monotonic()` has reached `until`.
@@ -214,7 +214,7 @@ class Workers(Generic[Task, Answer]):
 
 
 class _Fork:
-    """A forked process, with the two methods of `Popen` that `Worker` needs."""
+    """A forked process, with the two `Popen` methods that `Worker` needs."""
 
     def __init__(self, main: Callable[[], NoReturn]) -> None:
         self._code: int | None = None

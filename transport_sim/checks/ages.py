@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Known:
-    """The heartbeat rounds that a node has seen since it last started.
+    """The checker's record of the heartbeat rounds that a node has seen since it last started.
 
     Attributes:
         moments_ms: when the node sent or received each round, by its own clock.
@@ -46,7 +46,7 @@ class Known:
 
 
 class Ages:
-    """Raises `InvariantError` if a node is more stale than it reports.
+    """Checks stale reads: raises `InvariantError` if a node's state is older than the node reports.
 
     `committed` is the checker's live list of committed prefixes. A deposed leader may take up to `timeout_ms` to notice
     that it was deposed.
@@ -106,7 +106,7 @@ class Ages:
         known.heard.clear()
 
     def _covered_until(self, heartbeat: Heartbeat) -> int:
-        """Return the time up to which a heartbeat covers all commits: when its leader last heard from a quorum."""
+        """Return when a heartbeat's leader last heard from a quorum; the heartbeat covers all earlier commits."""
         # A round is not recorded if its leader steps down in the same batch; use the previous round instead.
         moments_ms, true_us = self._rounds.get(heartbeat.term, ([0], [0]))
         heard_ms = moments_ms[min(heartbeat.round, len(moments_ms)) - 1] - self._timeout_ms

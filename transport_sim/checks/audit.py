@@ -115,7 +115,7 @@ class Audit:
         return self._once(host, "M1", answered)
 
     def _once(self, host: Host, promise: str, reply: Reply) -> Reply:
-        """Expect exactly one reply, unless the node crashes."""
+        """Wrap a reply callback to check that it is called exactly once, unless the node crashes."""
         self._asked += 1
         number = self._asked
         self._owed[number] = (host, host.starts, promise)
@@ -128,7 +128,7 @@ class Audit:
         return answered
 
     def owes_nothing(self) -> bool:
-        """Whether no transfer or membership change is pending."""
+        """Whether no leadership transfer or membership change is awaiting a reply."""
         return not any(host.actor is not None and host.starts == run for host, run, _ in self._owed.values())
 
     def check_answered(self) -> None:

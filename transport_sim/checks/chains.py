@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class Chains:
-    """Assigns chains to the log prefixes of one cluster. Chain 0 is the empty log."""
+    """Assigns each distinct log prefix in a cluster an integer id, its *chain*. Chain 0 is the empty log."""
 
     def __init__(self) -> None:
         self._ids: dict[tuple[int, int, int, int, bytes], int] = {}
@@ -23,17 +23,17 @@ class Chains:
         self._at: dict[tuple[int, int], int] = {}  # (index, term) -> chain, the same in every log
 
     def ending_at(self, index: int, term: int) -> int:
-        """Return the chain of the prefix that ends with this entry, in any log; 0 if no log has held it."""
+        """Return the id of the log prefix that ends with this entry; 0 if no log has held the entry."""
         return self._at.get((index, term), 0)
 
     def extend(self, chain: int, entry: Entry, host: Host) -> int:
-        """Return the chain that results from appending `entry` to `chain`, and check the log matching property."""
+        """Return the id of the log prefix `chain` with `entry` appended, and check the log matching property."""
         if host.is_witness and entry.kind == COMMAND:
             return self._witnessed(chain, entry, host)
         return self.add(chain, entry, host.id)
 
     def add(self, chain: int, entry: Entry, owner: str) -> int:
-        """Like `extend`, but only for the log of a full member (not a witness)."""
+        """Append `entry` to a full member's (not a witness's) log prefix, and return the new prefix's id."""
         ids = self._ids
         extended = ids.setdefault((chain, entry.term, entry.kind, entry.stamp_ms, entry.data), len(ids) + 1)
         self._before[extended] = chain
@@ -45,13 +45,13 @@ class Chains:
         return extended
 
     def snapshot(self, chain: int, index: int, term: int) -> int:
-        """Return the chain of a log that starts with a snapshot from another cluster's log."""
+        """Return the prefix id for a log that starts with a snapshot from another cluster."""
         replaced = self._ids.setdefault((chain, term, -1, index, b""), len(self._ids) + 1)
         self._at[index, term] = replaced
         return replaced
 
     def entries(self, chain: int) -> list[Entry]:
-        """Return the entries of a prefix, starting with index 1."""
+        """Return the entries of the log prefix with this id, from index 1."""
         made = list(self._ids)  # chain n is item n - 1
         back = []
         while chain:
@@ -63,7 +63,7 @@ class Chains:
         ]
 
     def _witnessed(self, chain: int, entry: Entry, host: Host) -> int:
-        """Like `extend`, but for the log of a witness, which stores commands without their data."""
+        """Append `entry` to a witness's log prefix, which lacks command data, and return the new prefix's id."""
         extended = self.ending_at(entry.index, entry.term)
         if entry.data or self._before.get(extended) != chain:
             raise InvariantError(

@@ -43,7 +43,7 @@ class CommittedLog:
     """The committed log, which is append-only.
 
     Attributes:
-        known: the chains of all log prefixes in the cluster.
+        known: the ids (chains) of all log prefixes in the cluster.
         chains: the chains of the committed prefixes, from index 0.
         terms: the term of the first leader that committed each index; 0 for inherited entries.
         commands: the commands that the state machine must have applied, in order.

@@ -32,7 +32,7 @@ class Conditions:
         self._cut: set[tuple[str, str]] = set()
 
     def state(self) -> tuple[int, int]:
-        """Return a value that changes whenever machines, links, clocks, disks, requests or the membership change.
+        """Return a fingerprint that changes whenever hosts, links, clocks, disks, requests or the membership do.
 
         The newest configuration is included because a membership change may take effect long after it was requested,
         when a new voter has caught up.
@@ -79,7 +79,7 @@ class Conditions:
         )
 
     def _works(self, host: Host) -> bool:
-        """Whether a member is up and could lead, which it cannot while restoring its state machine (contract N7)."""
+        """Whether a member is up and could lead; a member that is restoring its state machine cannot (contract N7)."""
         return host.actor is not None and host.node.snapshots.restoring is None
 
     def _has_good_disk(self, host: Host) -> bool:
@@ -91,7 +91,7 @@ class Conditions:
         return (one.id, other.id) not in self._cut and (other.id, one.id) not in self._cut
 
     def _connected(self, centre: Host, fit: Sequence[Host]) -> list[Host]:
-        """Return a fully connected group around a host, or an empty list.
+        """Return a fully connected group of members that includes this host, or an empty list.
 
         Every running member outside the group must be connected either to all of its members or to none of them.
         """

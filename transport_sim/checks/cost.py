@@ -33,7 +33,7 @@ _RECORDER = ("record", "started", "turn_ended", "written", "asked")
 
 
 class Meter:
-    """Measures the self time of each part of a run.
+    """Profiles a simulation run: measures the time spent in each part, excluding nested parts.
 
     Attributes:
         seconds: time by part; `WHOLE` is the total, and `REST` the time outside all checks.

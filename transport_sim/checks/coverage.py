@@ -69,7 +69,7 @@ _OUTCOMES = {EXPIRED: "session-expired", AHEAD: "session-full", FULL: "session-f
 
 
 class Coverage:
-    """Observes the hosts of one cluster and counts the situations that they reach in `found`."""
+    """Observes a cluster's hosts and counts, in `found`, the rare situations that they reach."""
 
     def __init__(self, hosts: Sequence[Host], found: Situations, timeout_ms: int) -> None:
         self._hosts = hosts
@@ -229,7 +229,7 @@ class Coverage:
             self._promised(host)
 
     def _promised(self, host: Host) -> None:
-        """Count a vote refused because of the lease promise that a node assumes when it restarts."""
+        """Count a vote refusal caused by the lease that a restarted node assumes it may have granted."""
         node = host.node
         _, _, started_ms = self._started[host.id]
         if node.eligibility.promised_until_ms == started_ms + node.config.lease_promise_ms:

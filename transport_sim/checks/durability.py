@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Election:
-    """The election of a leader.
+    """The checker's record of one leader election.
 
     Attributes:
         votes: the voters that elected the leader.
@@ -46,7 +46,7 @@ class Election:
 
 
 class Durability:
-    """Tracks the contents of every disk in a cluster.
+    """Tracks the contents of every disk in a cluster, to check that committed entries are durable.
 
     The collections passed in are shared with the checker and grow during the run. `inherited` is the number of entries
     inherited from another cluster, whose members do not take part in this cluster (contract M9).
@@ -135,7 +135,7 @@ class Durability:
         state.synced_index = len(state.disk_chain) - 1
 
     def changed(self, host: Host, write: Write) -> None:
-        """Check a write that took effect on a node's disk."""
+        """Check a write that has just become durable on a node's disk."""
         state = self._states[host.id]
         if write.term is not None:
             if write.term < state.disk_term:
@@ -277,7 +277,10 @@ class Durability:
                 )
 
     def _would_count(self, configuration: Membership, voter: Host) -> bool:
-        """Whether a candidate would count this vote. Wiped disks may bootstrap a second cluster (assumption 3)."""
+        """Whether a candidate would count this member's vote.
+
+        Members with wiped disks may bootstrap a second cluster (assumption 3).
+        """
         if not configuration.cluster and self._states[voter.id].lost_chain:
             return False
         return configuration.counts(voter.id, voter.disk.incarnation)

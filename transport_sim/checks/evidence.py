@@ -40,7 +40,7 @@ ROUNDING_US = 3_000  # clocks count whole milliseconds
 
 @dataclass
 class _Term:
-    """The messages that a leader has sent and received in its term. Times are true time, in microseconds."""
+    """The messages that a leader has sent and received in its term, timed in simulator microseconds."""
 
     rounds: dict[int, int] = field(default_factory=dict)  # when each round of heartbeats was sent
     echoed: dict[str, int] = field(default_factory=dict)  # send time of the last round each member answered
@@ -51,7 +51,7 @@ class _Term:
 
 
 class _Run:
-    """What a node has learned since it started."""
+    """The checker's record of what a node has learned since it last started."""
 
     def __init__(self, host: Host) -> None:
         node = host.node
@@ -156,7 +156,7 @@ class Evidence:
     # Reads
 
     def read(self, host: Host, consistency: str, reply: Reply) -> Reply:
-        """Wrap `reply` to check that heartbeat responses or a lease justify serving the read (L1, L2)."""
+        """Wrap a read's `reply` callback to check that heartbeat responses or a lease justify the read (L1, L2)."""
         run = self._runs[host.id]
         run.open_reads += 1
         arrived_us = self._now_us()
@@ -209,7 +209,7 @@ class Evidence:
         run.installing = node.snapshots.installing
 
     def _check_snapshot(self, host: Host, run: _Run) -> None:
-        """A snapshot must carry the configuration as of its last entry, even if it is never installed (N4)."""
+        """Check that a snapshot carries the configuration as of its last entry, even if never installed (N4)."""
         snapshot = run.snapshot = host.node.snapshots.newest
         assert snapshot is not None
         membership = self._memberships.at(snapshot.index)
@@ -221,7 +221,7 @@ class Evidence:
 
 
 def _check_matches(host: Host, run: _Run) -> None:
-    """A match index needs an acknowledgement in this term, from the incarnation that the id is bound to (R2, M6)."""
+    """Check that each match index was acknowledged in this term by the member's current incarnation (R2, M6)."""
     members, run.acknowledgers = run.acknowledgers, []
     node = host.node
     if node.leading is None:
@@ -242,7 +242,7 @@ def _check_matches(host: Host, run: _Run) -> None:
 
 
 def _check_commit(host: Host, run: _Run) -> None:
-    """A commit must be justified by a matching append, a snapshot, or acknowledgements from a quorum (R2)."""
+    """Check that a commit is justified by a matching append, a snapshot, or a quorum's acknowledgements (R2)."""
     index = host.node.log.commit_index
     if not any(index <= _reached(host, run, term.acknowledged) for term in _terms_led(host, run)):
         proof = "no append has verified as committed" if host.node.leading is None else "no quorum has acknowledged"
@@ -251,7 +251,7 @@ def _check_commit(host: Host, run: _Run) -> None:
 
 
 def _check_vote(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
-    """A vote goes only to a candidate whose log is up to date (paper section 5.4.1)."""
+    """Check that a vote goes only to a candidate whose log is up to date (paper section 5.4.1)."""
     node = host.node
     run.ballot = (node.term, node.vote)
     if node.vote is None or run.got_entries:  # we cannot tell which log the node compared
@@ -264,7 +264,7 @@ def _check_vote(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
 
 
 def _check_installation(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
-    """Installing a snapshot deletes the log, so the log must not hold or gain entries that a leader may count (N3)."""
+    """Check that installing a snapshot, which deletes the log, loses no entry that a leader may count (N3)."""
     snapshot = host.node.snapshots.installing
     assert snapshot is not None
     if snapshot is run.installing and log_end != run.log_end:
@@ -284,7 +284,10 @@ def _terms_led(host: Host, run: _Run) -> list[_Term]:
 
 
 def _reached(host: Host, run: _Run, values: Mapping[str, int]) -> int:
-    """Return the highest value reached by a quorum of any configuration in this batch. The leader always counts."""
+    """Return the highest of the voters' `values` that a quorum has reached, always counting the leader.
+
+    The quorum may be that of any configuration in effect during this batch.
+    """
 
     def by_majority(half: Sequence[str]) -> int:
         ranked = sorted(FOREVER if voter == host.id else values.get(voter, NEVER) for voter in half)

@@ -8,7 +8,7 @@ from transport_sim.world.host import Host
 
 
 def check_campaign_slot(host: Host, down: str) -> None:
-    """Check that a follower that campaigns early leaves a time slot for each higher-ranked member.
+    """Check that a follower that campaigns early after a leader failure lets higher-ranked members go first.
 
     This checks the planned time, not the outcome: lost messages and clock drift may spoil any single election.
     """

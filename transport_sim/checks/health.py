@@ -38,7 +38,7 @@ class Follower:
 
 
 class Reign:
-    """One node's leadership in one term.
+    """The checker's record of one node's leadership in one term.
 
     Attributes:
         round: the last observed round of heartbeats.

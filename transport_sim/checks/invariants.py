@@ -56,7 +56,7 @@ _RECOUNT_EVERY = 16  # batches between recounts of a node's pending bytes, which
 
 
 class Checker:
-    """Checks a cluster; every method raises `InvariantError` if a guarantee is violated.
+    """Checks a cluster's safety invariants; every method raises `InvariantError` on a violation.
 
     Args:
         sessions: decides which committed commands must reach the state machine.
@@ -101,7 +101,7 @@ class Checker:
         self._votes: dict[tuple[str, int], str] = {}  # (voter, term) -> the candidate that got the vote
 
     def chain_of(self, host: Host) -> int:
-        """Return the chain of a node's whole log as of its last batch."""
+        """Return the prefix id (see `Chains`) of a node's whole log as of its last batch."""
         return self._states[host.id].chain[-1]
 
     def on_disk(self, host: Host) -> tuple[list[Entry], Membership | None]:
@@ -179,7 +179,7 @@ class Checker:
             state.echoes[message.sender] = max(host.now_ms, host.node.now)
 
     def reported_down(self, host: Host, member: str) -> None:
-        """Record that a node was notified that `member`'s process exited, which shortens stickiness (contract E13)."""
+        """Record that a node was told `member`'s process exited, which shortens leader stickiness (contract E13)."""
         state = self._states[host.id]
         state.down, state.down_spoke = member, False
 
@@ -216,7 +216,7 @@ class Checker:
             self._check_pending(host, state)
 
     def stopped(self, host: Host) -> None:
-        """Check a node that stopped mid-batch: it may have committed entries and notified its followers."""
+        """Check a node that stopped mid-batch, when it may already have committed entries and told its followers."""
         if host.node.log.commit_index >= len(self.committed):
             self._follow_turn(host, self._states[host.id])
 
@@ -452,7 +452,7 @@ class Checker:
     # Sent messages
 
     def sent(self, host: Host, receiver: str, message: Message) -> None:
-        """Check that the state that a message claims is durable on the sender's disk."""
+        """Check that the term, vote or entries that an outgoing message vouches for are on the sender's disk."""
         state = self._states[host.id]
         if message.binds_term and message.term > state.disk_term:
             raise InvariantError("E1", f"{host.id} sends {message!r} while its durable term is {state.disk_term}")

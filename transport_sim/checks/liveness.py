@@ -28,7 +28,7 @@ SAMPLES_PER_TIMEOUT = 4  # samples per election timeout
 
 
 class Liveness:
-    """Checks that a cluster makes progress. The caller runs `look` when `due_us` is reached."""
+    """Checks that a cluster makes progress. The caller must call `look` at virtual time `due_us`."""
 
     def __init__(
         self,
@@ -110,7 +110,7 @@ class Liveness:
         return None
 
     def _count(self) -> None:
-        """Count the situations covered by the period that just ended."""
+        """Update the coverage counters for the observation period that just ended."""
         if self._periods > 1:
             self._situations.reach("settled-for-long")
             return

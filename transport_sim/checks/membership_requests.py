@@ -41,13 +41,13 @@ class MembershipRequest:
         return not self.waits or self.host.starts != self.run or self.host.actor is None
 
     def allows(self, member: str, part: str) -> bool:
-        """Whether this request may give `member` the role `part`. A new voter is first added as a learner."""
+        """Whether this request permits giving `member` the role `part`. A new voter is first added as a learner."""
         wanted = self.parts.get(member)
         return wanted == part or (wanted == VOTER and part == LEARNER)
 
 
 class MembershipRequests:
-    """Tracks the requests that may still take effect, and raises `InvariantError` for an unrequested change."""
+    """Tracks pending membership requests, and raises `InvariantError` for a change that nobody requested."""
 
     def __init__(self, memberships: MembershipHistory) -> None:
         self._memberships = memberships

@@ -21,7 +21,10 @@ def check_understood(host: Host, membership: Membership) -> None:
 
 
 def check_step(host: Host, state: CheckerState, index: int) -> None:
-    """Check that quorums overlap: an entry changes one voter, or enters or leaves a joint configuration."""
+    """Check that a configuration entry changes only one voter, or enters or leaves a joint configuration.
+
+    This ensures that consecutive quorums overlap.
+    """
     node, log = host.node, host.node.log
     before, after = state.memberships.at(index - 1), state.memberships.at(index)
     one_by_one = len(set(before.voters) ^ set(after.voters)) <= 1 and before.outgoing == after.outgoing
@@ -50,7 +53,7 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
 
 
 def in_force(state: CheckerState) -> list[VoterSets]:
-    """Return the quorum systems in force at any point in this batch; usually there is one."""
+    """Return the voter sets of each configuration in effect during this batch; usually there is only one."""
     memberships = state.memberships
     if memberships.newest is state.membership:
         return [state.membership.voter_sets]
@@ -71,7 +74,7 @@ def votes_for(host: Host, state: CheckerState) -> list[str]:
 
 
 def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHistory) -> None:
-    """Check a campaign against the cluster's history rather than the node's own view of the configuration.
+    """Check that a node may campaign, judging by the cluster's history rather than the node's own view.
 
     The node must not be a witness (M8). Its current disk must have been made a voter at some point (M4, M6), and the
     node must not know of a committed demotion (M5).

@@ -15,7 +15,7 @@ VoterSets: TypeAlias = tuple[tuple[str, ...], ...]
 
 
 def voter_sets_of(configuration: Configuration) -> VoterSets:
-    """Return the voter sets; a quorum needs a majority of each."""
+    """Return a configuration's voter sets; a quorum needs a majority of each."""
     return (configuration.voters, configuration.outgoing) if configuration.outgoing else (configuration.voters,)
 
 

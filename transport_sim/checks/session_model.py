@@ -38,7 +38,7 @@ class _Client:
 
 
 class SessionModel:
-    """Replays a committed log from the start.
+    """A reference model of client sessions, which replays a committed log from the start.
 
     `machine` must behave like the nodes' state machine; by default it only records commands. `applied` lists the
     commands that the nodes must have applied, in order.
@@ -60,7 +60,7 @@ class SessionModel:
             skip(count, floor)
 
     def read(self, entry: Entry, feature_level: int = CLOSING_LEVEL) -> None:
-        """Process the next command of the log; `feature_level` is the level at this entry."""
+        """Apply the next command in the log to the model; `feature_level` is the level at this entry."""
         latest_ms = entry.stamp_ms - self._limits.timeout_ms
         self._clients = {id: client for id, client in self._clients.items() if client.used_ms >= latest_ms}
         if self._machine.typed is not None:

@@ -92,7 +92,7 @@ class Situations:
         self.reached: Counter[str] = Counter()
 
     def reach(self, name: str) -> None:
-        """Count a situation; raise `ValueError` if it is not in `SITUATIONS`."""
+        """Count one occurrence of a situation; raise `ValueError` if it is not in `SITUATIONS`."""
         if name not in SITUATIONS:
             raise ValueError(f"unknown situation {name!r}: add it to SITUATIONS with a description")
         self.reached[name] += 1

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Begun:
-    """A transfer in progress, which must end by `until_ms` on the node's clock."""
+    """A leadership transfer in progress, which must end by `until_ms` on the node's clock."""
 
     term: int
     target: str
@@ -23,7 +23,7 @@ class Begun:
 
 
 class Transfers:
-    """Raises `InvariantError` if a transfer outlasts the election timeout or its result is misreported."""
+    """Raises `InvariantError` if a leadership transfer outlasts the election timeout or is misreported."""
 
     def __init__(self, timeout_ms: int) -> None:
         self._leaders: dict[int, str] = {}  # the leader of each term
@@ -81,7 +81,7 @@ class Transfers:
         error: Exception | None,
         leader: object,
     ) -> None:
-        """Check that a reply matches the transfer that ended in this batch."""
+        """Check that a reply matches the leadership transfer that ended in this batch."""
         if ended is None or ended[1].succeeded != (error is None):
             raise InvariantError(
                 "L3", f"{host.id} answers {error or leader!r}, but its leadership transfer had a different outcome"

@@ -49,7 +49,7 @@ class InvalidBounds(PortableError, ValueError):
 
 @dataclass(frozen=True)
 class Bounds:
-    """The events that may happen in an exploration, and how often.
+    """The bounds of an exhaustive state-space exploration: which events may happen, and how often.
 
     Attributes:
         nodes: members of the cluster, 1 to 4.
@@ -90,7 +90,7 @@ class Bounds:
 
     @property
     def limits(self) -> tuple[int, ...]:
-        """The upper bound of each `COUNTED` counter."""
+        """The maximum count of each kind of event in `COUNTED`."""
         return tuple(getattr(self, f"max_{name}") for name in COUNTED)
 
     @property

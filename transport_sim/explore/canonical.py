@@ -113,12 +113,12 @@ def digest(value: object) -> int:
 
 
 def item_of(entry: Entry) -> Item:
-    """Return the relevant parts of an entry; the core never uses its log time."""
+    """Return the fields of a log entry that affect the core's behaviour, which excludes its log time."""
     return entry.term, entry.kind, entry.data
 
 
 def message_value(receiver: str, message: Message, names: Names) -> object:
-    """Return the canonical value of an in-flight message."""
+    """Return an in-flight message in canonical form, for comparing states."""
     # The round in an append response matters only after data loss, and no disk loses data here.
     without = "round" if isinstance(message, (AppendAccepted, AppendRejected)) else ""
     fields = [_plain(getattr(message, name), names) for name in message.FIELDS if name != without]
@@ -126,7 +126,7 @@ def message_value(receiver: str, message: Message, names: Names) -> object:
 
 
 def node_value(node: Node, names: Names) -> object:
-    """Return the canonical value of a running node, with members renamed. Call it only between loop iterations."""
+    """Return a running node's state in canonical form, with members renamed. Call only between batches."""
     return _Encoder(node, names).encode(node)
 
 
@@ -187,7 +187,7 @@ class _Encoder:
 
 
 def _plan(value: Any, kind: type) -> list[tuple[str, Callable[[_Encoder, Any], object] | None]]:
-    """Return the relevant fields of a class, each with its encoding."""
+    """Return the fields of a class that belong in its canonical form, each with its encoding."""
     names = field_names(kind) or list(value.__dict__)
     left_out = LEFT_OUT.get(kind, frozenset()) | _SETTINGS | _TWICE
     plan: list[tuple[str, Callable[[_Encoder, Any], object] | None]] = []

@@ -21,7 +21,7 @@ _DIGEST_BYTES = 16
 
 
 class Unusable(PortableError):
-    """A file does not hold an exploration that can be resumed."""
+    """A checkpoint file does not hold an exploration that can be resumed."""
 
     def __init__(self, file: Path | None, problem: str) -> None:
         super().__init__(f"{file} cannot be resumed: {problem}")
@@ -31,7 +31,7 @@ class Unusable(PortableError):
 
 @dataclass(frozen=True)
 class Checkpoint:
-    """A saved exploration.
+    """An exploration saved to a file, from which it can be resumed.
 
     Attributes:
         bounds, jobs, symmetric: the settings of the exploration.

@@ -15,7 +15,7 @@ from .world import DUPLICATE, LOSE, World
 
 
 class EventWriter:
-    """Converts the steps of one path to events: JSON objects without the time."""
+    """Converts the steps of an explored path to trace events: JSON objects without timestamps."""
 
     def __init__(self, space: Space) -> None:
         self._space = space
@@ -23,7 +23,7 @@ class EventWriter:
         self._in_flight: dict[int, list[int]] = {}  # message number -> the trace ids of its in-flight copies
 
     def beginning(self, world: World) -> list[dict[str, Any]]:
-        """Return the start events of the members in a world."""
+        """Return a start event for each member of an initial cluster state."""
         told = []
         for number in world[: self._space.bounds.nodes]:
             told += _start(self._space.members[number].member)
@@ -132,7 +132,7 @@ def _changes(before: Member, after: Member) -> dict[str, Any]:
 
 
 def _durable(id: str, member: Member, count: int) -> dict[str, Any]:
-    """Return the `durable` event for the `count`-th pending write, counting from 1."""
+    """Return the `durable` trace event for the `count`-th pending write, counting from 1."""
     disk = member.disk
     for _ in range(count):
         disk = disk.after_oldest()

@@ -27,7 +27,7 @@ class Elected:
 
 @dataclass(frozen=True)
 class History:
-    """The elections, the commits and the counters of a world.
+    """The elections, commits and event counts that led to an explored cluster state.
 
     Attributes:
         spent: the value of each `COUNTED` counter.
@@ -42,7 +42,7 @@ class History:
     committed_in: tuple[int, ...] = ()
 
     def value(self, names: Names) -> object:
-        """Return the canonical value, with members renamed."""
+        """Return the history in canonical form, with members renamed."""
         elected = [(one.term, names[one.leader], one.log) for one in self.elected]
         return self.spent, elected, self.committed, self.committed_in
 
@@ -59,13 +59,13 @@ class History:
         return cls(tuple(spent), tuple(leaders), _of_object(committed), tuple(committed_in))
 
     def count(self, what: int) -> History:
-        """Return the history with one of the `COUNTED` counters increased."""
+        """Return a copy of the history with one more event of a kind in `COUNTED`."""
         spent = list(self.spent)
         spent[what] += 1
         return replace(self, spent=tuple(spent))
 
     def after(self, turn: Turn) -> History:
-        """Return the history updated with the outcome of a `Turn`.
+        """Return a copy of the history that includes any election or commit in a `Turn`.
 
         Raises:
             InvariantError: an election (S1, S4) or a commit (S4, S5) violates an invariant.

@@ -18,7 +18,7 @@ from .member import Disk, items
 
 @dataclass(frozen=True)
 class InitialState:
-    """The disks of a cluster, and their history.
+    """A starting point for an exploration: the members' disks, and the history that produced them.
 
     Attributes:
         disks: the disk of every member.
@@ -30,7 +30,7 @@ class InitialState:
 
 
 def initial_states(ids: tuple[str, ...], terms: int) -> Iterator[InitialState]:
-    """Yield the possible states after `terms` terms; each term has no leader, or a leader that appended one entry."""
+    """Yield every disk state possible after `terms` terms, each with no leader or one that appended one entry."""
     found = [InitialState(tuple([Disk() for _ in ids]))]
     for term in range(1, terms + 1):
         found = [after for before in found for after in (before, *_after_term(ids, before, term))]
@@ -75,7 +75,7 @@ def _after_append(disk: Disk, term: int, log: tuple[Entry, ...]) -> Disk:
 
 
 def _with_committed(history: History, disks: list[Disk], log: tuple[Entry, ...], term: int) -> History:
-    """Return the history in which the leader has committed everything that a majority holds."""
+    """Return the history with every entry that a majority holds marked as committed."""
     whole = items(log)
     holders = [disk for disk in disks if items(disk.entries[: len(log)]) == whole]
     if 2 * len(holders) <= len(disks):

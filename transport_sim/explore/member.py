@@ -38,7 +38,7 @@ class Draws(Prng):
 
     @property
     def drawn(self) -> int:
-        """How many numbers were drawn."""
+        """The count of random numbers drawn so far."""
         return self._state
 
     def below(self, bound: int) -> int:
@@ -53,7 +53,7 @@ class Draws(Prng):
 
 @dataclass(frozen=True)
 class Disk:
-    """The disk of a member, with its pending writes.
+    """A member's disk in an exploration, with its pending writes.
 
     Attributes:
         term, vote, entries: the durable state.
@@ -82,7 +82,7 @@ class Disk:
         return Disk(disk.term, disk.vote, disk.entries)
 
     def value(self, names: Names) -> object:
-        """Return the canonical value. Write numbers are omitted, because the order of the writes implies them."""
+        """Return the disk's state in canonical form, without write numbers: the order of the writes implies them."""
         pending = [
             (write.term, names.get(write.vote or ""), [(entry.index, *item_of(entry)) for entry in write.entries])
             for write in self.pending
@@ -91,12 +91,12 @@ class Disk:
 
 
 def items(entries: Sequence[Entry]) -> Log:
-    """Return the relevant parts of a log."""
+    """Return a log's entries, reduced to the fields that affect the core's behaviour."""
     return tuple([item_of(entry) for entry in entries])
 
 
 class Member:
-    """The state of a member.
+    """One member's state in an exploration.
 
     Args:
         id: its id.
@@ -128,7 +128,7 @@ class Member:
         return self.node is not None and self.node.leading is not None
 
     def value(self, names: Names) -> object:
-        """Return the canonical value, with members renamed."""
+        """Return the member's state in canonical form, with members renamed."""
         node = None if self.node is None else node_value(self.node, names)
         return names[self.id], node, self.disk.value(names), self.drawn
 
@@ -148,7 +148,7 @@ def started(id: str, members: tuple[str, ...], config: Config, disk: Disk, drawn
 
 
 def _moments(node: Node) -> list[tuple[str, int]]:
-    """Return the next times at which a timer changes the node's behaviour, each with its counter, if any.
+    """Return the next times at which a timer affects the node, each with the bound it counts against, if any.
 
     Clocks may run at any speed between inputs: a node only sees which of its timers have expired. Every node has its
     deadline. A follower also has the end of leader stickiness. A leader has two more times: when it starts granting

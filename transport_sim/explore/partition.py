@@ -20,7 +20,7 @@ _CACHE = 1 << 18  # size of the cache of digests recently sent to other partitio
 
 
 class Partition:
-    """The partition, or *share*, of the search that one process owns.
+    """One process's partition, or *share*, of the cluster states (*worlds*) in a parallel search.
 
     Worlds are stored one after another in integer arrays, each prefixed with its length. For visited worlds, only the
     digests are kept; their paths form a tree with two small numbers per world.
@@ -53,7 +53,7 @@ class Partition:
         self.transitions = 0
 
     def begin(self) -> None:
-        """Visit the initial worlds of this share."""
+        """Visit the initial cluster states that belong to this partition."""
         for position, world in enumerate(self._space.first_worlds()):
             digest = self._worlds.digest(world) or 1
             if self._owner(digest) == self._index and self._visited.add(digest):
@@ -70,13 +70,13 @@ class Partition:
         self._found.extend(world)
 
     def _advance(self) -> None:
-        """Continue with the next level."""
+        """Advance the breadth-first search to the next depth."""
         self._level, self._found = self._found, array("Q")
 
     # Rounds
 
     def round(self, request: bytes) -> bytes:
-        """Accept the worlds that other partitions have found, and expand some worlds of this level.
+        """Run one search round: accept states found by other partitions, and expand some at the current depth.
 
         The request contains the number of worlds to expand (`count`), the number of worlds that may be visited
         (`quota`; the rest are deferred), and whether the level is complete (`advance`). It also contains the
@@ -118,7 +118,7 @@ class Partition:
         self._published = [len(space.computed), len(space.remembered)]
 
     def _unpublished(self) -> tuple[array[int], list[Any]]:
-        """Return the transitions and histories that the other partitions do not know yet."""
+        """Return the transitions and histories that have not yet been sent to the other partitions."""
         space = self._space
         pairs = space.computed[self._published[0] :]
         histories = space.remembered[self._published[1] :]
@@ -127,7 +127,7 @@ class Partition:
         return worked_out, [space.histories[number].history.as_object() for number in histories]
 
     def _take(self, given: array[int], quota: int) -> int:
-        """Visit the given worlds; return the remaining quota."""
+        """Visit the given cluster states; return how many more may be visited in this round."""
         at = 0
         while at < len(given):
             digest, parent, action, length = given[at : at + 4]
@@ -142,7 +142,7 @@ class Partition:
         return quota
 
     def _expand(self, count: int, quota: int) -> None:
-        """Take every possible step from some worlds of this level."""
+        """Generate the successors of some cluster states at the current depth."""
         level, at = self._level, 0
         index, shares, visited, sent = self._index, self._shares, self._visited, self._sent
         while count and at < len(level) and not (quota == 0 and self._waiting):
@@ -177,11 +177,11 @@ class Partition:
     # Paths and checkpoints
 
     def came_from(self, record: int) -> tuple[int, int]:
-        """Return the parent of a world in this share, and the action that led from it."""
+        """Return a visited state's predecessor, and the action that led from the predecessor to the state."""
         return self._parents[record], self._actions[record]
 
     def saved(self) -> bytes:
-        """Return the state of this share; no worlds may be in flight between shares."""
+        """Serialize this partition for a checkpoint. No states may be in flight between partitions."""
         worked_out = array("Q", [number for pair in self._space.computed for number in pair])
         remembered = [self._space.histories[number].history.as_object() for number in self._space.remembered]
         return packed(
@@ -196,7 +196,7 @@ class Partition:
         )
 
     def load(self, data: bytes) -> bool:
-        """Restore a saved share; return False if this version of the core computes different transitions."""
+        """Restore a partition from a checkpoint; return False if the core now computes different transitions."""
         header, arrays = unpacked(data)
         self._space.first_worlds()
         try:

@@ -18,7 +18,7 @@ _INPUTS = ((COMMAND, "propose", "command"), (CRASH, "crash", "kept"), (START, "s
 
 
 class InvalidPath(PortableError):
-    """A path cannot be followed: it is malformed, or the core behaves differently now.
+    """A recorded sequence of steps cannot be replayed: it is malformed, or the core's behaviour has changed.
 
     Attributes:
         step: the number of the step, starting with 1; 0 for the initial world.
@@ -32,7 +32,7 @@ class InvalidPath(PortableError):
 
 @dataclass(frozen=True)
 class Step:
-    """One step of a path.
+    """One transition on a path through the explored state space.
 
     Attributes:
         before, after: the worlds; `after` is None if the step causes a violation.
@@ -54,14 +54,14 @@ class Step:
 
 
 class Paths:
-    """Follows paths through a `Space`."""
+    """Replays sequences of actions through an explored state space (`Space`)."""
 
     def __init__(self, space: Space) -> None:
         self.space = space
         self._worlds = Worlds(space)
 
     def steps(self, path: Sequence[int]) -> Iterator[Step]:
-        """Yield the steps of a path found by the search: the number of its initial world, then the actions."""
+        """Yield the steps of a path found by the search, given as its initial state's number and its actions."""
         world = self.space.first_worlds()[path[0]]
         for action in path[1:]:
             step = self._step(world, action)
@@ -71,7 +71,7 @@ class Paths:
             world = step.after
 
     def follow(self, path: Sequence[Any]) -> Iterator[Step]:
-        """Yield the steps of a path in JSON form, up to the first violation.
+        """Replay a path given in JSON form, yielding its steps up to the first violation.
 
         Raises:
             InvalidPath: a step is not possible.
@@ -89,7 +89,7 @@ class Paths:
             world = step.after
 
     def beginning(self, path: Sequence[Any]) -> World:
-        """Return the initial world of a path in JSON form.
+        """Return the initial cluster state of a path given in JSON form.
 
         Raises:
             InvalidPath: there is no such world.

@@ -12,7 +12,7 @@ from .turn import Turn
 
 
 def check(turn: Turn) -> None:
-    """Run every single-member check on a `Turn`.
+    """Check the single-member invariants after a member has handled one input.
 
     Raises:
         InvariantError: an invariant is violated.
@@ -126,7 +126,7 @@ def _check_bounds(member: Member, node: Node) -> None:
 
 
 def _check_sent(id: str, disk: Disk, receiver: str, message: Message) -> None:
-    """Check that the state a message vouches for is durable on the sender's disk (E1, E2, R2, S7)."""
+    """Check that the term, vote or entries that a message vouches for are on the sender's disk (E1, E2, R2, S7)."""
     if message.binds_term and message.term > disk.term:
         raise InvariantError("E1", f"{id} sends {message!r} while its durable term is {disk.term}")
     voted = disk.vote if disk.term == message.term else None

@@ -22,7 +22,7 @@ class ShareFailed(Exception):
 
 @dataclass
 class _Share:
-    """Creates its `Partition` on first use, in the process that serves it."""
+    """A lazy proxy that creates its `Partition` on first use, in the worker process."""
 
     bounds: Bounds
     symmetric: bool
@@ -52,7 +52,7 @@ class Shares:
             worker.kill()
 
     def call(self, index: int, method: str, *arguments: object) -> Any:
-        """Call a method of one share."""
+        """Call a method on one search partition."""
         return self._run({index: (method, arguments)})[0]
 
     def call_all(self, method: str, arguments: Sequence[object] = ()) -> list[Any]:

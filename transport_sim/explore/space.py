@@ -54,7 +54,7 @@ class Transition:
 
 @dataclass(slots=True)
 class MemberPart:
-    """A member with derived data.
+    """A member's state in the state space, with cached data derived from it.
 
     Attributes:
         is_up: whether its node is running.
@@ -72,7 +72,7 @@ class MemberPart:
 
 @dataclass(slots=True)
 class HistoryPart:
-    """A history with derived data.
+    """A `History` in the state space, with cached data derived from it.
 
     Attributes:
         committed: the identifier of its committed log.
@@ -88,7 +88,7 @@ class HistoryPart:
 
 
 class Space:
-    """All parts that an exploration has reached.
+    """The explored state space: numbered member states, messages and histories, the *parts* of cluster states.
 
     Args:
         bounds: the bounds of the exploration.
@@ -123,7 +123,7 @@ class Space:
         self.committed = 0
 
     def first_worlds(self) -> list[tuple[int, ...]]:
-        """Return the initial worlds: every member has just started from its disk."""
+        """Return the initial cluster states, in which every member has just started from its disk."""
         worlds = []
         for past in initial_states(self.ids, self.bounds.past_terms):
             members = [
@@ -136,7 +136,7 @@ class Space:
     # Parts
 
     def add_member(self, member: Member) -> int:
-        """Store a member and return its number."""
+        """Register a member state and return its number."""
         number = digest(member.value(self.symmetry.own))
         if number not in self.members:
             self.hashes[number] = self.symmetry.of(
@@ -147,7 +147,7 @@ class Space:
         return number
 
     def add_message(self, receiver: str, message: Message) -> int:
-        """Store a message in the network and return its number."""
+        """Register an in-flight message and return its number."""
         number = digest(message_value(receiver, message, self.symmetry.own))
         if number not in self.messages:
             values = [message_value(receiver, message, names) for names in self.symmetry.others]
@@ -156,7 +156,7 @@ class Space:
         return number
 
     def add_history(self, history: History) -> int:
-        """Store a history and return its number."""
+        """Register a history and return its number."""
         number = digest(history.value(self.symmetry.own))
         if number not in self.histories:
             self.hashes[number] = self.symmetry.of(
@@ -209,7 +209,7 @@ class Space:
         )
 
     def counted(self, number: int) -> list[tuple[int, int] | None]:
-        """Return the successors of a history, one for each `COUNTED` counter increased by one."""
+        """Return a history's successor for each `COUNTED` event; None where the event would exceed its bound."""
         part = self.histories[number]
         if part.counted is None:
             part.counted = []
@@ -221,7 +221,7 @@ class Space:
         return part.counted
 
     def noted(self, number: int, member: int, code: int, turn: Turn) -> tuple[int, int]:
-        """Return the history after a turn of a member.
+        """Return the history updated with a member's election or commit.
 
         Raises:
             InvariantError: see `History.after`.
@@ -238,7 +238,7 @@ class Space:
 
 
 def _inputs(member: Member) -> list[tuple[int, int]]:
-    """Return the possible inputs of a member except messages, each with its counter."""
+    """Return a member's possible non-message inputs, each with the bound that it counts against."""
     if member.node is None:
         return [(START, UNCOUNTED)]
     inputs = []

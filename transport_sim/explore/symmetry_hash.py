@@ -18,7 +18,7 @@ _MASK = (1 << 64) - 1
 
 
 class SymmetryHash:
-    """The permutations of a cluster's member names.
+    """Hashes cluster states under every permutation of the member names, for symmetry reduction.
 
     Args:
         ids: the members.
@@ -36,19 +36,19 @@ class SymmetryHash:
         self._struct = struct.Struct("<" + "Q2x" * len(namings))
 
     def of(self, numbers: Sequence[int]) -> int:
-        """Return the symmetry hash that consists of these hashes."""
+        """Pack one 64-bit hash per name permutation into a single integer, the symmetry hash."""
         return int.from_bytes(self._struct.pack(*numbers), "little")
 
     def each(self, hashes: int) -> tuple[int, ...]:
-        """Unpack the individual hashes, each modulo 2**64."""
+        """Unpack a symmetry hash into its 64-bit hashes, one per name permutation."""
         return self._struct.unpack(hashes.to_bytes(self._struct.size, "little"))
 
     def least(self, hashes: int) -> int:
-        """Return the smallest hash."""
+        """Return the smallest of the 64-bit hashes packed in a symmetry hash."""
         least: int = min(self._struct.unpack(hashes.to_bytes(self._struct.size, "little")))
         return least
 
     def difference(self, given: int, taken: int) -> int:
-        """Return the number to add to a sum to replace the part `taken` with the part `given`."""
+        """Return the change in a state's symmetry hash when the component hash `given` replaces `taken`."""
         pairs = zip(self.each(given), self.each(taken), strict=True)
         return self.of([(plus - minus) & _MASK for plus, minus in pairs])

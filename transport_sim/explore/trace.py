@@ -34,7 +34,7 @@ class Replay:
 
 
 def header_of(bounds: Bounds, violation: Violation) -> dict[str, Any]:
-    """Return the header line of a violation's trace, which determines all other lines."""
+    """Return the header line of a violation's trace; the rest of the trace can be derived from it."""
     return {
         "trace": "quorate",
         "version": 1,
@@ -76,7 +76,7 @@ def replay(header: Mapping[str, Any]) -> Replay:
 
 
 def events(header: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """Yield the events on the path of a trace; the last one is the end event.
+    """Replay the path in a trace's header and yield its events, finishing with the end event.
 
     Raises:
         InvalidBounds, InvalidPath: as for `replay`.

@@ -28,7 +28,7 @@ SMALLEST_MESSAGE = 128
 
 @dataclass(frozen=True)
 class Turn:
-    """The outcome of an input.
+    """The outcome of one member handling one input.
 
     Attributes:
         before, after: the member before and after the input.
@@ -55,7 +55,7 @@ class Turn:
 
     @property
     def committed(self) -> tuple[Log, int | None] | None:
-        """Return the committed log and the term that the member leads if its commit index advanced, otherwise None.
+        """Return (committed log, leader's term) if the member's commit index advanced, otherwise None.
 
         The term is None for a follower.
         """
@@ -68,7 +68,7 @@ class Turn:
 def take_turn(
     member: Member, members: tuple[str, ...], config: Config, code: int, message: Message | None = None
 ) -> Turn:
-    """Apply one input to a member: `code` is one of the inputs above, or the number of `message`.
+    """Apply one input to a member. `code` is one of this module's input constants, or the number of `message`.
 
     Exceptions from the core, which would stop a real node, propagate.
     """
@@ -100,7 +100,7 @@ def take_turn(
 
 
 def _end(before: Member, node: Node, disk: Disk) -> Turn:
-    """Execute the node's output and return the turn."""
+    """Carry out the node's output, and return the resulting `Turn`."""
     sent: list[tuple[str, Message]] = []
     applied: list[Entry] = []
     while True:

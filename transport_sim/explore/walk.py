@@ -65,7 +65,7 @@ class Progress:
 
 @dataclass(frozen=True)
 class Limits:
-    """The conditions under which an exploration ends early.
+    """The limits that stop an exploration before it is complete.
 
     Attributes:
         states: maximum number of worlds, which is never exceeded; None for no limit.
@@ -79,7 +79,7 @@ class Limits:
 
 
 class Walk:
-    """An exploration.
+    """An exhaustive breadth-first exploration of a cluster's states (*worlds*).
 
     Args:
         bounds: its bounds.
@@ -147,7 +147,7 @@ class Walk:
         self._round(pool, 0, 0)
 
     def _round(self, pool: Shares, count: int, limit: int | None, advance: bool = False) -> None:
-        """Let every share expand some worlds, and distribute the results."""
+        """Let every partition expand some states, and distribute the results among the partitions."""
         requests = []
         quotas = self._quotas(limit)
         for share in range(self.jobs):
@@ -188,7 +188,7 @@ class Walk:
             self._round(pool, 0, limit, advance=True)
 
     def _quotas(self, limit: int | None) -> list[int]:
-        """Return the number of worlds that each share may visit in the next round without exceeding the limit."""
+        """Return how many states each partition may visit in the next round without exceeding the limit."""
         if limit is None:
             return [_UNLIMITED] * self.jobs
         left = max(limit - self.progress.states, 0)

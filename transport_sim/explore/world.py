@@ -38,7 +38,7 @@ class Broken:
 
 
 class Worlds:
-    """Computes the possible steps from each world."""
+    """Computes the successors of each global cluster state, or *world*."""
 
     def __init__(self, space: Space) -> None:
         self.space = space
@@ -46,7 +46,7 @@ class Worlds:
         self._compared: set[tuple[int, ...]] = set()  # combinations of logs that were already compared
 
     def digest(self, world: World) -> int:
-        """Return the digest of a world, which does not depend on the names of its members."""
+        """Return a cluster state's digest, which does not depend on the names of its members."""
         return self.space.symmetry.least(self._hashes(world))
 
     def _hashes(self, world: World) -> int:
@@ -54,9 +54,9 @@ class Worlds:
         return sum([hashes[part] for part in world])
 
     def next_of(self, world: World) -> tuple[list[tuple[int, int, World]], list[Broken]]:
-        """Return the steps from a world, each as (action, next world's digest, next world), and the violations.
+        """Return a cluster state's successors, each as (action, digest, state), and any violations.
 
-        Steps that change nothing are omitted: delivering a message that has no effect only leads to a world with fewer
+        Steps that change nothing are omitted: delivering a message that has no effect only leads to a state with fewer
         possible steps.
         """
         space, nodes = self.space, self._nodes

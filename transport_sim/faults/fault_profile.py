@@ -40,7 +40,7 @@ RACING = 0.6
 
 @dataclass(frozen=True)
 class Climate:
-    """A fault profile preset. A run draws one value from each tuple.
+    """A preset from which fault profiles are drawn. A run draws one value from each tuple.
 
     Attributes:
         weight: how often it is drawn, relative to the others.
@@ -206,7 +206,7 @@ class FaultProfile:
 
 
 def draw_climate(rng: RandomSource) -> str:
-    """Draw the name of a preset, by weight."""
+    """Draw the name of a fault profile preset, by weight."""
     at = rng.between(1, sum(climate.weight for climate in CLIMATES.values()))
     for name, climate in CLIMATES.items():
         at -= climate.weight

@@ -9,7 +9,7 @@ from transport_sim.world.scheduler import Scheduler
 
 
 class IdlePeriods:
-    """Schedules idle periods: calls `silence(True)` when one starts, and `silence(False)` when it ends."""
+    """Schedules periods without requests: calls `silence(True)` at the start of each, `silence(False)` at the end."""
 
     def __init__(
         self, scheduler: Scheduler, rng: RandomSource, timeout_us: int, silence: Callable[[bool], None]

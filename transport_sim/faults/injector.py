@@ -148,7 +148,7 @@ class Injector:
         return not self._stopped and not self.held
 
     def cut(self, links: partitions.Links, duration_us: int | None = None) -> None:
-        """Cut links, by default for a random time."""
+        """Cut network links, by default for a random duration."""
         if self.is_active:
             self._cut(links, duration_us or self._duration())
 
@@ -341,7 +341,10 @@ class Injector:
     def _hit_key_member(
         self, may_hit: Callable[[Host], bool], hit: Callable[[Host, partitions.Links, int], None]
     ) -> None:
-        """Let a bare majority commit entries, then `hit` one of its followers and partition it with the minority."""
+        """Let a bare majority commit entries, then apply `hit` to one of its followers.
+
+        That follower is then partitioned off together with the minority.
+        """
         order = self._rng.shuffle(self._hosts)
         learning_us = self._rng.between(self._timeout_us // 2, 2 * self._timeout_us)
         duration_us = self._rng.between(2 * self._timeout_us, 6 * self._timeout_us)

@@ -29,7 +29,7 @@ HANGS_US = 3_600_000_000
 
 
 class Lasting:
-    """Creates periods in which some machines, usually a minority, have a persistent fault.
+    """Injects persistent faults: for a period, some hosts, usually a minority, keep the same fault.
 
     `hold` suspends or resumes all other faults.
     """
@@ -170,7 +170,7 @@ class Lasting:
         self._cut({(other, host.id) for other in self._others(host)})
 
     def _strand_favourite(self) -> bool:
-        """Connect the top-priority voter only to the runner-up, so that leadership transfers to it keep failing."""
+        """Connect the top-priority voter only to the next in priority, so that transfers to the former keep failing."""
         leader = self._leader()
         if leader is None or not leader.node.configuration.priorities or len(leader.node.configuration.voters) < 2:
             return False

@@ -23,7 +23,7 @@ READS = 100  # lease reads at the old leader per attack
 
 
 class LeaseAttack:
-    """Attacks the leader from time to time.
+    """Periodically tries to provoke a stale lease read by electing a new leader without the old one's knowledge.
 
     Args:
         read: sends a lease read to a host.
@@ -70,7 +70,7 @@ class LeaseAttack:
         self._scheduler.after(self._timeout_us, self._isolate)
 
     def _isolate(self) -> None:
-        """Choose the new leader and the variant of the attack."""
+        """Choose the member that will become the new leader, and the variant of the lease attack."""
         if self._stopped:
             return
         leader = self._cluster.leader()
@@ -93,7 +93,7 @@ class LeaseAttack:
         self._scheduler.after(2 * self._timeout_us, self._await_campaign, leader, usurper, aim_us, grace_us)
 
     def _await_campaign(self, leader: Host, usurper: Host, aim_us: int, grace_us: int) -> None:
-        """Time the attack so that the usurper campaigns about when the restarted voters' promises expire.
+        """Time the attack so that the challenger campaigns just as the restarted voters' lease promises expire.
 
         `aim_us` is the desired delay from attack to campaign; `grace_us` limits the wait for such a moment.
         """

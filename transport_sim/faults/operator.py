@@ -14,7 +14,9 @@ JOIN_CRASH_PROBABILITY = 0.1  # probability that a joining machine crashes at on
 
 
 class Operator(Repeated):
-    """Requests membership changes and leadership transfers, one at a time, and counts the successes.
+    """A simulated operator that requests membership changes and leadership transfers, one at a time.
+
+    It also counts the requests that succeed.
 
     Args:
         hosts: all hosts, members or not.

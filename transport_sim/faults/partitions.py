@@ -20,7 +20,10 @@ def between(*groups: Sequence[str]) -> Links:
 
 
 def split(rng: RandomSource, ids: Sequence[str], victim: str, leader: str | None) -> Links:
-    """Split two or more members in two: at random, `victim` alone, or `leader` in a minority or a bare majority."""
+    """Partition two or more members into two groups.
+
+    The split is random, isolates `victim`, or leaves `leader` in a minority or a bare majority.
+    """
     shape = rng.between(0, 3)
     one, other = rng.split(ids)
     if shape == 1:
@@ -45,13 +48,13 @@ def one_way(rng: RandomSource, ids: Sequence[str], victim: str) -> Links:
 
 
 def bridge(rng: RandomSource, ids: Sequence[str]) -> Links:
-    """Draw two halves that are connected only through one member; needs three members."""
+    """Draw a partition into two halves that are connected only through one member; needs three members."""
     hub, *others = rng.shuffle(ids)
     return between(others[::2], others[1::2])
 
 
 def ring(rng: RandomSource, ids: Sequence[str]) -> Links:
-    """Draw a ring in which each member reaches only its two neighbours. With under four members, no link is cut."""
+    """Draw a ring partition: each member reaches only its two neighbours. Under four members, no link is cut."""
     order = rng.shuffle(ids)
     size = len(order)
     return {

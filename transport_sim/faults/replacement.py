@@ -20,7 +20,7 @@ from .operator import Operator
 
 
 class Replacement:
-    """Replaces machines one at a time; `waiting` is the host being replaced, or None."""
+    """Replaces hosts with new ones, one at a time; `waiting` is the host being replaced, or None."""
 
     def __init__(
         self,
@@ -65,7 +65,10 @@ class Replacement:
         self._scheduler.after(self._timeout_us // 2, self._look, host)
 
     def _is_bound(self, host: Host) -> bool:
-        """Whether the host's id is bound to a disk. If not, its next disk must be of the same kind (assumption 7)."""
+        """Whether the host's member id is bound to a disk incarnation.
+
+        If not, its next disk must be of the same kind (assumption 7).
+        """
         return all(
             host.id in membership.incarnations
             for membership in self._checker.configurations()

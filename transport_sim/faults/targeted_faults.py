@@ -50,7 +50,7 @@ Steps = Iterator[float]
 
 @dataclass
 class Race:
-    """A fault, and the moment that triggers it.
+    """A targeted fault, and the protocol state (*moment*) that triggers it.
 
     Attributes:
         moment: see `TargetedFaults._moments_of`.
@@ -67,7 +67,9 @@ class Race:
 
 
 class TargetedFaults:
-    """Detects moments after each batch, and injects the matching faults while `injector` is active.
+    """Injects faults when a node reaches a vulnerable protocol state, such as an unsynced vote.
+
+    Nodes are inspected after each batch, while `injector` is active.
 
     Args:
         read: sends a read with the given consistency to a host.
@@ -198,7 +200,7 @@ class TargetedFaults:
                     self._scheduler.after(0, self._strike, race, host)
 
     def _moments_of(self, host: Host) -> dict[str, object]:
-        """Return a value for each moment: falsy if the node is not in it, and different for each new occurrence."""
+        """Map each fault trigger to a value: falsy if it does not apply to the node, and new for each occurrence."""
         node = host.node
         log = node.log
         leading = node.leading

@@ -20,7 +20,7 @@ MAX_TIMEOUTS = 20  # election timeouts after which a stalled scenario is abandon
 
 
 class Turnover:
-    """Starts initial members late and, if `loses_disks`, replaces machines while another member is down."""
+    """Starts initial members late and, if `loses_disks`, replaces hosts while another member is down."""
 
     def __init__(
         self, cluster: Cluster, rng: RandomSource, injector: Injector, replacement: Replacement, loses_disks: bool

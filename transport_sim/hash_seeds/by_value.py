@@ -25,7 +25,7 @@ _REGISTRY_LOCK = threading.Lock()  # cloudpickle's list of by-value modules is g
 
 
 def dumps(value: object) -> bytes:
-    """Return a pickle that only the same version of Python can load."""
+    """Pickle an object in a form that only the same Python version can load."""
     with _REGISTRY_LOCK, ExitStack() as stack, io.BytesIO() as file:
         for name in sys.modules.keys() - cloudpickle.list_registry_pickle_by_value():
             module = sys.modules.get(name) if _TEST_MODULE.fullmatch(name.rpartition(".")[2]) else None

@@ -19,7 +19,7 @@ from .process import HASH_SEEDS, PROCESSES, ReplayFailed, SecondProcess
 
 @dataclass(frozen=True)
 class Difference:
-    """The first step after which a machine differs between two hash seeds.
+    """The first step after which a state machine's output differs between two hash seeds.
 
     Attributes:
         step: the number of the step in the journal.
@@ -34,7 +34,10 @@ class Difference:
 
 
 class Comparison:
-    """Compares one run of the machine that `make` creates. `problem` is empty, or says why it cannot be compared."""
+    """Compares a state machine's outputs under different hash seeds.
+
+    `make` creates the machine. `problem` says why it cannot be compared, or is empty.
+    """
 
     def __init__(self, make: Callable[[], Any]) -> None:
         from .by_value import dumps  # only runs with a user's machine need cloudpickle
@@ -77,7 +80,7 @@ class Comparison:
     def _explained(
         self, one: SecondProcess, expected: list[bytes], journal: Journal, probes: list[int]
     ) -> Difference | None:
-        """Look for a fresh process that disagrees with `one`, unless `one` produces the expected digests."""
+        """Find a hash seed whose outputs differ from process `one`'s; return None if `one`'s are as expected."""
         found = one.digests(self._machine, journal.steps, probes)
         if found == expected:
             return None

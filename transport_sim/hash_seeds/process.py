@@ -29,7 +29,10 @@ class ReplayFailed(Exception):
 
 
 class SecondProcess:
-    """A worker with a given PYTHONHASHSEED. Its methods take a machine as pickled by `by_value.dumps`."""
+    """A worker process that replays commands under a given PYTHONHASHSEED.
+
+    Its methods take a state machine pickled by `by_value.dumps`.
+    """
 
     def __init__(self, hash_seed: int) -> None:
         self.hash_seed = hash_seed
@@ -48,12 +51,12 @@ class SecondProcess:
             self._worker.submit(("load", (sys.path, machine)))
 
     def digests(self, machine: bytes, steps: list[Step], probes: list[int]) -> list[bytes]:
-        """Return the digest of each of `replay.outputs`."""
+        """Replay a run in the worker, and return a digest of each result and snapshot (see `replay.outputs`)."""
         self.runs += 1
         return list(self._call(machine, ("digests", (steps, frozenset(probes)))))
 
     def output(self, machine: bytes, steps: list[Step], probes: list[int], index: int) -> bytes:
-        """Return one of `replay.outputs`."""
+        """Replay a run in the worker, and return one result or snapshot in full (see `replay.outputs`)."""
         return bytes(self._call(machine, ("output", (steps, frozenset(probes), index))))
 
     def close(self) -> None:
@@ -73,7 +76,7 @@ class SecondProcess:
 
 
 class Rotation(threading.local):
-    """Provides the process for each thread's next run, rotating through the hash seeds.
+    """Provides each thread's replay process, rotating through the hash seeds.
 
     For each machine, the first process serves one run, the second two, and so on. So even a few runs cover several hash
     seeds, and many runs start few processes.

@@ -26,7 +26,7 @@ class Replayer:
         self._start_s = 0.0
 
     def __call__(self, request: Request) -> tuple[Any, str, float]:
-        """Return the result, the load error if the machine could not be loaded, and the start-up CPU time."""
+        """Handle a request; return its result, any error from loading the machine, and the start-up CPU time."""
         method, arguments = request
         return getattr(self, f"_{method}")(*arguments), self._problem, self._start_s
 

@@ -9,11 +9,11 @@ CLOCK_EVERY = 256  # search configurations between deadline checks: a few millis
 
 
 class OutOfBudget(Exception):
-    """The search reached its limit without a decision."""
+    """The linearizability search reached its limit without a verdict."""
 
 
 class Budget:
-    """Limits the search configurations visited and the time spent; `deadline` is a value of `time.monotonic`."""
+    """Limits the states visited and time spent by a linearizability search; `deadline` is a `time.monotonic` value."""
 
     def __init__(self, configurations: float = math.inf, deadline: float = math.inf) -> None:
         self.spent = 0
@@ -21,7 +21,7 @@ class Budget:
         self._deadline = deadline
 
     def spend(self) -> None:
-        """Count one more configuration.
+        """Count one more visited search state.
 
         Raises:
             OutOfBudget: a limit is reached.

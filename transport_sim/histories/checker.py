@@ -26,7 +26,7 @@ LOCATING_TIMES = 3  # that budget also grows by this multiple of the configurati
 
 @dataclass(frozen=True)
 class KeyVerdict:
-    """The verdict on one key.
+    """The result of the linearizability check for one key.
 
     Attributes:
         operations: number of its operations.
@@ -46,7 +46,7 @@ class KeyVerdict:
 
 @dataclass(frozen=True)
 class Verdict:
-    """The verdict on a history.
+    """The result of the linearizability check for a whole history.
 
     Attributes:
         keys: the verdicts on its keys, sorted by name.
@@ -72,7 +72,7 @@ class Verdict:
 
     @property
     def configurations(self) -> int:
-        """Total configurations in each key's last search, excluding the search for an explanation."""
+        """Total states visited in each key's last search, excluding the search for an explanation."""
         return sum(key.configurations for key in self.keys)
 
     @property
@@ -82,7 +82,7 @@ class Verdict:
 
     @property
     def undecided(self) -> list[str]:
-        """The keys that were not decided in time."""
+        """The keys whose linearizability could not be decided within the time limit."""
         return [key.key for key in self.keys if key.linearizable is None]
 
     def as_object(self) -> dict[str, Any]:

@@ -23,7 +23,7 @@ ALL_TRIES_S = 5.0  # total time for one core in seconds, kept short because the 
 
 
 class Core:
-    """Searches for a few operations that contradict each other.
+    """Finds a small set of operations that contradict each other, to explain a non-linearizable history.
 
     Args:
         operations: valid operations of one key that are not linearizable.
@@ -84,7 +84,7 @@ class Core:
         return part
 
     def _is_contradiction(self, strong: Iterable[Operation]) -> bool:
-        """Whether these operations contradict each other when all others are weakened; False if that takes too long."""
+        """Whether these operations conflict even if all others count as unanswered; False on timeout."""
         if self._left <= 0 or time.monotonic() >= self._deadline:
             self.is_minimal = False
             return False
@@ -102,5 +102,5 @@ class Core:
 
 
 def weakened(operation: Operation) -> Operation:
-    """Return an operation as if it were unanswered; an unanswered get constrains nothing."""
+    """Return a copy of an operation with its response removed. An unanswered get constrains nothing."""
     return operation if operation.end is None else replace(operation, end=None, result=None)

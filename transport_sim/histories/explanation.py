@@ -94,7 +94,7 @@ class Explainer:
         return Explanation(self._answers[bad - 1], prefix, found, core.is_minimal)
 
     def _until(self, count: int) -> list[Operation]:
-        """Return the history up to the first `count` answers, with the operations started by then."""
+        """Return the history's prefix up to its first `count` responses, with the operations started by then."""
         answered = {id(each) for each in self._answers[:count]}
         last = self._answers[count - 1]
         assert last.end is not None

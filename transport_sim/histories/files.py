@@ -64,7 +64,7 @@ def write_history(path: Path | str, operations: Iterable[Operation]) -> None:
 
 
 class _NotStrict(ValueError):
-    """Python's parser accepts the text, but it is not valid JSON."""
+    """The text is not valid JSON, although Python's parser accepts it."""
 
 
 def _parse(line: bytes, number: int) -> Operation:

@@ -20,7 +20,7 @@ _NEVER_APPENDED = 0  # the letter that stands for any list element that was neve
 
 
 def problem_of(operations: Iterable[Operation], model: str, allowance_s: float = 0.0) -> Problem:
-    """Return the problem whose solutions are the orders in which the operations can have taken effect.
+    """Convert one key's operations to a search problem whose solutions are their valid linearizations.
 
     A stale read may return a value from as early as its start time minus its age and the allowance, or from any earlier
     time if its age is unknown. It is therefore treated like a read that started that early. It must fit into the same
@@ -59,7 +59,7 @@ def _tie(known: Sequence[Step]) -> None:
 def _split(
     steps: Sequence[Step], shows: Callable[[State], bool] = lambda argument: True
 ) -> tuple[list[Step], list[Step]]:
-    """Return the known and the unknown steps that matter.
+    """Split steps into answered and unanswered ones, dropping unanswered steps that cannot affect the verdict.
 
     Unknown steps that lead to `UNSEEN` can be removed from every solution; for those that extend, `shows` decides. No
     read observes the state they produce, so the later steps work just as well without them: they are blind, or extend
@@ -88,7 +88,7 @@ def _is(state: State) -> frozenset[State]:
 
 
 def _step(operation: Operation, state: Callable[[Any], State]) -> Step:
-    """Return the step of any operation except append and add; `state` converts values to states."""
+    """Convert any operation except append and add to a search step; `state` converts values to states."""
     op, result = operation.op, operation.result
     if op == GET:
         return Step(operation, _is(state(result)), KEEP)
@@ -107,7 +107,7 @@ def _step(operation: Operation, state: Callable[[Any], State]) -> Step:
 
 
 def _distinguished(operations: Iterable[Operation]) -> list[Any]:
-    """Return the values that some operation distinguishes from all others."""
+    """Return the values that some operation can tell apart from every other value."""
     values = [each.expected if each.op == CAS else each.result for each in operations if each.op in (GET, CAS)]
     return [value for value in values if value is not None]
 
@@ -127,7 +127,7 @@ def _register(operations: Sequence[Operation]) -> Problem:
 
 
 def _by_cas(unknown: Sequence[Step]) -> Callable[[State, frozenset[State]], bool]:
-    """Return a predicate: whether unknown cas steps, each usable any number of times, can take a state to a goal."""
+    """Return a predicate: whether unanswered cas operations, each reusable, can take a state to a goal state."""
     leading_to: dict[State, set[State]] = {}
     for step in unknown:
         leading_to.setdefault(step.argument, set()).update(step.finds or ())
@@ -173,7 +173,7 @@ def _kv(operations: Sequence[Operation]) -> Problem:
 
 
 def _list(operations: Sequence[Operation]) -> Problem:
-    """Treat a list as a word whose letters are the appended values."""
+    """Return the search problem for a list, treated as a string with one character per appended value."""
     letters: dict[State, str] = {}
     for each in operations:
         if each.op == APPEND:
@@ -232,7 +232,7 @@ def _counter(operations: Sequence[Operation]) -> Problem:
 
 
 def _counted(total: int) -> frozenset[State]:
-    """Return the states in which a counter reports a total; an absent counter reports 0."""
+    """Return the states in which a counter reads as `total`; an absent counter reads as 0."""
     return frozenset((ABSENT, 0)) if total == 0 else _is(total)
 
 

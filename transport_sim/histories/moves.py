@@ -34,7 +34,9 @@ from .unknown_steps import UnknownSteps, Used
 
 
 class Configuration:
-    """The steps taken so far, and their result.
+    """A state of the linearizability search: the operations (*steps*) linearized so far, and the resulting value.
+
+    *Known* steps have a response; *unknown* steps do not.
 
     Attributes:
         first: all known steps below this index are taken.
@@ -61,16 +63,16 @@ class Configuration:
 
     @property
     def key(self) -> tuple[int, int, State]:
-        """Identifies the configuration, ignoring which unknown steps it has used."""
+        """The identity of this search state, ignoring which unanswered operations it has linearized."""
         return self.first, self.mask, self.state
 
     @property
     def count(self) -> int:
-        """Number of known steps taken."""
+        """The number of answered operations linearized so far."""
         return self.first + self.mask.bit_count()
 
     def order(self) -> list[Step]:
-        """Return all taken steps in order."""
+        """Return the linearized operations, in order."""
         parts = []
         at: Configuration | None = self
         while at is not None:
@@ -80,7 +82,10 @@ class Configuration:
 
 
 class Moves:
-    """The possible moves of one problem. Indexes refer to `steps`: the known steps, sorted by call time."""
+    """Generates the successors of each state in a linearizability search.
+
+    Indexes refer to `steps`: the answered operations, sorted by call time.
+    """
 
     def __init__(self, problem: Problem, budget: Budget) -> None:
         self.steps = sorted(problem.known, key=lambda step: (step.call, step.end, step.operation.line))
@@ -104,17 +109,17 @@ class Moves:
         self._chaining: dict[State, bool] = {}  # state -> whether an unknown step can follow one that produced it
 
     def hopeless(self) -> Step | None:
-        """Return the first step, in response order, that provably can never be taken, or None."""
+        """Return the first operation, in response order, that provably cannot be linearized, or None."""
         return self._pruning.first_impossible_step()
 
     def beginning(self) -> Configuration:
-        """Return the initial configuration, in which only reads that are possible at once are taken."""
+        """Return the initial search state, with only the reads that can go first already linearized."""
         configuration = Configuration(None, ABSENT, self._unknown.none_used)
         self._take(configuration, [])
         return configuration
 
     def after(self, configuration: Configuration) -> Iterator[Configuration]:
-        """Yield the next configurations: first those that enable a waiting read, then by the steps' end times."""
+        """Yield the successor search states: first those that enable a waiting read, then by operation end time."""
         state, used, first, mask = configuration.state, configuration.used, configuration.first, configuration.mask
         able: list[tuple[int, State]] = []  # the steps that can come next, and their resulting states
         wanting: list[int] = []
@@ -137,7 +142,7 @@ class Moves:
             yield from self._after_unknown(configuration, wanting)
 
     def _take(self, configuration: Configuration, steps: list[int]) -> None:
-        """Take known steps, and all reads that are possible after them."""
+        """Linearize answered operations, and then every read that they enable."""
         while True:
             for index in steps:
                 configuration.mask |= 1 << (index - configuration.first)
@@ -156,7 +161,7 @@ class Moves:
                 return
 
     def _look_ahead(self, configuration: Configuration) -> None:
-        """Find the known steps that can be taken next: those that began before any other remaining step ended."""
+        """Find the answered operations that can be linearized next: those that began before any remaining one ended."""
         calls, ends, follows, count = self._calls, self._ends, self._follows, len(self.steps)
         first, mask = configuration.first, configuration.mask
         possible = []
@@ -175,7 +180,7 @@ class Moves:
     def _moved(
         self, before: Configuration, chain: tuple[Step, ...], index: int, state: State, used: Used
     ) -> Configuration:
-        """Return the configuration after a chain of unknown steps and one known step, which produce `state`."""
+        """Return the search state after some unanswered operations and one answered one, which produce `state`."""
         configuration = Configuration(before, state, used)
         configuration.taken.extend(chain)
         steps = [index]
@@ -194,7 +199,7 @@ class Moves:
         return step.argument if step.effect == SET else state
 
     def _after_unknown(self, configuration: Configuration, wanting: list[int]) -> Iterator[Configuration]:
-        """Yield the configurations after one or more unknown steps and a known step that may need them."""
+        """Yield the search states reached by unanswered operations followed by an answered one that may need them."""
         steps = [self.steps[index] for index in wanting]
         goals = _goals(steps)
         anywhere = any(step.effect == EXTEND for step in steps)  # such a step changes every state
@@ -223,7 +228,7 @@ class Moves:
                         yield self._moved(configuration, longer, index, self._left_by(last, state), used)
 
     def _is_wanted(self, state: State, goals: frozenset[State], wanting: list[Step]) -> bool:
-        """Whether a waiting step needs this state, which a chain of unknown steps produced."""
+        """Whether a waiting operation needs this value, which a sequence of unanswered operations produced."""
         return state in goals or any(
             step.accepts(state)
             if step.excluded
@@ -232,7 +237,7 @@ class Moves:
         )
 
     def _chains_on(self, state: State) -> bool:
-        """Whether an unknown step can follow another unknown step that produced `state`."""
+        """Whether another unanswered operation can follow the unanswered one that produced `state`."""
         does = self._chaining.get(state)
         if does is None:
             does = self._chaining[state] = any(
@@ -242,7 +247,7 @@ class Moves:
         return does
 
     def _is_redundant(self, configuration: Configuration, found: State, index: int, used: Used) -> bool:
-        """Whether it is useless to take a known step right after the unknown steps that produced `found`."""
+        """Whether an answered operation gains nothing from following the unanswered ones that produced `found`."""
         step = self.steps[index]
         left = self._left_by(step, found)
         if step.effect == EXTEND and left == UNSEEN and not self._excludes_seen:
@@ -254,19 +259,19 @@ class Moves:
 
 
 def uses_no_more(one: Used, other: Used) -> bool:
-    """Whether `one` uses no more unknown steps of any kind than `other`."""
+    """Whether `one` has linearized no more unanswered operations of any kind than `other`."""
     return all(map(le, one, other))
 
 
 def _kinds(steps: list[Step]) -> list[object]:
-    """Return the kind of each step; steps that are not interchangeable get a kind of their own.
+    """Group interchangeable steps: return each step's kind, which is unique if the step is not interchangeable.
 
-    This applies if the same process started another operation at the very moment when the step ended.
+    A step is not interchangeable if its process started another operation at the exact time the step ended.
     """
     followed = {id(step.follows) for step in steps}
     return [(step.kind, index) if id(step) in followed else step.kind for index, step in enumerate(steps)]
 
 
 def _goals(steps: list[Step]) -> frozenset[State]:
-    """Return the states that some of the steps need."""
+    """Return the states that at least one of the steps requires."""
     return frozenset(state for step in steps if step.finds is not None and not step.excluded for state in step.finds)

@@ -19,7 +19,7 @@ CONSISTENCIES = (LINEARIZABLE, LEASE, STALE)
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One operation of one client.
+    """One client operation in a history, with its invocation and response times.
 
     Attributes:
         process: the client, an integer from 0; it executes one operation at a time.

@@ -12,7 +12,7 @@ from .unknown_steps import UnknownSteps
 
 @dataclass(frozen=True)
 class Problem:
-    """The operations of one key, prepared for the search. The key is absent at first.
+    """One key's operations, prepared for the linearizability search. The key is initially absent.
 
     Attributes:
         known: the answered steps: each must take effect between its call and its end.

@@ -23,7 +23,10 @@ NEVER = -math.inf
 
 
 class Pruning:
-    """Tracks the states that known steps need and produce. This base class never prunes."""
+    """Detects dead ends in the linearizability search, from the values that operations require and produce.
+
+    This base class never prunes.
+    """
 
     def __init__(self, known: Sequence[Step], unknown: UnknownSteps) -> None:
         self._known = known
@@ -39,11 +42,11 @@ class Pruning:
             self._doing[step.effect, step.argument] |= 1 << index
 
     def _need(self, finds: frozenset[State]) -> State:
-        """Return the state that a step needs, or the set if there are several."""
+        """Return a step's precondition: the single state that it accepts, or the set if there are several."""
         return next(iter(finds)) if len(finds) == 1 else finds
 
     def first_impossible_step(self) -> Step | None:
-        """Return the first step, in response order, that can never be taken, or None."""
+        """Return the first operation, in response order, that can never be linearized, or None."""
         impossible = [
             step
             for step in self._known
@@ -55,7 +58,7 @@ class Pruning:
         return bool(finds)
 
     def lose(self, before: State, index: int, after: State, used: Used, first: int, mask: int) -> bool:
-        """Whether leaving the current state makes a needed state unreachable.
+        """Whether this move makes a value unreachable that a remaining operation still requires.
 
         Args:
             before: the current state.
@@ -68,19 +71,19 @@ class Pruning:
         return False
 
     def _needed_by(self, state: State, index: int, first: int, mask: int) -> float:
-        """Return the time by which a remaining step other than `index` must find a state, or `NEVER`."""
+        """Return the end time of the first remaining operation, other than `index`, that needs `state`, or `NEVER`."""
         needing = self._needing.get(state, 0) >> first & ~(mask | 1 << (index - first))
         return self._known[first + (needing & -needing).bit_length() - 1].end if needing else NEVER
 
     def _can_come(self, effect: int, argument: State, used: Used, first: int, mask: int, by: float) -> bool:
-        """Whether a remaining step with this effect begins no later than `by`."""
+        """Whether an operation with this effect, not yet linearized, starts by time `by`."""
         in_time = (1 << max(0, bisect_right(self._calls, by) - first)) - 1
         is_known = self._doing.get((effect, argument), 0) >> first & ~mask & in_time != 0
         return is_known or self._unknown.have(effect, argument, used, by)
 
 
 class RegisterPruning(Pruning):
-    """Pruning for registers: a state recurs only if a step sets it again."""
+    """Pruning for registers: an overwritten value can return only if another operation writes it."""
 
     def _can_begin(self, finds: frozenset[State]) -> bool:
         return ABSENT in finds or any(
@@ -93,7 +96,7 @@ class RegisterPruning(Pruning):
 
 
 class GrowingPruning(Pruning):
-    """Pruning for append-only values: once the value is `UNSEEN`, no further read can succeed."""
+    """Pruning for append-only values: once the value is a prefix of no read result, no read can succeed."""
 
     def __init__(self, known: Sequence[Step], unknown: UnknownSteps) -> None:
         super().__init__(known, unknown)
@@ -124,7 +127,7 @@ def _total(state: State) -> int:
 
 
 class WordPruning(Pruning):
-    """Pruning for strings: a word can recur only if one of its prefixes is set, or appended to an absent key."""
+    """Pruning for strings: a value can return only if a prefix of it is written, or appended to an absent key."""
 
     LOOKED_AT = 8  # words checked per move; the first to become unreachable are among them
 

@@ -14,7 +14,7 @@ from .validation import check_model, validate_operation
 
 
 class AlreadyOver(PortableError, RuntimeError):
-    """An operation was ended or discarded twice; the record keeps the first result."""
+    """An operation was ended or discarded twice; the history keeps the first result."""
 
     def __init__(self, operation: Operation) -> None:
         super().__init__(
@@ -32,7 +32,7 @@ class Pending:
         self._ended = False
 
     def end(self, result: Any = None, *, age: float | None = None) -> None:
-        """Record the answer, which arrived just now.
+        """Record the operation's response, using the current time as its end.
 
         Args:
             result: the result; see `validation` for each model.
@@ -62,7 +62,7 @@ class Pending:
 
 
 class Recorder:
-    """A record of operations, which can be checked or written to a file.
+    """Records a history of client operations, to check for linearizability or write to a file.
 
     Args:
         clock: returns the time in seconds.
@@ -81,7 +81,7 @@ class Recorder:
 
     @property
     def operations(self) -> list[Operation]:
-        """All operations so far, sorted by start time; those without an answer are unknown."""
+        """All operations so far, sorted by start time; those without a response have an unknown outcome."""
         return [replace(operation, line=line) for line, operation in enumerate(self._record.values(), 1)]
 
     def begin(
@@ -105,10 +105,10 @@ class Recorder:
         return Pending(self, operation)
 
     def note(self, operation: Operation) -> None:
-        """Add an operation to the record, or replace its earlier version."""
+        """Add an operation to the history, or replace its earlier version."""
         validate_operation(operation, self._model)
         self._record[operation.line] = operation
 
     def remove(self, operation: Operation) -> None:
-        """Remove an operation from the record."""
+        """Remove an operation from the history."""
         del self._record[operation.line]

@@ -20,7 +20,7 @@ DIVE = 16  # configurations per step for the depth-first search; see docs/adr/00
 
 @dataclass(frozen=True)
 class SearchResult:
-    """The result of a search.
+    """The result of a linearizability search.
 
     Attributes:
         order: a valid order of all known steps and the unknown steps that it needs; None if there is none.
@@ -32,13 +32,13 @@ class SearchResult:
 
 
 class _Seen:
-    """The visited configurations. Among equivalent ones, only those that no other dominates are kept."""
+    """The visited search states. Among equivalent states, only those that no other dominates are kept."""
 
     def __init__(self) -> None:
         self.alike: defaultdict[tuple[int, int, State], list[Configuration]] = defaultdict(list)
 
     def admit(self, configuration: Configuration) -> bool:
-        """Add a configuration; return False if one that dominates it was visited before."""
+        """Add a search state; return False if a state that dominates it was already visited."""
         alike = self.alike[configuration.key]
         if any(uses_no_more(other.used, configuration.used) for other in alike):
             return False
@@ -48,7 +48,7 @@ class _Seen:
 
 
 class Search:
-    """A search; call `run` once. The depth-first phase may visit `dive` configurations per step."""
+    """A search for a linearization; call `run` once. The depth-first phase may visit `dive` states per operation."""
 
     def __init__(self, problem: Problem, budget: Budget, dive: int = DIVE) -> None:
         self._budget = budget
@@ -58,7 +58,7 @@ class Search:
         self._stuck_at: Step | None = None
 
     def run(self) -> SearchResult:
-        """Search for an order.
+        """Search for a valid linearization of the operations.
 
         Raises:
             OutOfBudget: no order was found within the limits, and untested ones remain.
@@ -69,7 +69,7 @@ class Search:
         return self._dive() or self._sweep()
 
     def _dive(self) -> SearchResult | None:
-        """Always take the most urgent step, and backtrack if that fails; return None if it takes too long.
+        """Search depth-first, trying the most urgent operation first; return None if that takes too long.
 
         Most histories are linearizable in many ways, so this finds a valid order while visiting few configurations.
         """
@@ -89,7 +89,7 @@ class Search:
         return SearchResult(None, self._stuck_at)
 
     def _sweep(self) -> SearchResult:
-        """Visit all configurations, those with fewer steps first.
+        """Search breadth-first: visit all configurations, those with fewer linearized steps first.
 
         This way, all paths to a configuration are known when it is visited, and only those with the fewest unknown
         steps count. A depth-first search would visit it again and again, each time with slightly fewer unknown steps.

@@ -23,7 +23,7 @@ EXTEND = 2  # extends the state with its argument
 
 
 class Step:
-    """An operation, prepared for the search.
+    """An operation as the linearizability search sees it: a precondition, an effect and a time interval.
 
     Args:
         operation: the operation.
@@ -73,5 +73,5 @@ class Step:
         self.kind = (finds, excluded, effect, argument)
 
     def accepts(self, state: State) -> bool:
-        """Whether the step can take effect in this state and return its recorded result."""
+        """Whether the operation can take effect in this state and return its recorded result."""
         return self.finds is None or (state in self.finds) is not self.excluded

@@ -11,7 +11,7 @@ Used: TypeAlias = tuple[int, ...]  # number of steps taken, by kind
 
 
 class UnknownSteps:
-    """All unknown steps of a problem.
+    """The unanswered operations of a search problem, grouped into kinds of interchangeable steps.
 
     Attributes:
         all: the steps.
@@ -35,7 +35,7 @@ class UnknownSteps:
         self.none_used: Used = (0,) * len(self._kinds)
 
     def possible(self, used: Used, until: float, is_first: bool) -> Iterator[tuple[Step, int]]:
-        """For each kind, yield its next unused step and the kind's number, if the step began no later than `until`.
+        """Yield each kind's next unused operation and the kind's number, if the operation starts by `until`.
 
         Args:
             used: number of steps taken, by kind.
@@ -50,7 +50,7 @@ class UnknownSteps:
                 yield steps[count], number
 
     def have(self, effect: int, argument: State, used: Used, by: float) -> bool:
-        """Whether an unused step with this effect began no later than `by`."""
+        """Whether an unanswered operation with this effect, not yet linearized, starts by time `by`."""
         return any(
             used[number] < len(self._kinds[number]) and self._kinds[number][used[number]].call <= by
             for number in self._doing.get((effect, argument), ())

@@ -48,7 +48,7 @@ MAX_TIME_S = 1e18  # large enough for nanoseconds since 1970, which are accepted
 
 
 class UnknownModel(PortableError, ValueError):
-    """There is no such model."""
+    """The consistency model's name is not in `MODELS`."""
 
     def __init__(self, model: object) -> None:
         super().__init__(f"unknown model {model!r}; use one of {', '.join(MODELS)}")
@@ -73,7 +73,7 @@ class InvalidHistory(PortableError, ValueError):
 
 
 def check_model(model: str) -> None:
-    """Raise `UnknownModel` if there is no such model."""
+    """Raise `UnknownModel` if the name is not in `MODELS`."""
     if model not in MODELS:
         raise UnknownModel(model)
 

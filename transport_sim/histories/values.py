@@ -15,7 +15,7 @@ MAX_DEPTH = 64  # maximum nesting of arrays and objects; enough for tests
 
 
 class NotJson(ValueError):
-    """The value is not valid JSON, or nested too deeply; the text names the problem."""
+    """The value is not valid JSON, or is nested too deeply; the message says which."""
 
 
 def frozen(value: Any, depth: int = 0) -> Hashable:

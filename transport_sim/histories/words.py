@@ -16,14 +16,14 @@ from .steps import ABSENT, UNSEEN, State
 
 
 class Words:
-    """The words that reads of one key returned."""
+    """An index of the strings that reads of one key returned, which encodes values as compact search states."""
 
     def __init__(self, seen: Iterable[str]) -> None:
         self._seen = sorted(set(seen))
         self._extended: dict[tuple[State, State], State] = {}
 
     def state(self, word: str) -> State:
-        """Return the state of a key that holds this word."""
+        """Return the search state of a key that holds this string."""
         index = bisect_left(self._seen, word)
         if index < len(self._seen) and self._seen[index].startswith(word):
             return (index, len(word))
@@ -40,12 +40,12 @@ class Words:
         return then
 
     def hold(self, part: State) -> bool:
-        """Whether any returned word contains `part` as a substring."""
+        """Whether any read result contains `part` as a substring."""
         assert isinstance(part, str)
         return any(part in word for word in self._seen)
 
     def value(self, state: State) -> str | None:
-        """Return the value of a state, or None if it is absent or unseen."""
+        """Return the string that a search state stands for; None for `ABSENT` and `UNSEEN`."""
         if state is ABSENT or state == UNSEEN:
             return None
         assert isinstance(state, tuple)
@@ -53,14 +53,14 @@ class Words:
         return self._seen[index][:length]
 
     def beginning_with(self, prefix: str) -> range:
-        """Return the positions of the words that begin with a prefix."""
+        """Return the positions of the read results that begin with a prefix."""
         first = last = bisect_left(self._seen, prefix)
         while last < len(self._seen) and self._seen[last].startswith(prefix):
             last += 1
         return range(first, last)
 
     def from_prefix(self, state: State, limit: int) -> Iterator[State]:
-        """Yield the states of the first `limit` words that begin with a state's value; the state must have a value."""
+        """Yield the states of the first `limit` read results that begin with a state's value, which must exist."""
         assert isinstance(state, tuple)
         prefix = self.value(state) or ""
         for index in range(state[0], min(state[0] + limit, len(self._seen))):
@@ -69,7 +69,7 @@ class Words:
             yield (index, len(self._seen[index]))
 
     def begins(self, word: State, state: State) -> bool:
-        """Whether a word begins with the value of a state; False if the state has no value."""
+        """Whether some read result begins with a state's value; False if the state has no value."""
         assert isinstance(word, tuple)
         value = self.value(state)
         return value is not None and self._seen[word[0]].startswith(value)

@@ -25,7 +25,7 @@ MAX_NAME_LENGTH = 60
 
 @dataclass(frozen=True)
 class Recipe:
-    """The settings that determine a run; see `Simulation`."""
+    """The settings needed to reproduce a simulation run; see `Simulation`."""
 
     seed: int
     nodes: int
@@ -86,7 +86,7 @@ class Recipe:
         )
 
     def simulation(self, trace: Callable[[Line], None] | None = None) -> Simulation:
-        """Return the simulation, ready to run; `trace` is called with every line of its trace."""
+        """Build the simulation, ready to run; `trace` is called with every line of its trace."""
         return Simulation(
             self.seed,
             self.nodes,
@@ -144,7 +144,7 @@ class _Comparison:
         self.divergence: Divergence | None = None
 
     def take(self, line: Line) -> None:
-        """Compare the next line. Never raises, because an error would be attributed to the run."""
+        """Compare the run's next line with the trace. Never raises, since the error would be blamed on the run."""
         if self._has_diverged:
             return
         recorded = self._next()

@@ -28,12 +28,12 @@ RUN_TIMEOUT_FACTOR = 20
 
 
 class NothingToShrink(Exception):
-    """The run has no violation, or does not terminate."""
+    """The run cannot be shrunk: it has no violation, or does not terminate."""
 
 
 @dataclass(frozen=True)
 class Trial:
-    """The result of running one candidate.
+    """The result of running one candidate while shrinking a failing run.
 
     Attributes:
         broken: the violated contract id, and for an error in the code its type and source location; or None.
@@ -47,7 +47,7 @@ class Trial:
 
 @dataclass(frozen=True)
 class Shrunk:
-    """The result of shrinking.
+    """The result of shrinking a failing run to a smaller one.
 
     Attributes:
         before, after: the original run and the smallest one found.
@@ -149,7 +149,7 @@ class _Search:
             self._takes(only=tuple(key for key in self.trial.keys if _kind(key) != kind))
 
     def _minimize(self) -> None:
-        """Remove parts of the decisions, halving the size whenever no part of the current size can be removed.
+        """Delta-debug the run's decisions: remove chunks, halving the chunk size whenever none can be removed.
 
         After a success, the search continues after the removed part, because the parts before it were just found
         necessary. It ends when every single decision was tested since the last success.

@@ -38,7 +38,7 @@ class UsersRecipe(Recipe):
     second_process: bool = True
 
     def simulation(self, trace: Callable[[Line], None] | None = None) -> Simulation:
-        """Return the simulation, ready to run; `trace` is called with every line of its trace."""
+        """Build the simulation, ready to run; `trace` is called with every line of its trace."""
         return Simulation(
             self.seed,
             self.nodes,
@@ -83,7 +83,7 @@ class SmallRun:
 
 
 def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | None = None) -> SmallRun:
-    """Find the fewest members, faults and commands with which a run of a user's machine still fails in the same way.
+    """Reduce a failing run of a user's state machine to the fewest members, faults and commands that reproduce it.
 
         print(shrink(Simulation(7, machine=Account, clients=[spend, spend])))
 

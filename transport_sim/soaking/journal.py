@@ -32,7 +32,7 @@ STATE = "state.json"
 
 
 class SoakError(Exception):
-    """A soak cannot continue; the message names the cause and the remedy."""
+    """A soak test cannot continue; the message names the cause and the remedy."""
 
 
 class UnusableDirectory(SoakError):
@@ -94,7 +94,7 @@ class Progress:
     elapsed_s: float = 0.0
 
     def after(self, result: Result, busy_seconds: float, failure: Failure | None) -> Progress:
-        """Return the progress updated with the next seed's result."""
+        """Return a copy of the progress that includes the next seed's result."""
         summary = copy.deepcopy(self.summary)
         summary.add(result, busy_seconds)
         summary.digest = hashlib.blake2b(f"{summary.digest}{result.digest}".encode(), digest_size=16).hexdigest()
@@ -120,7 +120,7 @@ class Progress:
 
 
 class Journal:
-    """The directory of a soak, locked for one process. Use it as a context manager.
+    """A soak test's state directory, locked for one process. Use it as a context manager.
 
     Args:
         directory: created if it does not exist.
@@ -216,7 +216,7 @@ class Journal:
 
 
 def run_command(seed: int, plan: Plan) -> str:
-    """Return the command that repeats the run of a seed."""
+    """Return the shell command that reruns a seed."""
     faults = ",".join(plan.faults) or "none"
     return shlex.join(
         ["quorate", "sim", "run", "--seed", str(seed), "--nodes", str(plan.nodes), "--faults", faults]

@@ -111,7 +111,7 @@ class _Recording:
 
 
 def _record(task: tuple[Result, Plan, Path]) -> _Recording:
-    """Repeat the run of a seed and record it."""
+    """Rerun a seed and record its trace."""
     result, plan, path = task
     lines = 0
     try:

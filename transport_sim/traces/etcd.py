@@ -76,7 +76,7 @@ class _Member:
 
 
 def translate(trace: Trace) -> Iterator[str]:
-    """Translate a trace, line by line; each line ends with a newline.
+    """Translate a Quorate trace to etcd's trace format, line by line; each line ends with a newline.
 
     Raises:
         TraceError: the trace cannot be read.
@@ -85,7 +85,7 @@ def translate(trace: Trace) -> Iterator[str]:
 
 
 class _Translation:
-    """A translation in progress. Consecutive lines about one node at the same time form a batch."""
+    """The state of a translation to etcd's format. Consecutive lines for one node and time form a batch."""
 
     def __init__(self, trace: Trace) -> None:
         self._trace = trace
@@ -130,7 +130,7 @@ class _Translation:
         handler(member, event)
 
     def _end_batch(self) -> None:
-        """Emit "Ready": a node passes its changes to disk and network at the end of a batch."""
+        """Emit etcd's "Ready" event, which marks the end of a batch: the node's changes go to disk and network."""
         if self._batch is None:
             return
         member = self._members[self._batch[0]]

@@ -30,11 +30,11 @@ _EXPORT = re.compile(r"^export (?=const |let |class |function |function\* )", re
 
 
 class UnwritablePage(Exception):
-    """The page cannot be written."""
+    """The HTML page that visualizes a trace cannot be written."""
 
 
 def explain(trace: Path, page: Path) -> int:
-    """Write the page for a trace. An existing file is replaced only if everything succeeds.
+    """Write an HTML page that visualizes a trace. An existing file is replaced only on success.
 
     Returns:
         The number of events in the page.
@@ -65,7 +65,7 @@ def _write(trace: Path, out: TextIO) -> int:
 
 
 def _template() -> tuple[str, str]:
-    """Return the parts of the page before and after the trace."""
+    """Return the HTML that goes before and after the embedded trace."""
     script = bundle()
     style = _part("explain.css")
     policy = f"default-src 'none'; script-src {_hash(script)}; style-src {_hash(style)}; base-uri 'none'"

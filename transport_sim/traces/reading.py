@@ -61,7 +61,7 @@ class UnreadableFile(TraceError):
 
 
 class NoTrace(TraceError):
-    """The file does not start with the header of a trace in a known version."""
+    """The file does not start with a trace header of a known version."""
 
 
 class MalformedTrace(TraceError):
@@ -73,7 +73,7 @@ class TruncatedTrace(TraceError):
 
 
 class TraceTooLarge(TraceError):
-    """A line is too long, or there are too many events."""
+    """A trace has a line that is too long, or too many events."""
 
 
 @dataclass(frozen=True)

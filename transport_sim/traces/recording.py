@@ -59,7 +59,7 @@ STATE = (
 
 
 class Host(Protocol):
-    """The part of a simulated host that the recorder uses."""
+    """The interface of a simulated host that the trace recorder uses."""
 
     id: str
     node: Node
@@ -100,7 +100,7 @@ class Recorder:
         self._sink(line)
 
     def decided(self, kind: str, key: str) -> None:
-        """Record a decision of the simulator."""
+        """Record one of the simulator's random decisions, such as a fault."""
         self.record("decision", kind=kind, key=key)
         if kind in MARKED_FAULTS:
             self.record("fault", fault=kind, key=key)
@@ -196,7 +196,7 @@ def _text(value: object) -> str | None:
 
 
 def _as_json(value: Any) -> Any:
-    """Return a value for JSON; payloads are replaced by their size."""
+    """Convert a value to JSON-compatible form, replacing payloads with their size."""
     if isinstance(value, bytes):
         return len(value)
     if isinstance(value, (list, tuple)):

@@ -53,7 +53,7 @@ def trace_file(path: Path) -> Iterator[Callable[[Line], None]]:
 
 
 def check_writable(path: Path) -> None:
-    """Raise `UnwritableTrace` now rather than after a long run. The file is not touched."""
+    """Raise `UnwritableTrace` if the trace file is not writable, to fail before a long run. Writes nothing."""
     try:
         check_replaceable(path)
         descriptor, file = tempfile.mkstemp(dir=path.parent)

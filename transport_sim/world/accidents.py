@@ -23,14 +23,14 @@ MAX_START = 12
 
 
 def end_process(files: FaultyDisk, rng: RandomSource) -> None:
-    """Kill a process while its machine keeps running: unsynced data stays readable, unless the cache dropped it."""
+    """Kill a process while its host keeps running: unsynced data stays readable unless evicted from the cache."""
     if rng.happens(0.2):
         for name in files.names():
             files.drop_cache(name, rng.unit())
 
 
 def simulate_crash(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSource) -> bool:
-    """Crash a disk copy in a random way just before `operation`; return whether unsynced data may be lost."""
+    """Simulate a random crash on a disk copy just before `operation`; return whether unsynced data may be lost."""
     if rng.happens(0.5):
         files.crash(rng, rng.pick((0.0, rng.unit(), 1.0)))
         return True

@@ -15,7 +15,7 @@ _ADVICE = "it must depend on the commands alone, not on clocks, random numbers, 
 
 @dataclass(frozen=True)
 class _Replica:
-    """One replica, from a start until the next restart. `program` is the index of its state machine version."""
+    """One replica between two restarts. `program` is the index of its state machine version."""
 
     name: str
     program: int
@@ -73,7 +73,7 @@ class Agreement:
     def reached(
         self, owner: str, position: int, commands: int, digest: bytes, restored: bool, fields: Mapping[str, int]
     ) -> None:
-        """Raise `InvariantError` if another replica's snapshot at this position was different.
+        """Raise `InvariantError` if another replica had a different snapshot after the same number of steps.
 
         Args:
             commands: the number of commands that the snapshot covers.

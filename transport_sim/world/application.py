@@ -71,7 +71,7 @@ class Application:
         self._machine = Machine if kept_as_log else SnapshotMachine
 
     def fresh_copy(self) -> Application:
-        """Return a copy for use in another cluster. Replicas are not compared across clusters."""
+        """Return a copy of the application for another cluster. Replicas are not compared across clusters."""
         return Application(self._makes or None)
 
     def stop_comparing(self) -> None:
@@ -111,7 +111,7 @@ class Application:
         return text_of(self.example, command)
 
     def in_words(self, proposal: object) -> tuple[str, str] | None:
-        """Return the client name and the command text for a user's command; None for any other proposal."""
+        """Return (client name, command text) for a user's command; None for any other proposal."""
         if not self.of_users or not isinstance(proposal, bytes):
             return None
         found = sender_and_payload(decode(proposal).payload)

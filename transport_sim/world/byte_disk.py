@@ -49,7 +49,7 @@ TRIAL_CRASH_SHARE = 0.002
 
 
 class ByteDisk(SimDisk):
-    """A disk with files, and a model of what must be durable.
+    """A simulated disk that holds real file contents, with a model of which data must be durable.
 
     Arguments and attributes are those of `SimDisk`, but `policy` must be `always` or `interval(ms)`. Its faults differ
     in three ways. A write takes several steps, and the power may fail between any two, even during recovery. A full
@@ -94,7 +94,7 @@ class ByteDisk(SimDisk):
 
     @property
     def opened(self) -> Store:
-        """The storage of the running node."""
+        """The storage instance that the running node has opened."""
         assert self._store is not None, "the node uses its disk without having loaded it"
         return self._store
 
@@ -139,7 +139,7 @@ class ByteDisk(SimDisk):
         self._worker.stall(self._scheduler.now_us + duration_us)
 
     def retime(self) -> None:
-        """Apply a speed increase to the job that is already running; see `DiskWorker.retime`."""
+        """Reschedule the running job after the disk has become faster; see `DiskWorker.retime`."""
         self._worker.retime()
 
     def interrupt(self, kind: str, share: float, action: Callable[[], None]) -> None:
@@ -190,7 +190,7 @@ class ByteDisk(SimDisk):
     # Corruption
 
     def rot(self, share: float) -> None:
-        """Corrupt the byte at the relative position 0 <= share < 1 in the directory.
+        """Corrupt one byte of the data directory; `share` (0 <= share < 1) gives its relative position.
 
         In the log, only the part that a header marks as durable is corrupted: later damage would look like a torn
         write.
@@ -281,7 +281,7 @@ class ByteDisk(SimDisk):
         return self._outcome(started(self._owner, recover, self.files), self.files, self._left, self._may_lose_unsynced)
 
     def _outcome(self, found: Recovered, files: FaultyDisk, job: Job, is_shaken: bool) -> CrashState:
-        """Return the permitted crash state that matches `found`; raise `InvariantError` if there is none."""
+        """Return the permitted post-crash state that matches `found`; raise `InvariantError` if there is none."""
         possible = [*outcomes(job)]
         if is_shaken and self._unsynced:
             possible += without_unsynced(job, found, self.end[1] - self._unsynced)

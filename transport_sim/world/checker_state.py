@@ -39,7 +39,7 @@ class CommittedLost(InvariantError):
 
 
 class CheckerState:
-    """The checker's record of one node: the chains of its log and disk, and values that must never decrease."""
+    """The checker's record of one node: prefix ids for its log and disk, and values that must never decrease."""
 
     def __init__(self) -> None:
         self.entries: list[Entry | None] = []  # None for entries that a snapshot replaced
@@ -84,7 +84,7 @@ class CheckerState:
         self.turns = 0
 
     def misses_commands_of(self, host: Host) -> bool:
-        """Whether the state machine has unchecked commands. After a restore, all commands count as unchecked."""
+        """Whether the host has applied commands that the checker has not seen; after a restore, all are unseen."""
         if host.node.snapshots.restoring is not None:
             if host.node.leading is not None:
                 raise InvariantError("N7", f"{host.id} leads while its state machine is being restored")

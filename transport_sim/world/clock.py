@@ -10,7 +10,7 @@ from .scheduler import Scheduler
 
 
 class SimClock:
-    """The clock port of one host.
+    """One host's simulated clock, with its own offset and drift.
 
     Args:
         offset_us: the clock's reading when the run begins.
@@ -27,7 +27,7 @@ class SimClock:
         self.ahead_us = 0
 
     def jump(self, by_us: int) -> None:
-        """Jump forward or back, but never below 0."""
+        """Make the clock jump forward or back, but never below 0."""
         self._offset_us = max(self._offset_us + by_us, 0)
 
     def now_ms(self) -> int:
@@ -43,7 +43,7 @@ class SimClock:
 
 
 class SimTimer:
-    """The timer port of one running node."""
+    """One running node's simulated timer."""
 
     def __init__(self, scheduler: Scheduler, clock: SimClock, tell: Callable[[object], None]) -> None:
         self._scheduler = scheduler

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 
 
 class DecisionLog:
-    """Counts the decisions of a run and suppresses those that are not selected.
+    """Logs a run's random decisions, such as faults, and suppresses all but selected ones when shrinking.
 
     Args:
         only: keys of the decisions that may take effect; None for all.
@@ -35,7 +35,7 @@ class DecisionLog:
         self._all_may = True
 
     def strikes(self, kind: str, key: str) -> bool:
-        """Whether a fault may take effect; if so, it is counted."""
+        """Decide whether a fault may be injected, and count it if so."""
         if not self.acts(kind, key):
             return False
         self.faults[kind] += 1

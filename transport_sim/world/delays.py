@@ -15,7 +15,7 @@ CALM = 2
 
 @dataclass
 class DiskSpeed:
-    """Latency of writes.
+    """A simulated disk's write latency distribution.
 
     Attributes:
         least_us, usual_us: see `RandomSource.long_tailed`.
@@ -59,7 +59,7 @@ class Delays:
             self._done_in_us = max(self._done_in_us, self._scheduler.now_us - begun_us)
 
     def forget(self) -> None:
-        """Forget pending writes, after a crash."""
+        """Discard the latency measurements of pending writes, after a crash."""
         self._begun_us.clear()
 
     def look(self, timeout_us: int) -> bool:

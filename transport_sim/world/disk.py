@@ -35,7 +35,7 @@ class DamagedStorage(Exception):
 
 
 class SimDisk(Storage):
-    """Implements the storage port on a simulated disk.
+    """A simulated disk that implements the node's `Storage` interface in memory.
 
     Pending writes may finish in any order, like a queue of syncs. Each write builds on the previous one, so the durable
     state is the contiguous prefix of finished writes. A crash keeps that prefix, possibly further writes, and possibly
@@ -119,12 +119,12 @@ class SimDisk(Storage):
 
     @property
     def forgets(self) -> bool:
-        """Whether a restarted node finds an empty disk."""
+        """Whether the disk is volatile, so that a restarted node finds it empty."""
         return self.policy is NEVER
 
     @property
     def is_overtaken(self) -> bool:
-        """Whether a write has finished before an earlier one."""
+        """Whether a write has finished out of order, ahead of an earlier write."""
         return bool(self._done)
 
     @property
@@ -432,7 +432,7 @@ class SimDisk(Storage):
 
 
 def torn(write: Write, share: float) -> Write | None:
-    """Return the part of a torn write that recovery finds: the hard state and some, but not all, of the entries.
+    """Return the part of a torn write that survives: the hard state and some, but not all, of the entries.
 
     Returns None if nothing is found. A torn write never installs a snapshot, and leaves the log unchanged unless at
     least one entry survives.

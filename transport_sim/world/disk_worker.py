@@ -44,7 +44,9 @@ class Job:
 
 
 class DiskWorker:
-    """Runs jobs in order. A job that runs out of space is either abandoned, or retried while later jobs wait.
+    """Runs a simulated disk's jobs in order.
+
+    A job that runs out of space is either abandoned, or retried while later jobs wait.
 
     A job's operations take effect when it completes or the power fails; the disk is not observed in between.
 

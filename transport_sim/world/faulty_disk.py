@@ -33,7 +33,7 @@ class _File:
         self.lost = 0  # bit set of the blocks that cannot be written until the machine restarts
 
     def keep(self, offset: int, data: bytes) -> None:
-        """Make data durable, except in lost blocks."""
+        """Make data durable, except in blocks that are marked as lost."""
         blocks = _blocks(offset, data)
         if not self.lost & blocks:
             _put(self.durable, offset, data)
@@ -51,7 +51,7 @@ class _File:
 
 
 class FaultyDisk:
-    """The disk of one machine.
+    """One host's simulated file system, with a page cache and fault injection.
 
     Args:
         sector_bytes: the unit of atomic writes.
@@ -130,7 +130,7 @@ class FaultyDisk:
         self._changes.append(self._files)
 
     def sync_directory(self) -> None:
-        """Make the list of files durable."""
+        """Make file creations, deletions and renames durable."""
         self.before(("sync_directory",))
         self._durable = self._files
         self._changes = []
@@ -146,7 +146,7 @@ class FaultyDisk:
         file.lost &= (1 << block) - 1  # blocks read from the disk again are no longer lost
 
     def crash(self, rng: RandomSource, kept: float, tears: bool = False) -> None:
-        """Lose power.
+        """Simulate a power loss, in which unsynced writes may be lost or torn.
 
         Args:
             kept: probability that a write, or a sector of it, survives.

@@ -118,7 +118,7 @@ class World:
 
 
 class Host:
-    """A host with one member of the cluster; implements the transport and observer ports.
+    """A simulated host that runs one cluster member, and serves as that member's transport and observer.
 
     Attributes:
         actor: the running actor, or None while the node is down.
@@ -418,7 +418,7 @@ class Host:
     # Ports
 
     def send(self, messages: list[tuple[str, Message]]) -> None:
-        """Transport port: check every message, then send it."""
+        """Check each outgoing message against the invariants, then send it over the simulated network."""
         for receiver, message in messages:
             self._world.checker.sent(self, receiver, message)
             self._world.audit.sent(self, receiver, message)
@@ -426,7 +426,7 @@ class Host:
         self._world.network.send(self.id, messages)
 
     def observe(self, event: Event) -> None:
-        """Observer port: pass the event on. The checker does not rely on events; it inspects the node itself."""
+        """Forward a node's event. The checker does not rely on events; it inspects the node directly."""
         if isinstance(event, RoleChanged):
             self._world.leadership.observe(event)
             self._world.role_changed(self, event.role)
@@ -469,7 +469,7 @@ class Host:
         return delay_us if self._rng.strikes("busy", world.busy) else 0
 
     def _is_late(self) -> bool:
-        """Whether to defer the remaining work to the next batch."""
+        """Whether the actor should defer its remaining work to the next batch."""
         return self._lateness.strikes("busy", self._world.busy)
 
     def _turn_ended(self) -> None:

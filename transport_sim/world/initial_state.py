@@ -16,7 +16,7 @@ MAX_REIGN = 6  # maximum entries per leader
 
 
 def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], founding: bytes | None = None) -> None:
-    """Write logs that earlier leaders could have left under the rules of Raft (paper section 5.4.1).
+    """Fill empty disks with logs that earlier Raft leaders could have left (paper section 5.4.1).
 
     In each term, at most one member was elected, by a majority that voted in that term and whose logs were no more up
     to date than its own. The leader appended entries, and some members received a prefix of its log.

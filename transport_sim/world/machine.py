@@ -33,7 +33,7 @@ _ESCAPED = re.compile(rb"\\(.)")
 
 
 def addressed(name: str, payload: bytes) -> bytes:
-    """Return the command that carries a payload for the inner machine.
+    """Wrap a payload for the state machine under test in a uniquely named command.
 
     Args:
         name: makes the command unique; must not contain a space.
@@ -43,7 +43,7 @@ def addressed(name: str, payload: bytes) -> bytes:
 
 
 def _payload(command: bytes) -> bytes | None:
-    """Return the payload for the inner machine, or None if the command has none."""
+    """Return a command's payload for the state machine under test, or None if it has none."""
     if not command.startswith(_MARK):
         return None
     written = command[command.index(b" ") + 1 :]
@@ -51,18 +51,18 @@ def _payload(command: bytes) -> bytes | None:
 
 
 def version_at(position: int) -> int:
-    """Return the active version at a position of the inner machine; 0 for an unversioned machine."""
+    """Return the machine version that is active at a state machine position; 0 for an unversioned machine."""
     return position // _OF_VERSION
 
 
 def sender_and_payload(command: bytes) -> tuple[str, bytes] | None:
-    """Return the name of the client process and the payload for the inner machine, or None if there is no payload."""
+    """Split a command into its client's name and its payload; return None if it has no payload."""
     payload = _payload(command)
     return None if payload is None else (command[1 : command.index(b" ")].decode().rpartition("-")[0], payload)
 
 
 class Query:
-    """A query for the inner machine, in that machine's format."""
+    """A query for the state machine under test, in that machine's format."""
 
     __slots__ = ("query",)
 
@@ -74,7 +74,7 @@ class Query:
 
 
 class Answer:
-    """The inner machine's result for a command.
+    """A command's result from the state machine under test.
 
     Attributes:
         position: the number of applied commands, including this one.
@@ -144,7 +144,7 @@ class Machine:
             self.watcher = self._watcher
 
     def has_versions(self, name: str, oldest: int, newest: int, versions: MachineVersions | None) -> None:
-        """Give the machine a name and versions, and check the active version at each command."""
+        """Enable versioning: set the machine's name and versions, and check the active version at each command."""
         self.name, self.oldest, self.version = name, oldest, newest
         self._versions = versions
         self.use_version = self._use_version
@@ -158,7 +158,7 @@ class Machine:
 
     @property
     def _position(self) -> int:
-        """The inner machine's step count; replicas at the same position must have the same state."""
+        """The step count of the state machine under test; replicas at the same count must have the same state."""
         return len(self.commands) + self._moments + self.in_force * _OF_VERSION
 
     def _pass_time(self, now_ms: int) -> None:
@@ -180,7 +180,7 @@ class Machine:
             self._journal.add("pass_time", now_ms, self._position)
 
     def apply(self, command: bytes) -> int | Answer:
-        """Apply a command; return its position, or the answer of the inner machine."""
+        """Apply a command; return its position, or the result from the state machine under test."""
         self._check_is_whole("gets a command")
         self.commands.append(command)
         if self._versions is not None:
@@ -240,7 +240,7 @@ class Machine:
         return result_codec.encode((result.position, result.encoded))
 
     def read(self, query: Query | None) -> Any:
-        """Return the number of applied commands, or the inner machine's answer to a query."""
+        """Return the number of applied commands, or the query's result from the state machine under test."""
         self._check_is_whole("is read")
         return len(self.commands) if query is None else self.inner.read(query.query)
 
@@ -264,7 +264,7 @@ class Machine:
 
 
 class Watcher:
-    """Wraps the inner machine's poll function for a blocking query, and records when it was last called."""
+    """Wraps a blocking query's poll function, and records when the function was last called."""
 
     def __init__(self, machine: Machine, poll: Callable[[], Any]) -> None:
         self._machine = machine
@@ -272,7 +272,7 @@ class Watcher:
         self._polled_at = -1
 
     def __call__(self) -> Any:
-        """Return the answer, or None if there is none yet."""
+        """Poll the query; return its result, or None if there is none yet."""
         self._polled_at = self._machine._position
         return self._poll()
 

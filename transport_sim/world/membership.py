@@ -16,7 +16,7 @@ _LEVEL = "level "
 
 @dataclass(frozen=True)
 class Membership:
-    """The members as of one log entry. For the attributes see `Configuration`."""
+    """The checker's own decoding of a configuration entry. For the attributes see `Configuration`."""
 
     voters: tuple[str, ...] = ()
     outgoing: tuple[str, ...] = ()
@@ -54,12 +54,15 @@ class Membership:
         return (self.voters, self.outgoing) if self.outgoing else (self.voters,)
 
     def counts(self, id: str, incarnation: int) -> bool:
-        """Whether a disk may vote as `id`: only the bound incarnation may, or any while the cluster has no id."""
+        """Whether a vote from member `id` with this disk incarnation counts.
+
+        The member must be a voter. Once the cluster has an id, the incarnation must also match the configuration.
+        """
         is_voter = id in self.voters or id in self.outgoing
         return is_voter and (self.incarnations.get(id) == incarnation if self.cluster else True)
 
     def may_lead(self, id: str, incarnation: int) -> bool:
-        """Whether a disk may vote as `id` (see `counts`), and `id` is not a witness."""
+        """Whether member `id` with this disk incarnation may lead: its vote counts, and it is not a witness."""
         return self.counts(id, incarnation) and id not in self.witnesses
 
     def is_that_of(self, configuration: Configuration) -> bool:
@@ -113,7 +116,7 @@ class MembershipHistory:
         return [membership for _, membership in self._known]
 
     def behind(self, membership: Membership) -> list[Membership]:
-        """Return the memberships that follow `membership`."""
+        """Return the memberships that come after `membership` in the log."""
         memberships = self.all
         return memberships[next(at for at in range(len(memberships)) if memberships[at] is membership) + 1 :]
 

@@ -38,7 +38,7 @@ class Packet(NamedTuple):
 
 @dataclass(eq=False)
 class Hold:
-    """Holds back messages of the given types on the given links until they are released."""
+    """A rule that holds back messages of the given types on the given links until it is released."""
 
     links: Collection[tuple[str, str]]
     types: Collection[type[Message]]
@@ -64,7 +64,7 @@ class NetworkConditions:
 
 
 class Network:
-    """Carries messages between members. Links preserve order, like TCP, unless reordering is injected.
+    """The simulated network. Links preserve message order, like TCP, unless reordering is injected.
 
     Args:
         rng: forked for each link.
@@ -172,7 +172,7 @@ class Network:
         return self._strays_until_us.get(sender, 0) > self._scheduler.now_us
 
     def has_strays_beyond(self, share: float) -> bool:
-        """Whether any message is still in flight that was reordered while the reorder rate was above `share`."""
+        """Whether reordered messages may still be in flight from a period with a reorder rate above `share`."""
         return any(
             until_us > self._scheduler.now_us for was, until_us in self._conditions_until_us.items() if was > share
         )
@@ -203,7 +203,7 @@ class Network:
         self.cut = {(a, b) for a in members for b in members if a != b and group_of[a] != group_of[b]}
 
     def in_time(self, member: str) -> None:
-        """Stop delaying messages to a member."""
+        """Stop injecting extra delay into messages to a member."""
         self.late.pop(member, None)
 
     def heal(self) -> None:
@@ -226,11 +226,11 @@ class Network:
                 self._scheduler.after(0, self._arrive, *packet)
 
     def remember(self) -> None:
-        """From now on, keep the latest delivered messages for `past`."""
+        """Start recording recently delivered messages, so that `past` can return them."""
         self._past = {}
 
     def past(self, receiver: str, kind: type[Message]) -> Sequence[Packet]:
-        """Return the latest messages of a type that reached a member's machine, oldest first."""
+        """Return the most recent messages of a type that reached a member's host, oldest first."""
         return (self._past or {}).get((receiver, kind), ())
 
     def replay(self, packet: Packet) -> None:

@@ -30,7 +30,7 @@ _Found = TypeVar("_Found")
 
 @dataclass(frozen=True)
 class CrashState:
-    """A state that a crash may leave.
+    """A state in which a crash may leave the disk.
 
     Attributes:
         writes: the pending writes that took effect, the last one possibly in part.
@@ -47,7 +47,7 @@ class CrashState:
 
 
 def outcomes(job: Job) -> Iterator[CrashState]:
-    """Yield the states that a crash during a job may leave: a prefix of the job's writes, or its snapshot."""
+    """Yield the possible disk states after a crash during a job: a prefix of its writes, or its snapshot."""
     yield CrashState()
     taken: list[Write] = []
     for write in job.writes:
@@ -80,7 +80,7 @@ def _parts(write: Write) -> Iterator[Write]:
 
 
 def started(owner: str, start: Callable[..., _Found], *arguments: object) -> _Found:
-    """Reopen a storage after a crash with `recover` or `Store`; raise `InvariantError` if its files are unreadable."""
+    """Reopen storage after a crash with `recover` or `Store`; raise `InvariantError` if its files are unreadable."""
     try:
         return start(*arguments)
     except StorageError as error:
@@ -88,7 +88,7 @@ def started(owner: str, start: Callable[..., _Found], *arguments: object) -> _Fo
 
 
 def covered(files: FaultyDisk, number: int) -> int:
-    """Return the offset up to which the headers of an intact segment mark it as durable."""
+    """Return the offset up to which an intact log segment is marked as synced by its batch headers."""
     name = segment.file_name(number)
     header = segment.read_header(files.read(name, 0, segment.HEADER_BYTES), name)
     assert header is not None, "the storage has just been recovered"
@@ -125,7 +125,9 @@ def difference(found: Recovered, files: FaultyDisk, model: SimDisk) -> str | Non
 
 
 def goes_on(opened: Store, files: FaultyDisk, rng: RandomSource, segment_bytes: int) -> str | None:
-    """Write an entry after a recovery, cut the power and recover again; return the problem, or None.
+    """Check that recovered storage is usable: write an entry, cut the power and recover again.
+
+    Returns a description of the problem, or None.
 
     Nothing may be lost, and no old data may reappear. This modifies `files`.
     """

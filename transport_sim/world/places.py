@@ -108,7 +108,7 @@ class HostAddresses:
             self._connect_soon(other)
 
     def finds(self, sender: str, receiver: str, message: Message) -> bool:
-        """Whether the sender would send this message to the receiver's current address."""
+        """Whether the sender would route this message to the receiver's current address."""
         book = self._books[sender]
         namesake = book.namesake(receiver, message)
         return namesake is not None and self.of(receiver) in ([namesake] if namesake else book.addresses(receiver))
@@ -119,7 +119,7 @@ class HostAddresses:
             self._hear(receiver, message.sender, message.incarnation, message.cluster, message.from_leader)
 
     def turn_ended(self, host: Host) -> None:
-        """Follow changes to the configuration and the commit index after a batch."""
+        """Update the address books with a host's configuration and commit index after a batch."""
         node, book = host.node, self._books[host.id]
         known = node.log.configurations
         if self._followed.get(host.id) is not known.newest:
@@ -189,7 +189,10 @@ class HostAddresses:
             self._scheduler.after(GREETING_US, connect)
 
     def _connect(self, host: Host, is_due: bool = False) -> None:
-        """Unverify disconnected peers and probe new connections; if `is_due` and any peer is unverified, probe all."""
+        """Drop the address proofs of disconnected peers, and probe newly connected ones.
+
+        If `is_due` and any peer's address is unproven, probe all reachable peers.
+        """
         book, before = self._books[host.id], self._links[host.id]
         reachable = self._reachable(host)
         links = self._links[host.id] = {other.id: other.starts for other in reachable}

@@ -19,7 +19,7 @@ MACHINES = 3
 
 
 class FutureReleaseConfig(Config):
-    """The config of a future release."""
+    """The `Config` of a simulated future release."""
 
     program_level = LATEST
 

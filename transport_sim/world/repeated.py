@@ -7,7 +7,10 @@ from .scheduler import Scheduler
 
 
 class Repeated:
-    """Calls `_act` until stopped, except while `paused`. Subclasses define `_act` and call `_again` to start."""
+    """A base class for recurring actions: calls `_act` until stopped, except while `paused`.
+
+    Subclasses define `_act`, and call `_again` to start.
+    """
 
     def __init__(self, scheduler: Scheduler, rng: RandomSource, mean_pause_us: int, least_pause_us: int = 0) -> None:
         self.paused = False

@@ -17,7 +17,7 @@ NOT_ENCODED = "a result that cannot be encoded"
 def differing(
     command: bytes, machines: tuple[object, object], results: tuple[bytes | None, bytes | None]
 ) -> tuple[str, str]:
-    """Format two results of one command. For long bytes, and dicts with the same keys, show only the difference.
+    """Format two differing results of one command. For long bytes and same-keyed dicts, show only the difference.
 
     `results` are encoded, or None where encoding failed.
     """

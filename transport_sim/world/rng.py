@@ -38,7 +38,7 @@ class RandomSource:
         return probability > 0 and self.unit() < probability
 
     def strikes(self, kind: str, probability: float = 1.0) -> bool:
-        """Whether a fault occurs: with this probability, from 0 to 1, and only if the decision log allows it."""
+        """Decide whether to inject a fault: with this probability, from 0 to 1, if the decision log allows it."""
         if probability <= 0 or self.unit() >= probability:
             return False
         self._decided += 1

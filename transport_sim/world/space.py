@@ -19,7 +19,7 @@ KEPT_BACK_BYTES = 1_000
 
 
 class Space:
-    """Tracks the reserved and used space on one disk.
+    """Tracks the reserved and used space on one simulated disk.
 
     Args:
         tell: posts to the node's mailbox.

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class StoredDisk(ByteDisk):
-    """Implements the storage port with the real storage code; see `ByteDisk` for the arguments."""
+    """The real storage code running on a simulated disk; see `ByteDisk` for the arguments."""
 
     def __init__(self, *arguments: Any, **more: Any) -> None:
         self._contents: dict[int, bytes] = {}  # received content of each snapshot, by fingerprint
@@ -61,7 +61,7 @@ class StoredDisk(ByteDisk):
         return opened.restored
 
     def _take_over_download(self) -> None:
-        """Update the model with the part of a snapshot that the storage has kept (contract N2)."""
+        """Update the model with the partial snapshot download that survived the restart (contract N2)."""
         self._drop_download()
         kept = self.opened.restored.download
         if kept is None:
@@ -196,7 +196,7 @@ class StoredDisk(ByteDisk):
         done: Callable[[int], object],
         saved: tuple[Snapshot, bytes] | None = None,
     ) -> None:
-        """Like `attempt`, but then replenish the reserve, since a snapshot may use the ballast."""
+        """Execute snapshot operations, then replenish the reserved space, since they may use up the ballast."""
 
         def over(number: int) -> None:
             done(number)

@@ -68,5 +68,5 @@ class StoredSpace(Space):
             self._disk.files.capacity = self._disk.files.used
 
     def make(self) -> None:
-        """Free up space; the node detects this on its own."""
+        """Free up disk space without notifying the node, which must detect the change itself."""
         self._disk.files.capacity = None

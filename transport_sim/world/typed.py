@@ -40,11 +40,11 @@ class TypedHooks:
         return bool(self.inner.use_level(level if self._follows_levels() else FEATURE_LEVEL))
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return the state for comparison. All versions report the same layout, so their states must match."""
+        """Return (layout, state) for comparing replicas. All versions report layout 0, so their states must match."""
         return 0, self._comparable()
 
     def lost_by_restore(self) -> str:
-        """Record a state change; occasionally restore a copy, and return the first difference, if any."""
+        """Record a state change, and occasionally test a snapshot round trip; return the first difference, if any."""
         self._changes += 1
         if self._changes < self._next_restore:
             return ""
