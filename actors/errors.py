@@ -215,6 +215,13 @@ class CommandRefused(ProposalRefused):
         super().__init__(f"the store rejected the request: {problem}; nothing was changed")
 
 
+class StoreFull(CommandRefused):
+    """The write would grow the store beyond its quota; nothing was changed. Reads and deletes still work."""
+
+    def __init__(self, problem: str) -> None:
+        ProposalRefused.__init__(self, f"{problem}; nothing was changed")
+
+
 class LeaseExpired(ProposalRefused):
     """The lease does not exist: it has expired or was revoked. Nothing was changed.
 

@@ -37,7 +37,7 @@ _EXPORTS = {
     "quorate.client.async_client": "AsyncClient",
     "quorate.client.client": "Client",
     "quorate.client.client_core": "EndpointAnswer EndpointStatus",
-    "quorate.client.kv_types": "Item Lease Page",
+    "quorate.client.kv_types": "Item Lease LeaseInfo Page StoreUsage",
     "quorate.client.pipeline": "Pipeline",
     "quorate.client.transactions": "Batch Outcome Transaction",
     "quorate.client.watches": "Event Watch",

@@ -20,7 +20,9 @@ from quorate.client.client_core import EndpointAnswer as EndpointAnswer
 from quorate.client.client_core import EndpointStatus as EndpointStatus
 from quorate.client.kv_types import Item as Item
 from quorate.client.kv_types import Lease as Lease
+from quorate.client.kv_types import LeaseInfo as LeaseInfo
 from quorate.client.kv_types import Page as Page
+from quorate.client.kv_types import StoreUsage as StoreUsage
 from quorate.client.pipeline import Pipeline as Pipeline
 from quorate.client.transactions import Batch as Batch
 from quorate.client.transactions import Outcome as Outcome
@@ -87,6 +89,7 @@ from actors.errors import NotRunning as NotRunning
 from actors.errors import NotWatchable as NotWatchable
 from actors.errors import ResultNotKept as ResultNotKept
 from actors.errors import SessionExpired as SessionExpired
+from actors.errors import StoreFull as StoreFull
 from actors.errors import TakesNoSnapshots as TakesNoSnapshots
 from actors.errors import TooManyLeases as TooManyLeases
 from actors.errors import TookEffect as TookEffect

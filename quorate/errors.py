@@ -15,8 +15,8 @@ from importlib import import_module
 _EXPORTS = {
     "actors.errors": (
         "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
-        "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired TakesNoSnapshots TooManyLeases "
-        "TookEffect Unavailable UnknownNode WrongThread"
+        "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired StoreFull TakesNoSnapshots "
+        "TooManyLeases TookEffect Unavailable UnknownNode WrongThread"
     ),
     "actors.metrics.selection": "UnknownMetric",
     "actors.storage.backup_file": "DamagedBackup FileIsThere NoOrdinaryFile",

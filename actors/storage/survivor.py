@@ -9,6 +9,7 @@ from pathlib import Path
 from raft.errors import InvalidConfig
 from raft.machines.kv import INVALID, KeyValue, Result
 from raft.machines.kv_commands import MalformedCommand
+from raft.machines.kv_quota import FULL
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.members.recovery import SKIPPED
@@ -35,7 +36,7 @@ class AssumedStore(KeyValue):
 
     def apply(self, command: bytes) -> Result:
         result = super().apply(command)
-        if result.outcome == INVALID:
+        if result.outcome == INVALID and not str(result.problem).startswith(FULL):
             self._malformed += 1
         else:
             self._understood += 1

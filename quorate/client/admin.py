@@ -1,4 +1,4 @@
-"""Cluster administration: membership, leadership, backups and debugging."""
+"""Cluster administration: membership, leadership, the quota, backups and debugging."""
 
 from __future__ import annotations
 
@@ -6,8 +6,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actors.client.deadline import Deadline
-from actors.runtime.loop import run
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop, run
 from raft.changes import LEARNER, REMOVED, VOTER, Change
+
+from . import kv_operations
+from .kv_calls import AsyncKeyValueCalls
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
@@ -114,6 +118,19 @@ class ClusterAdmin:
         """
         return run(self._async.transfer_leadership(target, timeout))
 
+    def set_quota(self, quota: int | None, timeout: float = 5.0) -> None:
+        """Set the key-value store's quota in bytes, or remove it with None. `Client.usage` reports the current one.
+
+        A quota below the store's size deletes nothing: the store refuses to grow until it fits again.
+
+        Raises:
+            OutOfBounds: the quota is neither None nor a positive integer.
+            CommandRefused: the cluster did not reach feature level 5 in time.
+            Unavailable, OutcomeUnknown: the cluster did not respond in time. The call is safe to repeat.
+            NotKeyValue: the cluster runs a different state machine.
+        """
+        run(self._async.set_quota(quota, timeout))
+
     def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster.
 
@@ -157,8 +174,9 @@ class ClusterAdmin:
 class AsyncClusterAdmin:
     """The `cluster` attribute of `AsyncClient`. Arguments and errors are those of `ClusterAdmin`."""
 
-    def __init__(self, dispatcher: Dispatcher[Core]) -> None:
+    def __init__(self, dispatcher: Dispatcher[Core], loop: Loop = GEVENT) -> None:
         self._dispatcher = dispatcher
+        self._loop = loop
 
     async def add_member(
         self,
@@ -194,6 +212,10 @@ class AsyncClusterAdmin:
     async def transfer_leadership(self, target: str | None = None, timeout: float = 5.0) -> str:
         """Transfer leadership to `target`, by default the most up-to-date voter, and return the new leader's id."""
         return await self._dispatcher.call(lambda core, deadline: core.transfer(target, deadline), timeout)
+
+    async def set_quota(self, quota: int | None, timeout: float = 5.0) -> None:
+        """Set the key-value store's quota in bytes, or remove it with None."""
+        await kv_operations.set_quota(AsyncKeyValueCalls(self._dispatcher, self._loop), quota, timeout)
 
     async def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""

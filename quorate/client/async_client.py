@@ -52,7 +52,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         discovery = Discovery.of(discover)
         self._core = ClientCore(endpoints, machine, keys, server_keys, tracing, loop, look_up, discovery)
         super().__init__(_LoopDispatcher(self._core, loop), loop)
-        self._admin = AsyncClusterAdmin(self._dispatcher)
+        self._admin = AsyncClusterAdmin(self._dispatcher, loop)
         self._connect_blocking = partial(
             Client, endpoints, machine=machine, keys=keys, server_keys=server_keys, discover=cast(bool, discovery)
         )

@@ -13,17 +13,19 @@ from actors.arguments import as_bytes
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.client.stale_read import StaleRead
-from actors.errors import CommandRefused, LeaseExpired, TooManyLeases
+from actors.errors import LeaseExpired
 from actors.runtime.default_loop import GEVENT
 from actors.runtime.loop import Loop, run
 from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import InvalidConfig
 from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
-from raft.machines.kv import CROWDED, DONE, INVALID, NO_LEASE, Result
+from raft.machines.kv import DONE, NO_LEASE, Result
 from raft.machines.kv_commands import OutOfBounds
 
+from . import kv_operations
 from .dispatch import Core, DispatchedWaiter, Dispatcher
-from .kv_types import AsyncLease, BaseLease, Item, Lease, Page, lease_id
+from .kv_results import checked, granted, ttl_in_ms
+from .kv_types import AsyncLease, BaseLease, Item, Lease, LeaseInfo, Page, StoreUsage, lease_id
 from .transactions import AsyncBatch, AsyncTransaction, Batch, Transaction
 from .watches import AsyncWatch, BaseWatch, RestoreDetector, Watch
 
@@ -59,18 +61,31 @@ class KeyValueCalls:
             timeout: in seconds.
             lease: attach the key to this lease, so that it is deleted when the lease ends. A `put` without a lease
                 detaches the key from its previous lease.
-            ttl: delete the key after this many seconds, 0.1 to 31,536,000 (a year). This grants a lease for the key
-                alone; to renew or share a lease, call `grant` instead.
+            ttl: delete the key after this many seconds, 0.1 to 31,536,000 (a year). The key gets a lease of its own,
+                which ends when the key is overwritten or deleted.
 
         Raises:
             Unavailable: no leader accepted the write in time. It had no effect.
             OutcomeUnknown: the write was not confirmed in time. It may still take effect, at most once.
             OutOfBounds: the key, value or ttl is invalid, or both `lease` and `ttl` were given. Nothing was sent.
             LeaseExpired: the lease has expired or never existed. Nothing was stored.
-            TooManyLeases: `ttl` was given and the store already has 100,000 leases. Nothing was stored.
+            StoreFull: the store would grow beyond its quota. Nothing was stored.
+            TooManyLeases: only below feature level 5, where `ttl` needs a `grant`. Nothing was stored.
             NotKeyValue: the cluster runs a different state machine.
         """
         run(self._async.put(key, value, timeout, lease=lease, ttl=ttl))
+
+    def put_item(
+        self,
+        key: bytes | str,
+        value: bytes | str,
+        timeout: float = 5.0,
+        *,
+        lease: int | Lease = 0,
+        ttl: float | None = None,
+    ) -> Item:
+        """Like `put`, but return the stored item, with the revision of this write and the key's lease."""
+        return run(self._async.put_item(key, value, timeout, lease=lease, ttl=ttl))
 
     def get(self, key: bytes | str, timeout: float = 5.0, *, consistency: str = LINEARIZABLE) -> bytes | None:
         """Return the value of a key, or None if it does not exist.
@@ -98,15 +113,42 @@ class KeyValueCalls:
         """Delete a key and return whether it existed. Fails in the same ways as `put`."""
         return run(self._async.delete(key, timeout))
 
-    def cas(self, key: bytes | str, expected: bytes | str | None, value: bytes | str, timeout: float = 5.0) -> bool:
+    def delete_prefix(self, prefix: bytes | str, timeout: float = 5.0, *, allow_empty: bool = False) -> int:
+        """Delete all keys that start with `prefix`, and return how many there were.
+
+        Up to 1000 keys are deleted atomically. More are deleted in key order, in batches of 1000, so a call that fails
+        may have deleted some of them; it is safe to repeat. Below feature level 5, keys are read and then deleted, 128
+        at a time.
+
+        Args:
+            timeout: for each batch, in seconds.
+            allow_empty: accept an empty prefix, which deletes every key in the store.
+
+        Raises:
+            OutOfBounds: the prefix is invalid, or empty without `allow_empty`. Nothing was sent.
+            Unavailable: no leader accepted the first batch in time. Nothing was deleted.
+            OutcomeUnknown: some of the keys may have been deleted.
+        """
+        return run(self._async.delete_prefix(prefix, timeout, allow_empty=allow_empty))
+
+    def cas(
+        self,
+        key: bytes | str,
+        expected: bytes | str | None,
+        value: bytes | str,
+        timeout: float = 5.0,
+        *,
+        keep_lease: bool = False,
+    ) -> bool:
         """Compare and set: store `value` only if the key holds `expected`, and return whether it did.
 
             if client.cas("owner", None, "me"):
                 print("there was no owner before")
 
-        If `expected` is None, the key must not exist. Fails in the same ways as `put`.
+        If `expected` is None, the key must not exist. Like `put`, this detaches the key from its lease or TTL, unless
+        `keep_lease` is set. Fails in the same ways as `put`.
         """
-        return run(self._async.cas(key, expected, value, timeout))
+        return run(self._async.cas(key, expected, value, timeout, keep_lease=keep_lease))
 
     # Many keys
 
@@ -168,6 +210,15 @@ class KeyValueCalls:
         """
         return run(self._async.prefix(prefix, limit=limit, timeout=timeout, consistency=consistency))
 
+    def usage(self, timeout: float = 5.0) -> StoreUsage:
+        """Return the size of the store and its quota.
+
+        Raises:
+            Unavailable: no member served the read in time.
+            CommandRefused: the member runs version 0.1.
+        """
+        return run(self._async.usage(timeout))
+
     # Leases and watches
 
     def grant(self, ttl: float, timeout: float = 5.0) -> Lease:
@@ -177,7 +228,7 @@ class KeyValueCalls:
             client.put("workers/1", "ready", lease=lease)
             lease.keep_alive()  # repeat this, for instance every 3 seconds
 
-        Fails in the same ways as `put` with a `ttl`.
+        Fails in the same ways as `put`, and with `TooManyLeases` if 100,000 granted leases exist.
         """
         lease = run(self._async.grant(ttl, timeout))
         return Lease(self, lease.id, lease.ttl)
@@ -189,6 +240,25 @@ class KeyValueCalls:
     def revoke(self, lease: int | Lease, timeout: float = 5.0) -> bool:
         """Revoke a lease and delete its keys. Return whether it still existed."""
         return run(self._async.revoke(lease, timeout))
+
+    def lease_info(self, lease: int | Lease, timeout: float = 5.0) -> LeaseInfo:
+        """Return a lease's remaining time and its keys.
+
+        Log time advances only with the log, so this call first commits an entry that changes nothing.
+
+        Raises:
+            LeaseExpired: the lease has expired or never existed.
+            Unavailable: the cluster did not respond in time.
+            CommandRefused: the member runs version 0.1.
+        """
+        return run(self._async.lease_info(lease, timeout))
+
+    def leases(self, timeout: float = 5.0) -> list[LeaseInfo]:
+        """Return all leases, including those of keys with a TTL, sorted by id. Fails in the same ways as `lease_info`.
+
+        A long list is read in pages, each within `timeout`, and is then not a snapshot of one moment.
+        """
+        return run(self._async.leases(timeout))
 
     def watch(
         self,
@@ -330,13 +400,20 @@ class AsyncKeyValueCalls:
         command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
         if ttl is None and not lease:
             await self._command(command, timeout)
-            return
-        deadline = Deadline(timeout)
-        if ttl is not None:
-            if lease:
-                raise OutOfBounds("ttl", "given with a lease", "omitted, because the lease already has a TTL")
-            lease = await self.grant(ttl, deadline.left_s)
-        await self.txn().put(key, value, lease=lease).commit(deadline.left_s)
+        else:
+            await self.put_item(key, value, timeout, lease=lease, ttl=ttl)
+
+    async def put_item(
+        self,
+        key: bytes | str,
+        value: bytes | str,
+        timeout: float = 5.0,
+        *,
+        lease: int | BaseLease = 0,
+        ttl: float | None = None,
+    ) -> Item:
+        """Like `put`, but return the stored item, with the revision of this write and the key's lease."""
+        return await kv_operations.put_item(self, as_bytes("key", key), as_bytes("value", value), lease, ttl, timeout)
 
     async def get(self, key: bytes | str, timeout: float = 5.0, *, consistency: str = LINEARIZABLE) -> bytes | None:
         """Return the value of a key, or None if it does not exist. The read is linearizable."""
@@ -358,12 +435,25 @@ class AsyncKeyValueCalls:
         """Delete a key and return whether it existed."""
         return (await self._command(kv_commands.delete(as_bytes("key", key)), timeout)).value is not None
 
+    async def delete_prefix(self, prefix: bytes | str, timeout: float = 5.0, *, allow_empty: bool = False) -> int:
+        """Delete all keys that start with `prefix`, and return how many there were."""
+        return await kv_operations.delete_prefix(self, as_bytes("key", prefix), allow_empty, timeout)
+
     async def cas(
-        self, key: bytes | str, expected: bytes | str | None, value: bytes | str, timeout: float = 5.0
+        self,
+        key: bytes | str,
+        expected: bytes | str | None,
+        value: bytes | str,
+        timeout: float = 5.0,
+        *,
+        keep_lease: bool = False,
     ) -> bool:
         """Compare and set: store `value` only if the key holds `expected`, and return whether it did."""
         expected = None if expected is None else as_bytes("expected", expected)
-        command = kv_commands.cas(as_bytes("key", key), expected, as_bytes("value", value))
+        key, value = as_bytes("key", key), as_bytes("value", value)
+        command = kv_commands.cas(key, expected, value)
+        if keep_lease and expected is not None:
+            return await kv_operations.cas_keeping_lease(self, key, expected, value, timeout)
         return (await self._command(command, timeout)).outcome == DONE
 
     # Many keys
@@ -389,8 +479,7 @@ class AsyncKeyValueCalls:
         query = kv_ranges.between(as_bytes("key", start), None if end is None else as_bytes("key", end), limit)
         if consistency not in _CONSISTENT:
             raise _invalid_consistency(consistency)
-        revision, items, next_key = (await self._query(query, timeout, consistency)).value
-        return Page([Item(*item) for item in items], revision, next_key)
+        return await kv_operations.read_page(self, query, timeout, consistency)
 
     async def prefix(
         self,
@@ -406,16 +495,16 @@ class AsyncKeyValueCalls:
             start, kv_ranges.after_prefix(start), limit=limit, timeout=timeout, consistency=consistency
         )
 
+    async def usage(self, timeout: float = 5.0) -> StoreUsage:
+        """Return the size of the store and its quota."""
+        return await kv_operations.usage(self, timeout)
+
     # Leases and watches
 
     async def grant(self, ttl: float, timeout: float = 5.0) -> AsyncLease:
         """Create a lease that expires after `ttl` seconds unless it is renewed."""
-        if type(ttl) not in (int, float) or not 0 <= ttl <= kv_leases.MAX_TTL_MS:
-            raise OutOfBounds("ttl", repr(ttl), "0.1 to 31536000 seconds")
-        result = await self._command(kv_leases.grant(round(ttl * 1000)), timeout)
-        if result.outcome == CROWDED:
-            raise TooManyLeases(result.value)
-        id, ttl_ms = result.value
+        ttl_ms = ttl_in_ms(ttl)
+        id = granted(await self._command(kv_leases.grant(ttl_ms), timeout))
         return AsyncLease(self, id, ttl_ms / 1000)
 
     async def keep_alive(self, lease: int | BaseLease, timeout: float = 5.0) -> None:
@@ -428,6 +517,14 @@ class AsyncKeyValueCalls:
         """Revoke a lease and delete its keys. Return whether it still existed."""
         existed: bool = (await self._command(kv_leases.revoke(lease_id(lease)), timeout)).value
         return existed
+
+    async def lease_info(self, lease: int | BaseLease, timeout: float = 5.0) -> LeaseInfo:
+        """Return a lease's remaining time and its keys. Raises `LeaseExpired` if it has expired or never existed."""
+        return await kv_operations.lease_info(self, lease_id(lease), timeout)
+
+    async def leases(self, timeout: float = 5.0) -> list[LeaseInfo]:
+        """Return all leases, including those of keys with a TTL, sorted by id."""
+        return await kv_operations.leases(self, timeout)
 
     async def watch(
         self,
@@ -524,13 +621,6 @@ class AsyncKeyValueCalls:
         start = current + 1 if start is None else start
         detector = RestoreDetector(start, current, self._revision)
         return kind(await self.waiter(deadline.left_s), self._check_key_value, watched, is_prefix, start, detector)
-
-
-def checked(result: Result) -> Result:
-    """Return the store's result, or raise `CommandRefused` if the store rejected the request as invalid."""
-    if result.outcome == INVALID:
-        raise CommandRefused(str(result.problem))
-    return result
 
 
 def _invalid_consistency(consistency: str, hint: str = "") -> InvalidConfig:

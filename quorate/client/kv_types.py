@@ -14,7 +14,7 @@ class Item:
     """A key with its value.
 
     Attributes:
-        revision: the revision of its last change. It is 0 until the store's first watch, transaction or lease.
+        revision: the revision of its last change.
         lease: the id of its lease, or 0.
     """
 
@@ -29,13 +29,46 @@ class Page:
     """Items in key order, all read at the same revision.
 
     Attributes:
-        revision: the store's revision. It is 0 until the store's first watch, transaction or lease.
+        revision: the store's revision. A watch from the next revision reports every later change.
         next_key: the first key that did not fit; None on the last page.
     """
 
     items: list[Item]
     revision: int
     next_key: bytes | None
+
+
+@dataclass(frozen=True)
+class LeaseInfo:
+    """The state of a lease.
+
+    Attributes:
+        ttl: its time to live, in seconds.
+        remaining: the seconds of log time until it expires, unless it is renewed.
+        keys: the keys attached to it, sorted.
+    """
+
+    id: int
+    ttl: float
+    remaining: float
+    keys: list[bytes]
+
+
+@dataclass(frozen=True)
+class StoreUsage:
+    """The size of the store.
+
+    Attributes:
+        bytes: what counts against the quota: all keys and values, plus 160 bytes per key and 512 bytes per lease.
+        keys: the number of keys.
+        leases: the number of leases, including those of keys with a TTL.
+        quota: the size in bytes beyond which the store refuses to grow; None if it has no quota.
+    """
+
+    bytes: int
+    keys: int
+    leases: int
+    quota: int | None
 
 
 class BaseLease:

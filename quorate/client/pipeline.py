@@ -25,7 +25,7 @@ from transport_zmq.wire.rows import BATCH_ITEMS
 
 from .client_core import ClientCore
 from .dispatch import Dispatcher
-from .kv_calls import checked
+from .kv_results import checked
 from .kv_types import Lease
 from .node_connection import ANSWER_S
 
@@ -132,9 +132,17 @@ class Pipeline:
         return self._start(self._commands, command, timeout, _key_existed)
 
     def cas(
-        self, key: bytes | str, expected: bytes | str | None, value: bytes | str, timeout: float = 5.0
+        self,
+        key: bytes | str,
+        expected: bytes | str | None,
+        value: bytes | str,
+        timeout: float = 5.0,
+        *,
+        keep_lease: bool = False,
     ) -> GeventFuture[bool]:
         """Start `Client.cas`, and return a future with its result."""
+        if keep_lease:
+            return self.call(self._client.cas, key, expected, value, timeout, keep_lease=True)
         try:
             self._core.check_key_value()
             known = None if expected is None else as_bytes("expected", expected)

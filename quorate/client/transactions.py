@@ -7,13 +7,15 @@ from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar
 
 from actors.arguments import as_bytes
-from actors.errors import LeaseExpired
+from actors.client.deadline import Deadline
+from actors.errors import CommandRefused, LeaseExpired
 from actors.runtime.loop import run
-from raft.machines import kv_transactions
+from raft.machines import kv_leases, kv_transactions
 from raft.machines.kv import NO_LEASE, Result
-from raft.machines.kv_commands import DELETE, GET, PUT
+from raft.machines.kv_commands import DELETE, GET, PUT, PUT_WITH_TTL, OutOfBounds
 from raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VALUE
 
+from .kv_results import granted, is_unsupported, ttl_in_ms
 from .kv_types import BaseLease, Item, lease_id
 
 T = TypeVar("T", bound="BaseTransaction")
@@ -69,9 +71,14 @@ class BaseTransaction:
         """Add a condition: the key was last changed at this revision. 0 means that it must not exist."""
         return self._if(REVISION, key, revision)
 
-    def put(self, key: bytes | str, value: bytes | str, *, lease: int | BaseLease = 0) -> Self:
-        """Store a value under a key, attached to a lease if one is given."""
-        self._operations.append((PUT, as_bytes("key", key), as_bytes("value", value), lease_id(lease)))
+    def put(
+        self, key: bytes | str, value: bytes | str, *, lease: int | BaseLease = 0, ttl: float | None = None
+    ) -> Self:
+        """Store a value under a key, optionally attached to a lease or with a time to live, as in `Client.put`."""
+        if ttl is not None and lease:
+            raise OutOfBounds("ttl", "given with a lease", "omitted, because the lease already has a TTL")
+        operation, number = (PUT, lease_id(lease)) if ttl is None else (PUT_WITH_TTL, ttl_in_ms(ttl))
+        self._operations.append((operation, as_bytes("key", key), as_bytes("value", value), number))
         return self
 
     def get(self, key: bytes | str) -> Self:
@@ -99,15 +106,51 @@ class BaseTransaction:
         return kv_transactions.encode(self._conditions, self._then, self._otherwise)
 
     async def _commit(self, timeout: float) -> Outcome:
-        result = await self._send(self.encode(), timeout)
-        if result.outcome == NO_LEASE:
-            raise LeaseExpired(result.value)
-        succeeded, revision, results = result.value
-        return Outcome(succeeded, revision, [Item(*one) if type(one) is tuple else one for one in results])
+        succeeded, revision, results = await self._results(timeout)
+        return Outcome(succeeded, revision, [_public(result) for result in results])
+
+    async def _results(self, timeout: float) -> tuple[bool, int, list[Any]]:
+        """Commit the transaction, and return the value of its result as `KeyValue.apply` describes it."""
+        command = self.encode()
+        deadline = Deadline(timeout)
+        try:
+            return _value_of(await self._send(command, timeout))
+        except CommandRefused as error:
+            if not is_unsupported(error, PUT_WITH_TTL):
+                raise
+        # Below feature level 5, each TTL needs a lease of its own, which outlives the key.
+        then = [await self._with_lease(operation, deadline) for operation in self._then]
+        otherwise = [await self._with_lease(operation, deadline) for operation in self._otherwise]
+        command = kv_transactions.encode(self._conditions, then, otherwise)
+        succeeded, revision, results = _value_of(await self._send(command, deadline.left_s))
+        for at, (operation, _, _, lease) in enumerate(then if succeeded else otherwise):
+            if operation == PUT:
+                results[at] = [results[at], lease]
+        return succeeded, revision, results
+
+    async def _with_lease(self, operation: kv_transactions.Operation, deadline: Deadline) -> kv_transactions.Operation:
+        kind, key, value, ttl_ms = operation
+        if kind != PUT_WITH_TTL:
+            return operation
+        return PUT, key, value, granted(await self._send(kv_leases.grant(ttl_ms), deadline.left_s))
 
     def _if(self, kind: int, key: bytes | str, operand: Any = None) -> Self:
         self._conditions.append((kind, as_bytes("key", key), operand))
         return self
+
+
+def _value_of(result: Result) -> tuple[bool, int, list[Any]]:
+    if result.outcome == NO_LEASE:
+        raise LeaseExpired(result.value)
+    value: tuple[bool, int, list[Any]] = result.value
+    return value
+
+
+def _public(result: Any) -> Any:
+    """Convert the result of an operation to its form in `Outcome.results`."""
+    if type(result) is tuple:
+        return Item(*result)
+    return result[0] if type(result) is list else result
 
 
 class Transaction(BaseTransaction):
@@ -129,6 +172,7 @@ class Transaction(BaseTransaction):
             OutcomeUnknown: the transaction was not confirmed in time. It may still take effect, at most once.
             OutOfBounds: the transaction is invalid or exceeds the limits of `encode`. Nothing was sent.
             LeaseExpired: a lease has expired or never existed. Nothing was changed.
+            StoreFull: the store would grow beyond its quota. Nothing was changed.
             CommandRefused: the gets would return more than 2 MiB. Nothing was changed.
         """
         return run(self._commit(timeout))
@@ -154,9 +198,11 @@ class BaseBatch(Generic[T]):
         self._transaction = transaction
         self._timeout = timeout
 
-    def put(self, key: bytes | str, value: bytes | str, *, lease: int | BaseLease = 0) -> None:
-        """Store a value under a key, attached to a lease if one is given; raise `OutOfBounds` if a value is invalid."""
-        self._transaction.put(key, value, lease=lease)
+    def put(
+        self, key: bytes | str, value: bytes | str, *, lease: int | BaseLease = 0, ttl: float | None = None
+    ) -> None:
+        """Store a value under a key, as in `Client.put`; raise `OutOfBounds` if an argument is invalid."""
+        self._transaction.put(key, value, lease=lease, ttl=ttl)
 
     def delete(self, key: bytes | str) -> None:
         """Delete a key; raise `OutOfBounds` if it is invalid."""

@@ -8,7 +8,7 @@ Through its `amendment` method, a state machine can have each new leader replica
 but must be the same on all members. There is at most one such command per term, so members that disagree cannot make
 the log grow without bound.
 
-The timer also runs *duties*: `members/machine_versions.py` and `members/state_comparison.py`.
+The timer also runs *duties*: `machine_versions.py`, `machine_setup.py` and `state_comparison.py` in `members/`.
 """
 
 from ..errors import ProposalRefused

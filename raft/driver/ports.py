@@ -126,6 +126,9 @@ class StateMachine:
         below the required level, an entry that looks like an amendment may be a command from an older client.
         """
 
+    setup = None
+    """Returns the commands that set up a new cluster, see `members.machine_setup.MachineSetup`. Optional."""
+
     version = None
     """The machine's supported versions and its active version: a `machines.machine_version.MachineVersion`.
 
@@ -148,7 +151,7 @@ class StateMachine:
         """Restore the state from the bytes that `snapshot` returned; chunk boundaries may differ."""
 
 
-_OPTIONAL = ("read", "watcher", "due", "amendment", "follow_levels", "version", "state", "snapshot", "restore")
+_OPTIONAL = ("read", "watcher", "due", "amendment", "follow_levels", "setup", "version", "state", "snapshot", "restore")
 
 
 class MachineWrapper:

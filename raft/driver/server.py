@@ -1,6 +1,7 @@
 """The actor as servers run it: with every optional feature. Boards build a bare `RaftActor` to save memory."""
 
 from ..members.leader_loss import FastFailover
+from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
 from ..members.state_comparison import StateComparison
 from ..node import Node
@@ -15,6 +16,8 @@ def server_actor(node: Node, clock, timer, transport, storage, machine, observer
     duties: "list[object]" = []
     if hasattr(machine, "version"):
         duties.append(MachineVersions(node, machine.version))
+    if getattr(machine, "setup", None) is not None:
+        duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):
         machine.state.is_cheap = lambda: not snapshots.is_long
         duties.append(StateComparison(node, machine.state))

@@ -3,22 +3,29 @@
 A get can be sent as a query, which needs no log entry, or applied as a command like the others. Other queries ask for a
 range of keys, or wait for changes.
 
-The store starts counting revisions at the first command that needs them: a transaction or a lease command. Before that
-its state and its snapshots are the same as in the earliest releases. A member that restores a snapshot from such a
-release therefore has the same state as one that applied every command.
+From feature level 5 on, every store counts revisions, and has puts with a TTL, range deletion and a quota. Below that
+level, or if it is never told the level because another machine wraps it, the store behaves as in release 0.1: it starts
+counting at the first transaction or lease command, and until then its state and its snapshots are those of the earliest
+releases. A new cluster begins with a transaction, so its revisions count from the first write at any level.
 """
 
-from . import kv_history, kv_leases, kv_ranges, kv_snapshot, kv_transactions, result_codec
+from . import kv_history, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions, result_codec
 from .kv_commands import (
     CAS,
     CHANGES,
+    COUNTING_LEVEL,
     DELETE,
+    DELETE_RANGE,
     GET,
     GRANT,
     KEEP_ALIVE,
+    LEASES,
+    PUT,
+    PUT_WITH_TTL,
     RANGE,
     REVOKE,
     TRANSACTION,
+    USAGE,
     MalformedCommand,
     OutOfBounds,
     decode,
@@ -28,6 +35,7 @@ from .kv_commands import (
 )
 from .kv_history import FIRST_REVISION, History
 from .kv_leases import Leases
+from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, UNLIMITED, UNSET, size_of
 from .kv_ranges import Order
 from .kv_view import UNCOUNTED, View, revision_in
 
@@ -54,9 +62,9 @@ class Result:
 
     Attributes:
         outcome: `DONE`; `CONFLICT`: a cas found an unexpected value, and changed nothing; `INVALID`: the bytes were not
-            a command, and changed nothing; `NO_LEASE`: the lease does not exist, or has expired or been revoked;
-            `CROWDED`: there are too many leases, and nothing was changed; `COMPACTED`: the requested changes are no
-            longer kept.
+            a command, or the store is full (see `kv_quota.FULL`), and nothing was changed; `NO_LEASE`: the lease does
+            not exist, or has expired or been revoked; `CROWDED`: there are too many leases, and nothing was changed;
+            `COMPACTED`: the requested changes are no longer kept.
         value: the value found by a get or a delete, or the current value after a failed cas; None if the key is absent.
             For other commands and queries, see `KeyValue.apply` and `read`. `result_codec` can always encode it.
         problem: why the command was invalid, else None.
@@ -87,6 +95,10 @@ class Result:
 _DONE = Result(DONE)  # the result of every put
 _ENCODED_DONE = _CODES[DONE]
 
+# The first command of a new cluster: a transaction without operations, which every release can apply.
+_FIRST_COMMAND = kv_transactions.encode([(kv_transactions.ABSENT, b"quorate.new-cluster", None)], [], [])
+_FIRST_SUFFIX = FIRST_REVISION.to_bytes(8, "big")
+
 
 class KeyValue:
     """A map from bytes to bytes. Its commands are encoded by `kv_commands` and the other `kv_*` modules.
@@ -112,6 +124,49 @@ class KeyValue:
         self._history = History(FIRST_REVISION + 1)
         self._views: list[View] = []  # snapshots that are being read
         self._now_ms = 0
+        self._level = 0  # the highest feature level so far; 0 if the store was never told
+        self._key_bytes = 0  # what the keys and values count for, see `kv_quota`
+        self._quota_bytes = UNSET
+        # Snapshots do not record these two, so they may differ between members and must not affect any command.
+        self._is_new_cluster = False
+        self._has_uncounted_changes = False
+
+    # Usage
+
+    @property
+    def used_bytes(self) -> int:
+        """The size of the keys, values and leases, as it counts against the quota."""
+        return self._key_bytes + LEASE_OVERHEAD_BYTES * len(self._leases.by_id)
+
+    @property
+    def lease_count(self) -> int:
+        """The number of leases, including those of keys with a TTL."""
+        return len(self._leases)
+
+    @property
+    def quota_bytes(self) -> "int | None":
+        """The size beyond which the store refuses to grow; None if it has no quota."""
+        return None if self._quota_bytes in (UNSET, UNLIMITED) else self._quota_bytes
+
+    # Hooks for `SessionMachine`
+
+    def __quorate_level__(self, level: int) -> None:
+        """Adopt the feature level of the next entry. The store never returns to a lower level."""
+        self._level = max(self._level, level)
+        if level >= COUNTING_LEVEL and not self.revision:
+            # Skipping a revision marks the uncounted changes as compacted, also in later snapshots.
+            self.revision = FIRST_REVISION + 1 if self._values else FIRST_REVISION
+            self._history = History(self.revision + 1)
+
+    def __quorate_setup__(self, level: int, is_first: bool) -> "bytes | None":
+        """Return the command that the leader should propose to set up a new cluster, or None."""
+        if type(self).apply is not KeyValue.apply:
+            return None  # the subclass may not expect commands that its clients never send
+        if is_first:
+            return _FIRST_COMMAND
+        if self._is_new_cluster and self._quota_bytes == UNSET and level >= COUNTING_LEVEL:
+            return kv_quota.set_quota(kv_quota.DEFAULT_BYTES, True)
+        return None
 
     # Commands
 
@@ -119,35 +174,89 @@ class KeyValue:
         """Apply a command and return its result. Never raises, whatever the bytes are.
 
         For a transaction, the result's value holds whether the conditions held, the store's revision, and a list of
-        operation results. A put returns the revision, a get returns the item (as in `read`) or None, and a delete
-        returns whether the key existed. For a grant or keep-alive, the value is the lease's id and TTL. For a revoke,
-        it is whether the lease existed.
+        operation results. A put returns the revision, a put with a TTL a list of the revision and the lease, a get the
+        item (as in `read`) or None, and a delete whether the key existed. For a grant or keep-alive, the value is the
+        lease's id and TTL. For a revoke, it is whether the lease existed. For a range deletion, it is the number of
+        deleted keys and the first key that is left, or None.
         """
         put = put_in(command)
         if put is not None:
-            key, value = put
-            # Until the store counts revisions it has no history or leases, so overwriting a key needs no bookkeeping.
-            if self.revision or self._views or key not in self._values:
-                self._put(key, value)
-            else:
-                self._values[key] = value + UNCOUNTED
-            return _DONE
-        try:
-            if command and TRANSACTION <= command[0] <= REVOKE:
-                return self._apply_counted(command)
-            decoded = decode(command)
-        except MalformedCommand as error:
-            return Result(INVALID, None, str(error))
+            result = self._put_if_fits(put[0], put[1])
+        else:
+            try:
+                result = self._apply_other(command)
+            except MalformedCommand as error:
+                return Result(INVALID, None, str(error))
+        if self._leases.vacated:
+            self._leases.end_vacated()
+        return result
+
+    def _apply_other(self, command: bytes) -> Result:
+        if command and TRANSACTION <= command[0] <= REVOKE:
+            return self._apply_counted(command)
+        if command and self._level >= COUNTING_LEVEL:
+            if command[0] == DELETE_RANGE:
+                return Result(DONE, self._delete_range(*kv_ranges.decode(command)))
+            if command.startswith(kv_quota.PREFIX):
+                quota_bytes, is_default = kv_quota.decode(command)
+                if not is_default or self._quota_bytes == UNSET:
+                    self._quota_bytes = quota_bytes
+                return _DONE
+        decoded = decode(command)
         operation, key = decoded.operation, decoded.key
         held = self._value_of(key)
         if operation == CAS and held != decoded.expected:
             return Result(CONFLICT, held)
         if operation == CAS:
-            self._put(key, decoded.value)  # type: ignore[arg-type]
-            return Result(DONE)
+            return self._put_if_fits(key, decoded.value)  # type: ignore[arg-type]
         if operation == DELETE and held is not None:
             self._delete(key)
         return Result(DONE, held)
+
+    def _put_if_fits(self, key: bytes, value: bytes) -> Result:
+        # This is the hot path, so the exact growth is computed only close to the quota.
+        leases_bytes = LEASE_OVERHEAD_BYTES * len(self._leases.by_id)
+        if 0 < self._quota_bytes < self._key_bytes + leases_bytes + KEY_OVERHEAD_BYTES + len(key) + len(value):
+            refusal = self._refusal(self._growth_bytes([(PUT, key, value, 0)]))
+            if refusal is not None:
+                return refusal
+        self._put(key, value)
+        return _DONE
+
+    def _refusal(self, growth_bytes: int) -> "Result | None":
+        """Return the result of a write that would grow the store beyond its quota; None if the write may proceed."""
+        if growth_bytes > 0 and 0 < self._quota_bytes < self.used_bytes + growth_bytes:
+            return Result(INVALID, None, kv_quota.problem(self.used_bytes, growth_bytes, self._quota_bytes))
+        return None
+
+    def _growth_bytes(self, operations: "list[Operation]") -> int:
+        """Return by how much these operations would change `used_bytes`."""
+        last_writes = {operation[1]: operation for operation in operations if operation[0] != GET}
+        growth_bytes = 0
+        moved: dict[int, int] = {}  # by how much the number of keys of each lease changes
+        for operation, key, value, lease in last_writes.values():
+            growth_bytes += size_of(key, value) - size_of(key, self._value_of(key))
+            if operation == PUT_WITH_TTL:
+                growth_bytes += LEASE_OVERHEAD_BYTES
+            elif lease:
+                moved[lease] = moved.get(lease, 0) + 1
+            if key in self._leases.of:
+                moved[self._leases.of[key]] = moved.get(self._leases.of[key], 0) - 1
+        for id, change in moved.items():
+            if self._leases.by_id[id].is_implicit and len(self._leases.by_id[id].keys) + change == 0:
+                growth_bytes -= LEASE_OVERHEAD_BYTES
+        return growth_bytes
+
+    def _delete_range(self, start: bytes, end: "bytes | None", limit: int) -> "tuple[int, bytes | None]":
+        keys: list[bytes] = []
+        for key in self._order.since(start):
+            if len(keys) > limit or (end is not None and key >= end):
+                break
+            keys.append(key)
+        next_key = keys.pop() if len(keys) > limit else None
+        for key in keys:
+            self._delete(key)
+        return len(keys), next_key
 
     def pass_time(self, now_ms: int) -> None:
         """Remove the leases that have expired at this log time, and delete their keys."""
@@ -164,16 +273,18 @@ class KeyValue:
         """Apply a command that needs revisions; the first such command starts revision counting."""
         operation = command[0]
         if operation == TRANSACTION:
-            parts = kv_transactions.decode(command)
+            parts = kv_transactions.decode(command, self._level >= COUNTING_LEVEL)
+            if self.revision <= FIRST_REVISION and command == _FIRST_COMMAND and not self._values:
+                self._is_new_cluster = True
             self._count()
             return self._transact(*parts)
         number = kv_leases.decode(command)
         self._count()
         leases = self._leases
         if operation == GRANT:
-            if len(leases) >= kv_leases.MAX_LEASES:
+            if leases.granted >= kv_leases.MAX_LEASES:
                 return Result(CROWDED, kv_leases.MAX_LEASES)
-            return Result(DONE, (leases.grant(number, self._now_ms), number))
+            return self._refusal(LEASE_OVERHEAD_BYTES) or Result(DONE, (leases.grant(number, self._now_ms), number))
         if operation == KEEP_ALIVE:
             ttl_ms = leases.keep_alive(number, self._now_ms)
             return Result(NO_LEASE, number) if ttl_ms is None else Result(DONE, (number, ttl_ms))
@@ -189,8 +300,8 @@ class KeyValue:
     def _transact(self, conditions: "list[Condition]", then: "list[Operation]", otherwise: "list[Operation]") -> Result:
         holds = all(self._holds(*condition) for condition in conditions)
         operations = then if holds else otherwise
-        for _, _, _, lease in operations:
-            if lease and lease not in self._leases:
+        for kind, _, _, lease in operations:
+            if kind == PUT and lease and lease not in self._leases:
                 return Result(NO_LEASE, lease)
         size_bytes = self._answer_bytes(operations)
         if size_bytes > kv_transactions.MAX_ANSWER_BYTES:
@@ -198,6 +309,9 @@ class KeyValue:
                 f"its gets would return {size_bytes} bytes; at most {kv_transactions.MAX_ANSWER_BYTES} are allowed"
             )
             return Result(INVALID, None, problem)
+        refusal = self._refusal(self._growth_bytes(operations)) if self._quota_bytes else None
+        if refusal is not None:
+            return refusal
         done = [self._operate(*operation) for operation in operations]
         return Result(DONE, (holds, self.revision, done))
 
@@ -230,6 +344,9 @@ class KeyValue:
             return is_there
         assert value is not None
         self._put(key, value)
+        if operation == PUT_WITH_TTL:
+            self._leases.attach(key, self._leases.grant(lease, self._now_ms, True))
+            return [self.revision, self._leases.last]
         if lease:
             self._leases.attach(key, lease)
         return self.revision
@@ -237,9 +354,14 @@ class KeyValue:
     def _put(self, key: bytes, value: bytes) -> None:
         if self._views:
             self._keep(key)
-        if key not in self._values:
+        held = self._values.get(key)
+        if held is None:
             self._order.add(key)
+            self._key_bytes += KEY_OVERHEAD_BYTES + len(key) + len(value)
+        else:
+            self._key_bytes += len(value) + 8 - len(held)
         if not self.revision:
+            self._has_uncounted_changes = True
             self._values[key] = value + UNCOUNTED
             return
         self.revision += 1
@@ -251,7 +373,8 @@ class KeyValue:
     def _delete(self, key: bytes) -> None:
         if self._views:
             self._keep(key)
-        del self._values[key]
+        held = self._values.pop(key)
+        self._key_bytes -= KEY_OVERHEAD_BYTES + len(key) + len(held) - 8
         self._order.remove(key)
         if self.revision:
             self.revision += 1
@@ -277,15 +400,21 @@ class KeyValue:
     # Queries
 
     def read(self, query: bytes) -> Result:
-        """Answer a query encoded by `kv_commands.get` or `kv_ranges.between`. Never raises, whatever the bytes are.
+        """Answer a query. Never raises, whatever the bytes are.
 
-        For a range query, the result's value holds the store's revision, a list of items, and the first key that was
-        left out (None if there is none). Each item is a key, its value, the revision of its last change, and its lease
-        (0 for none).
+        For `kv_commands.get`, the result's value is that of the key. For `kv_ranges.between`, it holds the store's
+        revision, a list of items, and the first key that was left out (None if there is none). Each item is a key, its
+        value, the revision of its last change, and its lease (0 for none). For `kv_leases.listing`, see `Leases.page`.
+        For `kv_commands.usage`, it holds `used_bytes`, the numbers of keys and of leases, and `quota_bytes`.
         """
         try:
             if query and query[0] == RANGE:
                 return Result(DONE, self._range(*kv_ranges.decode(query)))
+            if query and query[0] == LEASES:
+                first, last, first_key = kv_leases.decode_listing(query)
+                return Result(DONE, self._leases.page(first, last, first_key, self._now_ms))
+            if len(query) == 1 and query[0] == USAGE:
+                return Result(DONE, (self.used_bytes, len(self._values), self.lease_count, self.quota_bytes))
             decoded = decode(query)
         except MalformedCommand as error:
             return Result(INVALID, None, str(error))
@@ -322,6 +451,10 @@ class KeyValue:
         except MalformedCommand as error:
             refused = Result(INVALID, None, str(error))
             return lambda: refused
+        if revision <= FIRST_REVISION and self._has_uncounted_changes and self._level:
+            # The client has read the store at revision 0, and may have missed changes since.
+            compacted = Result(COMPACTED, self._history.first)
+            return lambda: compacted
         return Watcher(self, key, is_prefix, revision)
 
     @property
@@ -378,7 +511,10 @@ class KeyValue:
             return encode_pairs(view.pairs())
         leases, history = self._leases, self._history
         count, items = len(self._values), view.items(leases.of.copy())
-        return kv_snapshot.encode(leases.last, leases.items(), history.first, history.items(), count, items)
+        quota_bytes = self._quota_bytes if self._level >= COUNTING_LEVEL else None
+        return kv_snapshot.encode(
+            leases.last, leases.items(), history.first, history.items(), count, items, quota_bytes
+        )
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
         """Replace the contents with a snapshot, which may be split into chunks anywhere.
@@ -390,19 +526,32 @@ class KeyValue:
         leases, history = Leases(), History(FIRST_REVISION + 1)
         values: dict[bytes, bytes] = {}
         order = Order(values)
+        quota_bytes = None
+        key_bytes = 0
+        has_uncounted = False
         # Work as the chunks are consumed and leave little for the end, so that the caller can do other work between
         # chunks.
         if begin == kv_snapshot.MARK[:2]:
-            leases, history, runs = kv_snapshot.decode_runs(chunks)
+            quota_bytes, leases, history, runs = kv_snapshot.decode_runs(chunks)
             for keys, held in runs:
                 order.add_next(keys)
                 values.update(zip(keys, held))
+                key_bytes += (KEY_OVERHEAD_BYTES - 8) * len(keys) + sum(map(len, keys)) + sum(map(len, held))
+                if history.first == FIRST_REVISION + 1 and not has_uncounted:
+                    has_uncounted = any(value.endswith(_FIRST_SUFFIX) for value in held)
             self.revision = history.next - 1
         else:
             for keys, found, _ in decode_runs(chunks, 0, 0):
                 order.add_next(keys)
                 values.update(zip(keys, [value + UNCOUNTED for value in found]))
+                key_bytes += KEY_OVERHEAD_BYTES * len(keys) + sum(map(len, keys)) + sum(map(len, found))
+            has_uncounted = True
             self.revision = 0
+        # The format says on which side of the switch the snapshot was taken.
+        self._level = min(self._level, COUNTING_LEVEL - 1) if quota_bytes is None else COUNTING_LEVEL
+        self._quota_bytes = quota_bytes or UNSET
+        self._key_bytes = key_bytes
+        self._has_uncounted_changes = has_uncounted
         self._values = values
         self._order.close()
         self._order = order

@@ -23,6 +23,14 @@ KEEP_ALIVE = 7
 REVOKE = 8
 RANGE = 9  # see `kv_ranges`
 CHANGES = 10  # see `kv_history`
+# Since `COUNTING_LEVEL`:
+PUT_WITH_TTL = 11  # only in a transaction
+DELETE_RANGE = 12  # see `kv_ranges`
+LEASES = 13  # see `kv_leases`
+SET_QUOTA = 14  # see `kv_quota`
+USAGE = 15  # a query without fields
+
+COUNTING_LEVEL = 5  # the feature level from which every store counts revisions, and has the operations above
 
 MAX_KEY_BYTES = 1024  # keys stay in memory and appear in every listing; longer data belongs in values
 MAX_VALUE_BYTES = 1024 * 1024  # so that one command never delays replication for long
@@ -79,6 +87,11 @@ def get(key: bytes) -> bytes:
 def delete(key: bytes) -> bytes:
     """Encode a command that deletes a key."""
     return bytes([DELETE]) + key_field(key)
+
+
+def usage() -> bytes:
+    """Encode a query for the store's size and quota."""
+    return bytes([USAGE])
 
 
 def cas(key: bytes, expected: "bytes | None", value: bytes) -> bytes:

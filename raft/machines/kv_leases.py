@@ -3,18 +3,28 @@
 Time is log time (see `raft.entries.Entry`), so a lease expires at the same entry on every member. Log time never runs
 faster than the leaders' clocks, so a lease lasts at least its TTL, counted from the request.
 
+A put with a TTL creates an *implicit* lease, which also ends when its last key leaves it. Leases from `GRANT` do not.
+
 A command is a 1-byte operation and an 8-byte number: the TTL in milliseconds for `GRANT`, or the lease id for
-`KEEP_ALIVE` and `REVOKE`.
+`KEEP_ALIVE` and `REVOKE`. The query `LEASES` has the first and the last lease id, and the first key of interest in the
+first lease.
 """
 
 import heapq
 
-from .kv_commands import GRANT, KEEP_ALIVE, REVOKE, MalformedCommand, OutOfBounds, check_end, take_number
-from .kv_transactions import number_field, take_revision
+from .kv_commands import GRANT, KEEP_ALIVE, LEASES, REVOKE, OutOfBounds, check_end, key_field, take_key
+from .kv_transactions import MAX_TTL_MS as MAX_TTL_MS
+from .kv_transactions import MIN_TTL_MS as MIN_TTL_MS
+from .kv_transactions import number_field, take_revision, take_ttl
 
-MIN_TTL_MS = 100  # a shorter lease would need constant keep-alives
-MAX_TTL_MS = 365 * 24 * 3_600_000
-MAX_LEASES = 100_000
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    # A lease's id, its TTL and its remaining time in milliseconds, and some of its keys.
+    Listed = tuple[int, int, int, list[bytes]]
+
+MAX_LEASES = 100_000  # granted leases; implicit ones are limited by the quota, like their keys
+MAX_LISTED_BYTES = 256 * 1024  # a response ends with the lease or key that reaches this size
+_LISTED_BYTES = 32  # what a lease or a key adds to a response, besides the key itself
 _SPARE = 64  # stale heap entries allowed before a rebuild
 
 
@@ -42,18 +52,31 @@ def revoke(lease: int) -> bytes:
     return bytes([REVOKE]) + number_field("lease", lease)
 
 
+def listing(first: int, last: int, first_key: bytes = b"") -> bytes:
+    """Encode a query for the leases with ids from `first` to `last`, starting at `first_key` within lease `first`."""
+    return bytes([LEASES]) + number_field("lease", first) + number_field("lease", last) + key_field(first_key, 0)
+
+
+def decode_listing(data: bytes) -> "tuple[int, int, bytes]":
+    """Return the arguments of `listing`.
+
+    Raises:
+        MalformedCommand: the bytes are not such a query.
+    """
+    first, at = take_revision(data, 1, "lease")
+    last, at = take_revision(data, at, "lease")
+    first_key, at = take_key(data, at, 0)
+    check_end(data, at)
+    return first, last, first_key
+
+
 def decode(data: bytes) -> int:
     """Return the TTL or the lease id in a lease command.
 
     Raises:
         MalformedCommand: the bytes are not such a command.
     """
-    if data[0] == GRANT:
-        number, at = take_number(data, 1, 8, "ttl")
-        if not MIN_TTL_MS <= number <= MAX_TTL_MS:
-            raise MalformedCommand(f"the ttl is {number} ms; it must be {MIN_TTL_MS} to {MAX_TTL_MS} ms")
-    else:
-        number, at = take_revision(data, 1, "lease")
+    number, at = take_ttl(data, 1) if data[0] == GRANT else take_revision(data, 1, "lease")
     check_end(data, at)
     return number
 
@@ -65,11 +88,13 @@ class Lease:
         ttl_ms: its time to live.
         until_ms: the log time after which it expires.
         keys: the keys attached to it.
+        is_implicit: whether it ends when its last key leaves it.
     """
 
-    __slots__ = ("keys", "ttl_ms", "until_ms")
+    __slots__ = ("is_implicit", "keys", "ttl_ms", "until_ms")
 
-    def __init__(self, ttl_ms: int, until_ms: int) -> None:
+    def __init__(self, ttl_ms: int, until_ms: int, is_implicit: bool = False) -> None:
+        self.is_implicit = is_implicit
         self.ttl_ms = ttl_ms
         self.until_ms = until_ms
         self.keys: set[bytes] = set()
@@ -82,11 +107,15 @@ class Leases:
         by_id: every current lease by its id.
         of: the lease id of each key that is attached to a lease.
         last: the id of the newest lease, 0 if there was none.
+        granted: the number of leases that are not implicit.
+        vacated: the implicit leases that have lost their last key during the current command.
     """
 
     def __init__(self) -> None:
         self.of: dict[bytes, int] = {}
         self.last = 0
+        self.granted = 0
+        self.vacated: list[int] = []
         self.by_id: dict[int, Lease] = {}
         # A heap of (expiry, lease id). An item may be stale: the lease may have been renewed or removed.
         self._by_end: list[tuple[int, int]] = []
@@ -97,15 +126,16 @@ class Leases:
     def __contains__(self, id: int) -> bool:
         return id in self.by_id
 
-    def grant(self, ttl_ms: int, now_ms: int) -> int:
+    def grant(self, ttl_ms: int, now_ms: int, is_implicit: bool = False) -> int:
         """Create a lease, and return its id, which is never used again."""
         self.last += 1
-        self.add(self.last, Lease(ttl_ms, now_ms + ttl_ms))
+        self.add(self.last, Lease(ttl_ms, now_ms + ttl_ms, is_implicit))
         return self.last
 
     def add(self, id: int, lease: Lease) -> None:
         """Add a new lease, or one from a snapshot."""
         self.by_id[id] = lease
+        self.granted += not lease.is_implicit
         heapq.heappush(self._by_end, (lease.until_ms, id))
         if len(self._by_end) > 2 * len(self.by_id) + _SPARE:
             self._by_end = [(lease.until_ms, id) for id, lease in self.by_id.items()]
@@ -129,13 +159,24 @@ class Leases:
         """Detach a key from its lease, if it has one."""
         id = self.of.pop(key, None)
         if id is not None:
-            self.by_id[id].keys.discard(key)
+            lease = self.by_id[id]
+            lease.keys.discard(key)
+            if lease.is_implicit and not lease.keys:
+                self.vacated.append(id)
+
+    def end_vacated(self) -> None:
+        """Remove the implicit leases that have no keys. Call this after a command, which may attach a key again."""
+        while self.vacated:
+            id = self.vacated.pop()
+            if id in self.by_id and not self.by_id[id].keys:
+                self.end(id)
 
     def end(self, id: int) -> "list[bytes] | None":
         """Remove a lease; return the keys that were attached to it, sorted, or None if the lease does not exist."""
         lease = self.by_id.pop(id, None)
         if lease is None:
             return None
+        self.granted -= not lease.is_implicit
         keys = sorted(lease.keys)
         for key in keys:
             del self.of[key]
@@ -164,6 +205,30 @@ class Leases:
                 return gone
             gone.extend(self.end(heapq.heappop(self._by_end)[1]) or ())
 
-    def items(self) -> "list[tuple[int, int, int]]":
-        """Return the id, the time to live and the expiry of every lease, sorted by id."""
-        return [(id, lease.ttl_ms, lease.until_ms) for id, lease in sorted(self.by_id.items())]
+    def items(self) -> "list[tuple[int, int, int, bool]]":
+        """Return the id, the time to live and the expiry of every lease, and whether it is implicit, sorted by id."""
+        return [(id, lease.ttl_ms, lease.until_ms, lease.is_implicit) for id, lease in sorted(self.by_id.items())]
+
+    def page(
+        self, first: int, last: int, first_key: bytes, now_ms: int
+    ) -> "tuple[list[Listed], tuple[int, bytes] | None]":
+        """Answer a `listing`: return leases, and the lease and key to resume from, or None if that was all."""
+        ids = [first] if first == last and first in self.by_id else []
+        if first < last:
+            ids = sorted([id for id in self.by_id if first <= id <= last])
+        listed: list[Listed] = []
+        size_bytes = 0
+        for id in ids:
+            if size_bytes >= MAX_LISTED_BYTES:
+                return listed, (id, b"")
+            lease = self.by_id[id]
+            keys: list[bytes] = []
+            # A member that has just restored a snapshot does not know the log time yet.
+            listed.append((id, lease.ttl_ms, min(lease.ttl_ms, lease.until_ms - now_ms), keys))
+            size_bytes += _LISTED_BYTES
+            for key in sorted([key for key in lease.keys if id > first or key >= first_key]):
+                if keys and size_bytes >= MAX_LISTED_BYTES:
+                    return listed, (id, key)
+                keys.append(key)
+                size_bytes += _LISTED_BYTES + len(key)
+        return listed, None

@@ -1,10 +1,11 @@
 """The sorted keys of the store, for range queries.
 
 A range query consists of the byte `RANGE`, the start key, the end, and a 2-byte limit. The end is the byte 0 for an
-unbounded range, or the byte 1 followed by the first key after the range. Both keys may be empty.
+unbounded range, or the byte 1 followed by the first key after the range. Both keys may be empty. The command that
+deletes a range has the same fields after the byte `DELETE_RANGE`.
 """
 
-from .kv_commands import RANGE, MalformedCommand, OutOfBounds, check_end, key_field, take_key, take_number
+from .kv_commands import DELETE_RANGE, RANGE, MalformedCommand, OutOfBounds, check_end, key_field, take_key, take_number
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,6 +39,11 @@ def between(start: bytes, end: "bytes | None", limit: int) -> bytes:
     return bytes([RANGE]) + key_field(start, 0) + bound + limit.to_bytes(2, "big")
 
 
+def delete_between(start: bytes, end: "bytes | None", limit: int = MAX_LIMIT) -> bytes:
+    """Encode a command that deletes the first `limit` keys of a range. Arguments and errors are those of `between`."""
+    return bytes([DELETE_RANGE]) + between(start, end, limit)[1:]
+
+
 def after_prefix(prefix: bytes) -> "bytes | None":
     """Return the first key after all keys with this prefix, or None if no such key is possible."""
     for at in range(len(prefix) - 1, -1, -1):
@@ -47,7 +53,7 @@ def after_prefix(prefix: bytes) -> "bytes | None":
 
 
 def decode(data: bytes) -> "tuple[bytes, bytes | None, int]":
-    """Return start, end and limit of a range query.
+    """Return start, end and limit of a range query or a range deletion.
 
     Raises:
         MalformedCommand: the bytes are not a range query.

@@ -1,9 +1,11 @@
 """The snapshot format of a store that counts revisions.
 
-A snapshot begins with two zero bytes and the format version, 1. The format without revisions never begins with two zero
-bytes (see `kv_commands.encode_pairs`). The rest consists of:
+A snapshot begins with two zero bytes and the format version: 1, or 2 from feature level 5 on. The format without
+revisions never begins with two zero bytes (see `kv_commands.encode_pairs`). The rest consists of:
 
-- the id of the newest lease, the number of leases, and each lease's id, TTL and expiry;
+- in format 2, the quota (see `kv_quota`);
+- the id of the newest lease, the number of leases, and each lease's id, TTL and expiry, followed in format 2 by the
+  byte 1 if the lease is implicit, else 0;
 - the revision of the first change in the history, the number of changes, and each change's key, followed by the byte 0
   for a deletion or the byte 1 and the value;
 - the number of keys, and each key with its value, the revision of its last change and its lease.
@@ -29,21 +31,24 @@ if TYPE_CHECKING:
     Run = tuple[list[bytes], list[bytes]]
 
 MARK = b"\x00\x00\x01"
+MARK_2 = b"\x00\x00\x02"
 _NO_LEASE = bytes(8)
 
 
 def encode(
     last_lease: int,
-    leases: "list[tuple[int, int, int]]",
+    leases: "list[tuple[int, int, int, bool]]",
     first: int,
     changes: "list[tuple[bytes, bytes | None]]",
     count: int,
     items: "Iterable[Item]",
+    quota_bytes: "int | None" = None,
 ) -> "Iterator[bytes]":
-    """Encode contents incrementally; `count` is the number of items."""
-    yield MARK + _numbers(last_lease, len(leases))
-    for id, ttl_ms, until_ms in leases:
-        yield _numbers(id, ttl_ms, until_ms)
+    """Encode contents incrementally; `count` is the number of items. The format is 1 if `quota_bytes` is None."""
+    yield MARK if quota_bytes is None else MARK_2 + _numbers(quota_bytes)
+    yield _numbers(last_lease, len(leases))
+    for id, ttl_ms, until_ms, is_implicit in leases:
+        yield _numbers(id, ttl_ms, until_ms) + (b"" if quota_bytes is None else bytes([is_implicit]))
     yield _numbers(first, len(changes))
     for key, value in changes:
         yield key_field(key) + (b"\x00" if value is None else b"\x01" + value_field("value", value))
@@ -68,34 +73,40 @@ def decode(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Item]]
     Raises:
         MalformedCommand: the bytes are not a valid snapshot; may also be raised while the items are read.
     """
-    leases, history, runs = decode_runs(chunks)
+    _, leases, history, runs = decode_runs(chunks)
     return leases, history, _items(leases, runs)
 
 
-def decode_runs(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Run]]":
-    """Like `decode`, but return the items in runs: a list of keys, and a list of values with revision suffixes."""
+def decode_runs(chunks: "Iterable[bytes]") -> "tuple[int | None, Leases, History, Iterator[Run]]":
+    """Like `decode`, but return the quota first (None in format 1), and the items in runs.
+
+    A run is a list of keys, and a list of values with revision suffixes.
+    """
     reader = Reader(chunks)
     try:
-        leases, history = _decode_head(reader)
-        return leases, history, _runs(reader, _number(reader), leases)
+        quota_bytes, leases, history = _decode_head(reader)
+        return quota_bytes, leases, history, _runs(reader, _number(reader), leases)
     except MalformedSnapshot as error:
         raise MalformedCommand(str(error)) from None
 
 
-def _decode_head(reader: Reader) -> "tuple[Leases, History]":
-    if reader.take(len(MARK)) != MARK:
+def _decode_head(reader: Reader) -> "tuple[int | None, Leases, History]":
+    mark = reader.take(len(MARK))
+    if mark != MARK and mark != MARK_2:
         raise MalformedCommand("these contents are of a later format")
+    quota_bytes = _number(reader) if mark == MARK_2 else None
     leases = Leases()
     leases.last = _number(reader)
     for _ in range(_number(reader)):
         id = _number(reader)
         ttl_ms = _number(reader)
-        leases.add(id, Lease(ttl_ms, _number(reader)))
+        until_ms = _number(reader)
+        leases.add(id, Lease(ttl_ms, until_ms, mark == MARK_2 and reader.take(1) != b"\x00"))
     history = History(_number(reader))
     for _ in range(_number(reader)):
         key = _key(reader)
         history.add(key, None if reader.take(1) == b"\x00" else _value(reader))
-    return leases, history
+    return quota_bytes, leases, history
 
 
 def _runs(reader: Reader, count: int, leases: Leases) -> "Iterator[Run]":

@@ -3,14 +3,16 @@
 A transaction is the byte `TRANSACTION` followed by three lists: the conditions, the operations to apply if all of them
 hold, and the operations to apply otherwise. Each list has a 1-byte length prefix. A condition is a 1-byte kind and a
 key, followed by a value for `VALUE` or an 8-byte revision for `REVISION`. An operation is the byte `PUT`, `GET` or
-`DELETE` and a key; a put also has a value and an 8-byte lease id, 0 for none. Fields are encoded as in `kv_commands`.
-Each transaction has exactly one encoding, and trailing bytes are invalid.
+`DELETE` and a key; a put also has a value and an 8-byte lease id, 0 for none. `PUT_WITH_TTL` is a put with a TTL in
+milliseconds in place of the lease id. Fields are encoded as in `kv_commands`. Each transaction has exactly one
+encoding, and trailing bytes are invalid.
 """
 
 from .kv_commands import (
     DELETE,
     GET,
     PUT,
+    PUT_WITH_TTL,
     TRANSACTION,
     MalformedCommand,
     OutOfBounds,
@@ -26,7 +28,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     # Kind, key and operand: a value, a revision, or None.
     Condition = tuple[int, bytes, bytes | int | None]
-    # Operation (PUT, GET or DELETE), key, value and lease. The last two are None and 0 except in a put.
+    # Operation, key, value, and lease or TTL. The last two are None and 0 except in a put.
     Operation = tuple[int, bytes, bytes | None, int]
 
 # The kinds of conditions.
@@ -39,6 +41,8 @@ MAX_PARTS = 128  # maximum length of each of the three lists, so that one entry 
 MAX_TRANSACTION_BYTES = 2 * 1024 * 1024  # fits a maximum-size value, and is well below the entry size limit
 MAX_ANSWER_BYTES = 2 * 1024 * 1024  # limit on the data that gets return, because the reply is kept for retries
 MAX_NUMBER = (1 << 63) - 1  # the largest revision and lease
+MIN_TTL_MS = 100  # a shorter lease would need constant keep-alives
+MAX_TTL_MS = 365 * 24 * 3_600_000
 
 
 def encode(conditions: "list[Condition]", then: "list[Operation]", otherwise: "list[Operation]") -> bytes:
@@ -64,7 +68,7 @@ def encode(conditions: "list[Condition]", then: "list[Operation]", otherwise: "l
         parts.append(_count("operations", operations))
         for operation, key, value, lease in operations:
             parts.append(bytes([operation]) + key_field(key))
-            if operation == PUT:
+            if operation in (PUT, PUT_WITH_TTL):
                 parts.append(value_field("value", value))  # type: ignore[arg-type]
                 parts.append(number_field("lease", lease))
     encoded = b"".join(parts)
@@ -73,8 +77,11 @@ def encode(conditions: "list[Condition]", then: "list[Operation]", otherwise: "l
     return encoded
 
 
-def decode(data: bytes) -> "tuple[list[Condition], list[Operation], list[Operation]]":
+def decode(data: bytes, allows_ttl: bool = True) -> "tuple[list[Condition], list[Operation], list[Operation]]":
     """Return the conditions and the two lists of operations that the bytes encode.
+
+    Args:
+        allows_ttl: whether the feature level has `PUT_WITH_TTL`.
 
     Raises:
         MalformedCommand: the bytes are not a transaction.
@@ -94,8 +101,8 @@ def decode(data: bytes) -> "tuple[list[Condition], list[Operation], list[Operati
         elif kind != ABSENT and kind != PRESENT:
             raise MalformedCommand(f"there is no condition {kind}")
         conditions.append((kind, key, operand))
-    then, at = _take_operations(data, at)
-    otherwise, at = _take_operations(data, at)
+    then, at = _take_operations(data, at, allows_ttl)
+    otherwise, at = _take_operations(data, at, allows_ttl)
     check_end(data, at)
     return conditions, then, otherwise
 
@@ -123,7 +130,19 @@ def take_revision(data: bytes, at: int, field: str) -> "tuple[int, int]":
     return number, at
 
 
-def _take_operations(data: bytes, at: int) -> "tuple[list[Operation], int]":
+def take_ttl(data: bytes, at: int) -> "tuple[int, int]":
+    """Return the TTL at a position, and the position after it.
+
+    Raises:
+        MalformedCommand: the data ends too early, or the TTL is out of bounds.
+    """
+    ttl_ms, at = take_number(data, at, 8, "ttl")
+    if not MIN_TTL_MS <= ttl_ms <= MAX_TTL_MS:
+        raise MalformedCommand(f"the ttl is {ttl_ms} ms; it must be {MIN_TTL_MS} to {MAX_TTL_MS} ms")
+    return ttl_ms, at
+
+
+def _take_operations(data: bytes, at: int, allows_ttl: bool) -> "tuple[list[Operation], int]":
     operations: list[Operation] = []
     count, at = _take_count(data, at)
     for _ in range(count):
@@ -134,6 +153,9 @@ def _take_operations(data: bytes, at: int) -> "tuple[list[Operation], int]":
         if operation == PUT:
             value, at = take_value(data, at)
             lease, at = take_revision(data, at, "lease")
+        elif operation == PUT_WITH_TTL and allows_ttl:
+            value, at = take_value(data, at)
+            lease, at = take_ttl(data, at)
         elif operation != GET and operation != DELETE:
             raise MalformedCommand(f"a transaction has no operation {operation}")
         operations.append((operation, key, value, lease))

@@ -26,6 +26,7 @@ from .session_commands import (
     STAMP,
     decode,
     numbers_in,
+    plain,
     set_limits,
     stamp,
 )
@@ -76,10 +77,16 @@ class SessionMachine:
         self.skipped: dict[int, int] = {}
         self.has_failed_in_time = False
         self._hooks: Hooks | None = getattr(machine, "__quorate__", None)
-        self._level = FEATURE_LEVEL  # the level last passed to the machine; matters only if it has hooks
-        if self._hooks is not None:
-            self._hooks.use_level(BASE_LEVEL)
+        self._use_level: Callable[[int], bool | None] | None = (
+            getattr(machine, "__quorate_level__", None) if self._hooks is None else self._hooks.use_level
+        )
+        self._level = FEATURE_LEVEL  # the level last passed to the machine; matters only if it follows levels
+        if self._use_level is not None:
+            self._use_level(BASE_LEVEL)
             self._level = BASE_LEVEL
+        self._setup_command: Callable[[int, bool], bytes | None] | None = getattr(machine, "__quorate_setup__", None)
+        if self._setup_command is not None:
+            self.setup = self._setup
         self._usual = Reply(APPLIED, b"")  # the last reply: most commands have the same result
         self._encode: Callable[[object], bytes] = getattr(machine, "encode_result", result_codec.encode)
         if callable(getattr(machine, "read", None)):
@@ -152,10 +159,15 @@ class SessionMachine:
 
     def _follow_level(self, index: int) -> None:
         level = self._level_at(index)
-        if level != self._level and self._hooks is not None:
+        if level != self._level and self._use_level is not None:
             self._level = level
-            if self._hooks.use_level(level):
+            if self._use_level(level):
                 self.state.wants_snapshot = True
+
+    def _setup(self, feature_level: int, is_first: bool) -> "bytes | None":
+        assert self._setup_command is not None
+        command = self._setup_command(feature_level, is_first)
+        return None if command is None else plain(command)
 
     def _skip(self, entry: "Entry") -> Reply:
         """Skip a command and close its session, because a retry of the command may follow in the log."""
@@ -267,7 +279,7 @@ class SnapshotSessionMachine(SessionMachine):
         self._snapshots.restore(reader.rest())
         self.version.tell()
         self.state.suspect()
-        if self._hooks is not None:
+        if self._use_level is not None:
             self._level = 0  # unknown, since the snapshot has set the machine's level
 
 

@@ -105,6 +105,7 @@ def snapshot_at(entries, index):
     """Returns what a snapshot as of an entry is of, and its content."""
     core = with_sessions(KeyValue(), SessionLimits())
     configuration = FIRST
+    core.follow_levels(lambda index: configuration.feature_level)
     for entry in entries[:index]:
         if entry.kind == COMMAND:
             core.apply(entry)

@@ -14,12 +14,13 @@ KEY_VALUE = (
     _in_store(
         "transaction with an expired lease is applied in part",
         "kv",
-        "        for _, _, _, lease in operations:\n            if lease and lease not in self._leases:\n",
-        "        for at, (_, _, _, lease) in enumerate(operations):\n"
-        "            if lease and lease not in self._leases:\n"
+        "        for kind, _, _, lease in operations:\n"
+        "            if kind == PUT and lease and lease not in self._leases:\n",
+        "        for at, (kind, _, _, lease) in enumerate(operations):\n"
+        "            if kind == PUT and lease and lease not in self._leases:\n"
         "                [self._operate(*operation) for operation in operations[:at]]\n",
     ),
-    _in_store("put leaves a key on its lease", "kv", "        if key in self._leases.of:\n", "        if False:\n"),
+    _in_store("put leaves a key on its lease", "kv", "\n        if key in self._leases.of:\n", "\n        if False:\n"),
     _in_store("lease expires a millisecond early", "kv_leases", "return until_ms + 1  #", "return until_ms  #"),
     _in_store(
         "expired lease leaves a key behind",
@@ -33,7 +34,7 @@ KEY_VALUE = (
         'self._has_due = hasattr(machine, "due")',
         "self._has_due = False",
     ),
-    _in_store("range includes its end", "kv", "end is not None and key >= end", "end is not None and key > end"),
+    _in_store("range includes its end", "kv", "if end is not None and key >= end", "if end is not None and key > end"),
     _in_store(
         "split block loses a key", "kv_ranges", "number + 1, block[_BLOCK:])", "number + 1, block[_BLOCK + 1 :])"
     ),

@@ -34,8 +34,9 @@ from actors.tracing.context import TraceContext
 from raft.driver.requests import Backup, ProposeAll, ReadAll
 from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed
 from raft.machines import result_codec
+from raft.machines.kv_quota import PREFIX as QUOTA_PREFIX
 from raft.machines.protocols import StateMachine
-from raft.machines.session_commands import SESSION
+from raft.machines.session_commands import HEADER_BYTES, SESSION
 from raft.machines.session_table import SessionLimits
 from transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, Unauthorized
 from transport_zmq.refusal import (
@@ -86,7 +87,16 @@ from .admission import AdmissionControl
 from .backups import Backups
 from .client_session import Caller, Encode, Pending
 from .node_info import greeting, report, ways
-from .translation import CONSISTENCIES, UNCHECKED_BYTES, Translator, farewell, message_of, of_encoded, queries_in
+from .translation import (
+    CONSISTENCIES,
+    UNCHECKED_BYTES,
+    Translator,
+    farewell,
+    message_of,
+    of_encoded,
+    queries_in,
+    sets_quota,
+)
 from .unread import RETRY_S, Unread
 from .watches import Watches
 
@@ -336,6 +346,7 @@ class ClientPort:
         kind, number, _, argument = request
         if kind == PROPOSE:
             is_usual = argument[:1] == _IN_SESSION and self._context is None and number not in self._drawn  # type: ignore[index]
+            is_usual = is_usual and not argument.startswith(QUOTA_PREFIX, HEADER_BYTES)  # type: ignore[union-attr, arg-type]
             return PROPOSE if is_usual and len(argument) <= UNCHECKED_BYTES else 0  # type: ignore[arg-type]
         return kind if kind in (READ, READ_LEASE) else 0
 
@@ -457,7 +468,7 @@ class ClientPort:
             self._backups.read(caller.connection, reply)
 
     def _check_permission(self, request: Request, grant: Grant | None) -> None:
-        if request.kind in _ADMIN_KINDS and grant is not None and not grant.may_act_as(ADMIN):
+        if grant is not None and (request.kind in _ADMIN_KINDS or sets_quota(request)) and not grant.may_act_as(ADMIN):
             self._network.statistics.refuse(NOT_ADMIN, "", grant.name)
             raise Unauthorized(grant.name)
 

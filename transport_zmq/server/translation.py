@@ -11,7 +11,7 @@ from raft.changes import Change
 from raft.driver.blocking_queries import WaitFor
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
-from raft.machines import result_codec
+from raft.machines import kv_quota, result_codec
 from raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
@@ -96,6 +96,14 @@ def message_of(
         return ChangeMembership(changes, reply)
     query = query_in(argument, budget)
     return WaitFor(query, reply) if kind == WATCH else Read(query, CONSISTENCIES[kind], reply)
+
+
+def sets_quota(request: Request) -> bool:
+    """Whether a request proposes the command that sets the store's quota, in a session or outside one."""
+    command = request.argument
+    if request.kind != PROPOSE or type(command) is not bytes:
+        return False
+    return command.startswith(kv_quota.PREFIX, 1 if command[:1] == _PLAIN else HEADER_BYTES)
 
 
 def query_in(argument: bytes, budget: result_codec.Budget) -> Any:

@@ -1,0 +1,39 @@
+"""Converts between the key-value store's units and results, and those of clients."""
+
+from __future__ import annotations
+
+from actors.errors import CommandRefused, StoreFull, TooManyLeases
+from raft.machines.kv import CROWDED, INVALID, Result
+from raft.machines.kv_commands import OutOfBounds
+from raft.machines.kv_leases import MAX_TTL_MS, grant
+from raft.machines.kv_quota import FULL
+
+
+def checked(result: Result) -> Result:
+    """Return the store's result, or raise `StoreFull` or `CommandRefused` if the store rejected the request."""
+    if result.outcome == INVALID:
+        problem = str(result.problem)
+        raise StoreFull(problem) if problem.startswith(FULL) else CommandRefused(problem)
+    return result
+
+
+def is_unsupported(error: CommandRefused, operation: int) -> bool:
+    """Whether the store refused an operation because its release or its feature level does not have it."""
+    return f" no operation {operation};" in str(error)
+
+
+def granted(result: Result) -> int:
+    """Return the id of the lease in the result of a grant, or raise `TooManyLeases`."""
+    if result.outcome == CROWDED:
+        raise TooManyLeases(result.value)
+    id: int = result.value[0]
+    return id
+
+
+def ttl_in_ms(ttl: float) -> int:
+    """Convert a TTL in seconds to milliseconds, or raise `OutOfBounds`."""
+    if type(ttl) not in (int, float) or not 0 <= ttl <= MAX_TTL_MS:
+        raise OutOfBounds("ttl", repr(ttl), "0.1 to 31536000 seconds")
+    ttl_ms = round(ttl * 1000)
+    grant(ttl_ms)  # checks the exact bounds
+    return ttl_ms
