@@ -212,7 +212,7 @@ def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) 
 
     Exit code 0 if every check passed, 1 if one failed, 2 if MicroPython is not found, 130 after Ctrl-C.
     """
-    from rich.console import Console
+    from quorate.cli.console import plain_console
 
     if as_json and not (processes or boards):
         raise click.UsageError("--json needs --processes or --boards")
@@ -221,7 +221,7 @@ def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) 
     if micropython is not None and not boards:
         raise click.UsageError("--micropython needs --boards")
     if processes or boards:
-        console, pace_s = Console(quiet=as_json), 0.0 if as_json else 1.2
+        console, pace_s = plain_console(quiet=as_json), 0.0 if as_json else 1.2
         if boards:
             from quorate.cli.commands.settings_options import refuse
             from quorate.cli.demo.boards import run as run_boards
@@ -244,7 +244,7 @@ def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) 
 
     from quorate.cli.demo.in_process import run
 
-    sys.exit(0 if run(Console()) else 1)
+    sys.exit(0 if run(plain_console()) else 1)
 
 
 @cli.command()

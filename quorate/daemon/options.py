@@ -38,7 +38,7 @@ _HOST = re.compile("[A-Za-z0-9._-]{1,255}")
 _COLLECTOR = re.compile(
     r"https?://(?P<place>(?:[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(?P<port>:[0-9]+)?)(?:/[A-Za-z0-9._~%/-]*)?"
 )
-_FRACTION = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,18})?")
+_FRACTION = re.compile(r"\+?[0-9]{1,9}(?:\.[0-9](?:_?[0-9]){0,17})?(?:[eE][+-]?[0-9]{1,3})?")
 
 
 class Unreadable(PortableError):

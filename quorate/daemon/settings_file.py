@@ -45,7 +45,7 @@ def read(file: Path) -> dict[str, str]:
             raise SettingsFileError(file, f"a settings file must have at most {MAX_FILE_BYTES:,} bytes")
         text = decoded(content)
         _check_is_flat(file, text)
-        found = tomllib.loads(text)
+        found = tomllib.loads(text, parse_float=str)  # each option parses the text, as it does for a flag
     except OSError as error:
         raise SettingsFileError(file, f"{error.strerror or error}; choose another file with --config") from None
     except NotText as error:

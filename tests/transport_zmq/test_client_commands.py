@@ -64,7 +64,9 @@ def test_put_get_cas_and_delete_work(shell):
     assert shell("get", "none", code=1) == ""
     assert shell("cas", "k", "1", "2") == "ok\n"
     assert shell("cas", "k", "1", "3", code=1) == "not stored: k holds another value\n"
+    assert shell("cas", "new", "1", "2", code=1).startswith("not stored: new does not exist; to create it, use")
     assert shell("cas", "new", "1", "--absent") == "ok\n"
+    assert shell("cas", "new", "1", "--absent", code=1) == "not stored: new already exists\n"
     assert "expected KEY EXPECTED VALUE" in shell("cas", "k", "1", code=2)
     assert shell("put", "k", "-", input=b"\xff\n") == "ok\n"
     assert shell("delete", "k") == "ok\n"

@@ -149,13 +149,6 @@ def tell(as_json: bool, answer: dict[str, Any], text: str) -> None:
     click.echo(json.dumps({"ok": True, **answer}) if as_json else one_line(text))
 
 
-def as_cell(text: object) -> str:
-    """Escape markup and control characters for use in a rich table cell."""
-    from rich.markup import escape
-
-    return escape(one_line(text))
-
-
 def as_value(value: bytes | None) -> dict[str, Any]:
     """Return the JSON field for a value: "value" if it is text, otherwise "base64"."""
     if value is None:

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import click
 from rich.box import SIMPLE
-from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
 from actors.lists import parts
 from quorate.cli.bench.run import BenchmarkFailed, Measured, cluster, measure
+from quorate.cli.console import plain_console
 from quorate.cli.number_range import NumberRange
 from quorate.cli.path_type import PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
@@ -83,7 +83,7 @@ def command(
       2  usage error
     """
     found: list[Measured] = []
-    console = Console(stderr=True)
+    console = plain_console(stderr=True)
     try:
         with Progress(TextColumn("{task.description}"), BarColumn(), TimeRemainingColumn(),
                       console=console, transient=True, disable=not console.is_terminal) as progress:  # fmt: skip
@@ -118,7 +118,7 @@ def command(
     if as_json:
         click.echo(json.dumps(_as_object(found, reads, value_bytes, clients, seconds)))
     else:
-        Console(highlight=False).print(_table(found, reads, value_bytes))
+        plain_console().print(_table(found, reads, value_bytes))
 
 
 def _check(endpoints: str) -> None:

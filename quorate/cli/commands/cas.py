@@ -7,6 +7,9 @@ import sys
 import click
 
 from quorate.client.client import Client
+from quorate.client.kv_calls import checked
+from raft.machines import kv_commands
+from raft.machines.kv import DONE
 
 from .asking import NO, as_key, as_line, as_typed, asks, read_value, tell, with_key
 
@@ -28,7 +31,7 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, values: t
     \b
     Exit codes:
       0  stored
-      1  not stored: the key holds another value
+      1  not stored: the key holds another value or does not exist; with --absent, it exists
       2  usage error
       3  timed out; nothing was changed
       4  outcome unknown: it may have been stored, or may still be
@@ -37,8 +40,18 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, values: t
     if len(values) != (1 if absent else 2):
         raise click.UsageError("expected KEY EXPECTED VALUE, or KEY VALUE --absent")
     expected = None if absent else as_typed(values[0])
-    stored = client.cas(key, expected, read_value(values[-1]), timeout)
-    told = "ok" if stored else f"not stored: {as_line(key)} holds another value"
+    # Unlike `Client.cas`, the command's own result says what the key held.
+    result = checked(client.propose(kv_commands.cas(key, expected, read_value(values[-1])), timeout))
+    stored = result.outcome == DONE
+    told = "ok" if stored else f"not stored: {as_line(key)} {_conflict(expected, result.value)}"
     tell(as_json, {**as_key(key), "stored": stored}, told)
     if not stored:
         sys.exit(NO)
+
+
+def _conflict(expected: bytes | None, held: bytes | None) -> str:
+    if expected is None:
+        return "already exists"
+    if held is None:
+        return "does not exist; to create it, use --absent instead of EXPECTED"
+    return "holds another value"

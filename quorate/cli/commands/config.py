@@ -79,4 +79,4 @@ def _print(given: dict[str, Given]) -> None:
         table.add_column(column, overflow="fold")
     for name, what in given.items():
         table.add_row(name, one_line(_shown(name, what) or "-"), one_line(what.source))
-    tables.console(markup=False).print(table)
+    tables.console().print(table)

@@ -116,7 +116,7 @@ def show(file: Path, as_json: bool) -> None:
         table.add_column(column, overflow="fold")
     for name, roles, key in rows:
         table.add_row(one_line(name), ", ".join(roles), key)
-    tables.console(markup=False).print(table)
+    tables.console().print(table)
 
 
 @command.command()

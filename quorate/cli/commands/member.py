@@ -14,7 +14,7 @@ from quorate.client.client import Client
 from raft.errors import InvalidChange
 
 from . import tables
-from .asking import as_cell, asks, tell
+from .asking import asks, tell
 
 _AT_NEW_NODE = "check that it is running with this --client-listen and, if keys are used, that --node-key is its key"
 LIST_TIMEOUT_S = 2.0  # timeout for listing the members before adding or removing one
@@ -67,7 +67,7 @@ def list_members(client: Client, timeout: float, as_json: bool) -> None:
     for member in members:
         part = f"{member['part']}, witness" if member["witness"] else member["part"]
         leads = "leads" if member["leads"] else ""
-        table.add_row(as_cell(member["id"]), part, leads, str(member["priority"]), as_cell(member["address"] or "-"))
+        table.add_row(one_line(member["id"]), part, leads, str(member["priority"]), one_line(member["address"] or "-"))
     tables.console().print(table)
 
 

@@ -187,10 +187,11 @@ def print_cluster(directory: Path, snapshot: Snapshot, as_json: bool) -> None:
 @contextmanager
 def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
     """Yield a callback taking (bytes done, bytes total), which draws a progress bar on a terminal."""
-    from rich.console import Console  # imported lazily: it is slow to load
     from rich.progress import Progress
 
-    console = Console(stderr=True)
+    from quorate.cli.console import plain_console  # imported lazily: it is slow to load
+
+    console = plain_console(stderr=True)
     with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
         task = bar.add_task(what, total=None)
         shown = 0

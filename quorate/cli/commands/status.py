@@ -22,7 +22,7 @@ from transport_zmq.errors import NotConnected
 from transport_zmq.sockets.address import is_board
 
 from . import tables
-from .asking import NO, as_cell, asks, pause
+from .asking import NO, asks, pause
 
 EVERY_S = 1.0
 SESSION_WARNING_RATIO = 0.9  # warn when this fraction of the session limit is in use
@@ -76,7 +76,7 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
     while not console.is_terminal:
         console.print(_report(_ask(client, EVERY_S, cluster), cluster))
         pause(EVERY_S)
-    with Live(_report(_ask(client, EVERY_S, cluster), cluster), auto_refresh=False) as live:
+    with Live(_report(_ask(client, EVERY_S, cluster), cluster), console=console, auto_refresh=False) as live:
         while True:
             pause(EVERY_S)
             live.update(_report(_ask(client, EVERY_S, cluster), cluster), refresh=True)
@@ -133,17 +133,17 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
     return Group(table, *([""] if problems else []), *problems)
 
 
-def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
-    node, endpoint = each.node, as_cell(each.endpoint)
+def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str | Text]:
+    node, endpoint = each.node, one_line(each.endpoint)
     if node is None:
-        return ["?", endpoint, "[red]unreachable[/red]", *"-" * 6]
+        return ["?", endpoint, Text("unreachable", "red"), *"-" * 6]
     if node["role"] == "down":
-        return [as_cell(node["id"]), endpoint, "[red]down[/red]", *"-" * 6]
+        return [one_line(node["id"]), endpoint, Text("down", "red"), *"-" * 6]
     leads = node is leading
     return [
-        as_cell(node["id"]),
+        one_line(node["id"]),
         endpoint,
-        "[bold green]leader[/bold green]" if leads else _role(node),
+        Text("leader", "bold green") if leads else _role(node),
         *(f"{node[number]:,}" for number in ("term", "commit_index", "applied_index")),
         "-" if leading is None or leads else f"{max(0, leading['commit_index'] - node['applied_index']):,}",
         _ago(node.get("staleness_ms")),
@@ -151,7 +151,7 @@ def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:
     ]
 
 
-def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster: bool) -> Iterator[list[str]]:
+def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster: bool) -> Iterator[list[str | Text]]:
     """Yield a row for each member that cannot be queried, based on the leader's view of that member.
 
     These are boards, and members that have just started and whose client address is not yet known.
@@ -174,9 +174,9 @@ def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster
             else "follower"
         )
         yield [
-            as_cell(id),
-            as_cell(address) if is_board(address) else "not known yet",
-            "[red]no contact[/red]" if _is_unresponsive(follower, leading) else role,
+            one_line(id),
+            one_line(address) if is_board(address) else "not known yet",
+            Text("no contact", "red") if _is_unresponsive(follower, leading) else role,
             *"---",
             f"{max(0, leading['commit_index'] - follower['match_index']):,}",
             _ago(follower["silent_ms"]),
@@ -187,7 +187,7 @@ def _others(found: list[EndpointStatus], leading: dict[str, Any] | None, cluster
 def _role(node: dict[str, Any]) -> str:
     if node["learner"]:
         return "learner"
-    return "witness" if node["witness"] else as_cell(node["role"])
+    return "witness" if node["witness"] else one_line(node["role"])
 
 
 def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]:

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from rich.console import Console
 
+from quorate.cli.console import plain_console
+
 UNLIMITED = 100_000  # columns
 
 
-def console(*, markup: bool = True) -> Console:
-    """Return a console for standard output.
-
-    Args:
-        markup: whether to interpret rich markup, such as [red].
-    """
-    found = Console(highlight=False, markup=markup)
+def console() -> Console:
+    """Return a console for standard output."""
+    found = plain_console()
     if not found.is_terminal:
         found.width = UNLIMITED
     return found

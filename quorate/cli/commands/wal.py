@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import click
-from rich.console import Console
 from rich.table import Table
 
 from actors.storage import skipped
 from actors.storage.real_disk import ReadableDirectory, read_with_retries
 from actors.text import one_line
+from quorate.cli.console import plain_console
 from raft.entries import COMMAND, CONFIGURATION, NOOP
 from raft.storage.errors import REPLACE_MEMBER, DamagedStorage
 from raft.storage.identity import read_identity
@@ -103,7 +103,7 @@ def _print_verdict(answer: dict[str, Any]) -> None:
     )
     table.add_row("damage", "none" if damage is None else f"{damage['file']}:{damage['offset']}")
     table.add_row("ok", "yes" if answer["ok"] else "no", style="green" if answer["ok"] else "bold red")
-    console = Console(highlight=False, markup=False)
+    console = plain_console()
     console.print(table)
     if damage is not None:
         starts = answer["records"] is not None

@@ -106,7 +106,7 @@ class _Play:
         self._report.step("Five boards start", "Each is a MicroPython process that runs the same code as a real board:")
         for board in self._boards:
             await board.start()
-            self._console.print(f"  {board.id}: process {board.pid}", style="dim", highlight=False)
+            self._console.print(f"  {board.id}: process {board.pid}", style="dim")
         leader = await self._wait("The boards start and elect a leader", self._leader, "a leader is elected")
         self._report.check(True, f"{leader.id} is elected")
         await self._table()
@@ -170,7 +170,6 @@ class _Play:
             self._console.print(
                 f"  The outcome of {len(self._unknown)} more was unknown, because a board was killed before it "
                 f"answered or the leader changed: {len(took_effect)} of them took effect.",
-                highlight=False,
             )
 
     # Helpers

@@ -11,6 +11,7 @@ from collections.abc import Callable
 import gevent
 from rich.console import Console
 from rich.table import Table
+from rich.text import Text
 
 from quorate.cluster.local_cluster import LocalCluster
 from raft.errors import RaftError
@@ -41,9 +42,9 @@ def run(console: Console, *, machine: Callable[[], KeyValue] = KeyValue, pace_s:
         finally:
             demo.stop()  # before the cluster closes, which would make the writes fail
     if demo.passed:
-        console.print("\n[bold green]All checks passed: no acknowledged write was lost.[/]")
+        console.print("\nAll checks passed: no acknowledged write was lost.", style="bold green")
     else:
-        console.print("\n[bold red]A check failed; see above.[/]")
+        console.print("\nA check failed; see above.", style="bold red")
     return demo.passed
 
 
@@ -117,8 +118,8 @@ class _Demo:
         """Print whether a claim is true, and remember a failure."""
         self.passed = self.passed and held
         yes, no = ("ok:", "NOT:") if self._console.options.ascii_only else ("✓", "✗")
-        mark = f"[green]{yes}[/]" if held else f"[bold red]{no}[/]"
-        self._console.print(f"  {mark} {claim}", highlight=False)
+        mark = (yes, "green") if held else (no, "bold red")
+        self._console.print(Text.assemble("  ", mark, f" {claim}"))
 
     def _step(self, title: str, story: str) -> None:
         self._steps += 1
@@ -130,12 +131,12 @@ class _Demo:
         for member in self._cluster.status():
             node = member.raft
             if node is None:
-                table.add_row(member.id, "[red]down[/]", "", "", "", "")
+                table.add_row(member.id, Text("down", "red"), "", "", "", "")
             else:
-                role = f"[bold green]{node.role}[/]" if node.role == "leader" else node.role
+                role = Text(node.role, "bold green") if node.role == "leader" else node.role
                 numbers = (node.term, node.last_index, node.commit_index, node.applied_index)
                 table.add_row(member.id, role, *[str(number) for number in numbers])
-        self._console.print(f"\n[bold]{self._steps}. {title}.[/] {story}", highlight=False)
+        self._console.print(Text.assemble("\n", (f"{self._steps}. {title}.", "bold"), f" {story}"))
         self._console.print(table)
 
     def _pause(self) -> None:

@@ -79,9 +79,9 @@ class _Play:
             self._console.print(
                 f"  process {daemon.pid}: quorate {' '.join(daemon.arguments)}", style="dim", soft_wrap=True
             )
-        self._console.print("  Watch them live; each page shows all three:", highlight=False)
+        self._console.print("  Watch them live; each page shows all three:")
         for daemon in self._daemons:
-            self._console.print(f"    http://{daemon.http_address}/", highlight=False, soft_wrap=True)
+            self._console.print(f"    http://{daemon.http_address}/", soft_wrap=True)
         with self._console.status("The daemons start and elect a leader ..."):
             first = self._wait(self._leader)
         if first is None:
@@ -129,7 +129,7 @@ class _Play:
             len(self._acknowledged) > before + 1,
             f"writes continue after a pause of {self._longest_gap_s:.2f} s, and the client saw no error",
         )
-        self._console.print(f"  (this took {took_s:.2f} s)", style="dim", highlight=False)
+        self._console.print(f"  (this took {took_s:.2f} s)", style="dim")
         self._table()
         self._pause()
 

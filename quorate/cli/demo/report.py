@@ -8,6 +8,7 @@ from typing import Any
 
 from rich.console import Console
 from rich.table import Table
+from rich.text import Text
 
 NUMBERS = {"term": "term", "last entry": "last_index", "committed": "commit_index", "applied": "applied_index"}
 
@@ -28,15 +29,15 @@ class Report:
 
     def step(self, title: str, story: str) -> None:
         self._steps += 1
-        self.console.print(f"\n[bold]{self._steps}. {title}.[/] {story}", highlight=False)
+        self.console.print(Text.assemble("\n", (f"{self._steps}. {title}.", "bold"), f" {story}"))
 
     def check(self, held: bool, claim: str) -> None:
         """Print whether a claim is true, and record it."""
         self.passed = self.passed and held
         self.checks.append({"claim": claim, "held": held})
         yes, no = ("ok:", "NOT:") if self.console.options.ascii_only else ("✓", "✗")
-        mark = f"[green]{yes}[/]" if held else f"[bold red]{no}[/]"
-        self.console.print(f"  {mark} {claim}", highlight=False)
+        mark = (yes, "green") if held else (no, "bold red")
+        self.console.print(Text.assemble("  ", mark, f" {claim}"))
 
     def table(self, processes: Mapping[str, int | None], nodes: Mapping[str, Mapping[str, Any] | None]) -> None:
         """Print each member's pid, if it is running, and its status, if it has answered."""
@@ -50,15 +51,15 @@ class Report:
             node = nodes[id]
             shown = "-" if process is None else str(process)
             if node is None:
-                table.add_row(id, shown, "[red]down[/]", *("" for _ in NUMBERS))
+                table.add_row(id, shown, Text("down", "red"), *("" for _ in NUMBERS))
             else:
-                role = f"[bold green]{node['role']}[/]" if node["role"] == "leader" else node["role"]
+                role = Text(node["role"], "bold green") if node["role"] == "leader" else node["role"]
                 table.add_row(id, shown, role, *(str(node[name]) for name in NUMBERS.values()))
         self.console.print(table)
 
     def end(self, folder: Path) -> None:
         """Print the verdict; `folder` is the directory that holds the logs."""
         if self.passed:
-            self.console.print("\n[bold green]All checks passed: no acknowledged write was lost.[/]")
+            self.console.print("\nAll checks passed: no acknowledged write was lost.", style="bold green")
         else:
-            self.console.print(f"\n[bold red]A check failed; see above, and the logs in {folder}.[/]", highlight=False)
+            self.console.print(f"\nA check failed; see above, and the logs in {folder}.", style="bold red")

@@ -75,11 +75,10 @@ def command(history: Path, model: str, seconds: float, allowance: float, as_json
 
     Exit codes: 0 linearizable, 1 not linearizable, 3 undecided within the time limit, 2 the history cannot be read.
     """
-    from rich.console import Console
-
+    from quorate.cli.console import plain_console
     from transport_sim.histories import InvalidHistory, check, read_history
 
-    console = Console(stderr=True, highlight=False)
+    console = plain_console(stderr=True)
     try:
         with console.status("checking"):
             verdict = check(read_history(history, model), model, seconds, allowance)
@@ -112,9 +111,9 @@ def _print(console: Console, verdict: Verdict) -> None:
     table.add_row("seconds", f"{verdict.seconds:.2f}")
     console.print(table)
     if verdict.undecided:
-        console.print(f"undecided: {_keys(verdict.undecided)}; increase --seconds", markup=False)
+        console.print(f"undecided: {_keys(verdict.undecided)}; increase --seconds")
     if verdict.violated:
-        console.print(f"not linearizable: {_keys(verdict.violated)}", markup=False)
+        console.print(f"not linearizable: {_keys(verdict.violated)}")
     if verdict.explanation is not None:
         _explain(console, verdict.violated[0], verdict.explanation)
 
@@ -128,24 +127,22 @@ def _explain(console: Console, key: str, explanation: Explanation) -> None:
     line, key = explanation.operation.line, _short(key)
     if not explanation.core:
         told = f"The results for key {key} contradict each other near line {line}; locating the conflict took too long."
-        console.print(told, markup=False)
+        console.print(told)
         return
     console.print(
         f"The results for key {key} are consistent up to line {line}, but not including it. "
         "One valid order of the operations before it ends with:",
-        markup=False,
     )
     _list(console, explanation.prefix[-SHOWN_OPERATIONS // 2 :])
     count = len(explanation.core)
     which = "These" if count <= SHOWN_OPERATIONS else f"{count:,} operations, of which these are the last,"
     doubt = "" if explanation.is_minimal else " (a smaller set may exist; the search took too long)"
-    console.print(f"{which} contradict each other, regardless of all other operations{doubt}:", markup=False)
+    console.print(f"{which} contradict each other, regardless of all other operations{doubt}:")
     _list(console, explanation.core[-SHOWN_OPERATIONS:])
 
 
 def _list(console: Console, operations: list[Operation]) -> None:
     from rich.table import Table
-    from rich.text import Text
 
     table = Table("line", "process", "operation", "result", "start", "end")
     for each in operations:
@@ -155,7 +152,7 @@ def _list(console: Console, operations: list[Operation]) -> None:
         told = "?" if each.end is None else _short(each.result)
         end = "unknown" if each.end is None else f"{each.end:g}"
         row = (str(each.line), str(each.process), asked, told, f"{each.start:g}", end)
-        table.add_row(*(Text(cell) for cell in row))
+        table.add_row(*row)
     console.print(table)
 
 

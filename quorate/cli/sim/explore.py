@@ -161,9 +161,10 @@ def _merge_with_checkpoint(
 
 def _run(walk: Walk, limits: Limits, ended_by: list[int]) -> Progress:
     """Explore with a progress bar; Ctrl-C or SIGTERM stops after the current round."""
-    from rich.console import Console
     from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
     from rich.progress import Progress as Bar
+
+    from quorate.cli.console import plain_console
 
     def end(number: int, frame: object) -> None:
         if ended_by:
@@ -173,7 +174,7 @@ def _run(walk: Walk, limits: Limits, ended_by: list[int]) -> Progress:
     before = {number: signal.signal(number, end) for number in (signal.SIGINT, signal.SIGTERM)}
     columns = (TextColumn("exploring"), BarColumn(bar_width=20), TextColumn("{task.fields[seen]}"), TimeElapsedColumn())
     try:
-        with Bar(*columns, console=Console(stderr=True), transient=True) as bar:
+        with Bar(*columns, console=plain_console(stderr=True), transient=True) as bar:
             task = bar.add_task("", total=limits.states, seen="")
 
             def show(progress: Progress) -> None:
@@ -215,12 +216,12 @@ def _as_object(bounds: Bounds, progress: Progress, trace_file: Path) -> dict[str
 
 
 def _print(found: dict[str, Any], checkpoint: Path | None) -> None:
-    from rich.console import Console
     from rich.table import Table
 
     from actors.text import lines
+    from quorate.cli.console import plain_console
 
-    console = Console(stderr=True, highlight=False)
+    console = plain_console(stderr=True)
     table = Table(title="exploration", min_width=46)
     table.add_column("")
     table.add_column("total", justify="right")
@@ -230,7 +231,7 @@ def _print(found: dict[str, Any], checkpoint: Path | None) -> None:
     console.print(table)
     for one in found["violations"]:
         console.print(f"{one['promise']} is broken", style="red", end=" ")
-        console.print(f"after {one['steps']} steps: {lines(one['message'])}", markup=False, soft_wrap=True)
+        console.print(f"after {one['steps']} steps: {lines(one['message'])}", soft_wrap=True)
         if "trace" in one:
             console.print(f"path to it: {one['trace']}", soft_wrap=True)
     if not found["complete"] and not found["violations"] and checkpoint is not None:

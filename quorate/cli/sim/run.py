@@ -9,9 +9,9 @@ import sys
 from pathlib import Path
 
 import click
-from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
+from quorate.cli.console import plain_console
 from quorate.cli.path_type import PathType
 from transport_sim.faults.kinds import parse_kinds
 from transport_sim.soaking.runner import Plan, Summary, UnwritableHistory, run_seeds
@@ -125,7 +125,7 @@ class _Progress:
     """A progress bar on stderr, drawn only on a terminal."""
 
     def __init__(self, total: int) -> None:
-        console = Console(stderr=True)
+        console = plain_console(stderr=True)
         sums = [TextColumn("{task.fields[seen]}")] if console.width >= MIN_WIDTH_FOR_TOTALS else []
         self._bar = Progress(
             TextColumn("simulating"),

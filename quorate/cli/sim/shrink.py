@@ -46,15 +46,15 @@ def command(trace: Path, output: Path, seconds: float, jobs: int | None, as_json
     Exit codes: 0 the smaller run was written, 2 the trace cannot be read, its run breaks no promise, or the output
     cannot be written, 130 interrupted; nothing is written then.
     """
-    from rich.console import Console
     from rich.table import Table
 
+    from quorate.cli.console import plain_console
     from transport_sim.replay.replaying import Recipe
     from transport_sim.replay.shrinking import NothingToShrink, shrink
     from transport_sim.traces.reading import TraceError, opened
     from transport_sim.traces.writing import UnwritableTrace, check_writable, trace_file
 
-    console = Console(stderr=True, highlight=False)
+    console = plain_console(stderr=True)
     try:
         with opened(trace) as reading:
             recipe = Recipe.of(reading.header, str(trace))

@@ -90,8 +90,7 @@ def command(
     Exit codes: 0 every promise held, 1 a promise was broken, in this or an earlier session of the same soak, 2 usage
     error or an unusable directory, 130 interrupted.
     """
-    from rich.console import Console
-
+    from quorate.cli.console import plain_console
     from transport_sim.faults.kinds import parse_kinds
     from transport_sim.soaking.journal import SoakError
     from transport_sim.soaking.runner import Plan
@@ -101,7 +100,7 @@ def command(
         kinds = parse_kinds(faults)
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--faults") from None
-    console = Console(stderr=True, highlight=False)
+    console = plain_console(stderr=True)
     display = _Display(console, state)
     interrupted = False
     try:
@@ -165,7 +164,7 @@ class _Display:
             told = len(progress.failures)
             if progress.summary.runs:
                 goes_on = f"resumes at seed {progress.next_seed}, with {told:,} violations so far"
-                self._console.print(f"The soak in {self._state} {goes_on}.", markup=False, soft_wrap=True)
+                self._console.print(f"The soak in {self._state} {goes_on}.", soft_wrap=True)
         self.progress = progress
         for failure in progress.failures[told:]:
             self._print_failure(failure)
@@ -177,13 +176,13 @@ class _Display:
         verdicts = {"hangs": "hangs", "failure": "fails"}
         broken = verdicts.get(violation.invariant, f"breaks {violation.invariant}")
         self._console.print(f"seed {violation.seed} {broken}:", style="bold red", end=" ")
-        self._console.print(lines(violation.message), markup=False)
-        self._console.print(f"  repeat: {lines(failure.command)}", markup=False, soft_wrap=True)
+        self._console.print(lines(violation.message))
+        self._console.print(f"  repeat: {lines(failure.command)}", soft_wrap=True)
         if failure.trace is not None:
             trace = shlex.quote(str(self._state / failure.trace))
-            self._console.print(f"  replay: quorate sim replay {trace}", markup=False, soft_wrap=True)
+            self._console.print(f"  replay: quorate sim replay {trace}", soft_wrap=True)
         if failure.note is not None:
-            self._console.print(f"  note:   {lines(failure.note)}", markup=False, soft_wrap=True)
+            self._console.print(f"  note:   {lines(failure.note)}", soft_wrap=True)
 
     @property
     def rate(self) -> float:

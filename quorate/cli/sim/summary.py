@@ -6,6 +6,7 @@ from rich.console import Console
 from rich.table import Table
 
 from actors.text import lines
+from quorate.cli.console import plain_console
 from transport_sim.checks.cost import WHOLE
 from transport_sim.checks.situations import SITUATIONS
 from transport_sim.simulation import COUNTED
@@ -20,7 +21,7 @@ def print_summary(summary: Summary, plan: Plan, replays: list[str]) -> None:
     Args:
         replays: for each violation, the command that reproduces it.
     """
-    console = Console(stderr=True, highlight=False)
+    console = plain_console(stderr=True)
     table = Table(
         title=f"seeds run: {summary.runs}, nodes: {plan.nodes}, faults: {plan.seconds:g} s each", min_width=46
     )
@@ -43,8 +44,8 @@ def print_summary(summary: Summary, plan: Plan, replays: list[str]) -> None:
     console.print(f"digest {summary.digest}", style="dim")
     for violation, replay in zip(summary.violations[:SHOWN_VIOLATIONS], replays, strict=False):
         console.print(f"{violation.invariant} is broken with seed {violation.seed}:", style="bold red", end=" ")
-        console.print(lines(violation.message), markup=False)
-        console.print(f"  replay: {replay}", markup=False, soft_wrap=True)
+        console.print(lines(violation.message))
+        console.print(f"  replay: {replay}", soft_wrap=True)
     if len(replays) > SHOWN_VIOLATIONS:
         console.print(f"and {len(replays) - SHOWN_VIOLATIONS} more; --json lists them all")
 

@@ -248,6 +248,40 @@ def test_unreadable_config_file_is_reported(tmp_path, content):
         assert str(path) in str(caught.value)
 
 
+@pytest.mark.parametrize("number", ["0.5", "1.0", "0.00001", "1e-5", "2.5E-1", "+0.5", "0.000_1"])
+def test_fraction_is_accepted_in_a_file_and_as_a_flag(number, tmp_path):
+    file = tmp_path / "node.toml"
+    file.write_text(f"trace-sampling = {number}\n", encoding="utf-8")
+
+    for flags in ({"config": str(file)}, {"trace-sampling": number}):
+        assert settle(gather({**NEEDED, **flags}, {})).trace_sampling == float(number)
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("trace-sampling = 1.5", "a number between 0 and 1"),
+        ("trace-sampling = -0.5", "a number between 0 and 1"),
+        ("trace-sampling = nan", "a number between 0 and 1"),
+        ("trace-sampling = 1e999", "a number between 0 and 1"),
+        ("snapshot-entries = 2.5", "an integer from"),
+    ],
+)
+def test_unsuitable_float_in_a_file_gets_the_options_own_error(line, expected, tmp_path):
+    file = tmp_path / "node.toml"
+    file.write_text(line, encoding="utf-8")
+
+    with pytest.raises(InvalidSetting, match=expected):
+        settle(gather({**NEEDED, "config": str(file)}, {}))
+
+
+def test_unquoted_name_that_looks_like_a_float_keeps_its_digits(tmp_path):
+    file = tmp_path / "node.toml"
+    file.write_text("name = 1.10", encoding="utf-8")
+
+    assert gather({"config": str(file)}, {})["name"].text == "1.10"
+
+
 def test_value_of_unsupported_type_is_rejected(tmp_path):
     file = tmp_path / "node.toml"
     file.write_text("snapshot-entries = [1]\n", encoding="utf-8")
