@@ -28,7 +28,7 @@ _EXPORTS = {
     "actors.metrics.metrics": "Metrics",
     "actors.runtime.gevent_actor": "GeventActor GeventFuture",
     "actors.storage.backup_file": "BackupFile",
-    "actors.storage.bootstrap": "import_snapshot restore",
+    "actors.storage.bootstrap": "import_snapshot restore verify_backup",
     "actors.storage.member_backup": "backup_directory",
     "actors.storage.survivor": "recover",
     "actors.supervision.supervisor": "MemberStatus",

@@ -8,6 +8,7 @@ from actors.runtime.gevent_actor import GeventFuture as GeventFuture
 from actors.storage.backup_file import BackupFile as BackupFile
 from actors.storage.bootstrap import import_snapshot as import_snapshot
 from actors.storage.bootstrap import restore as restore
+from actors.storage.bootstrap import verify_backup as verify_backup
 from actors.storage.member_backup import backup_directory as backup_directory
 from actors.storage.survivor import recover as recover
 from actors.supervision.supervisor import MemberStatus as MemberStatus

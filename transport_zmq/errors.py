@@ -237,14 +237,14 @@ class NotUnderstood(ProposalRefused):
 
 
 class BackupCutOff(NoEffect):
-    """The node failed before it had sent the whole backup; no file was written.
+    """The node failed before it had sent the whole backup. No file was written; a stream may hold a part.
 
     Attributes:
         node: its id.
     """
 
     def __init__(self, node: str, problem: object) -> None:
-        super().__init__(f"{node} did not send the whole backup, and no file was written: {problem}")
+        super().__init__(f"{node} did not send the whole backup: {problem}")
         self.node = node
 
 

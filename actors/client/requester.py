@@ -177,10 +177,13 @@ class Requester:
         pause = Pause(deadline)
         while True:
             for member in self._readers(leader_last) if node is None else (node,):
+                is_cut_short = deadline.left_s < MIN_READ_S
                 try:
                     return await self.loop.outcome(self._submit(member, request), attempt_timeout_s(deadline))
                 except TimedOut:
-                    answers[member] = TimedOut("no answer")
+                    # A last attempt that the deadline cut short must not hide the member's earlier refusal.
+                    if not is_cut_short or member not in answers:
+                        answers[member] = TimedOut("no answer")
                 except (ReadFailed, NodeStopped) as failure:
                     answers[member] = failure
                 if not deadline.left_s:

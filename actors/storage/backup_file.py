@@ -1,27 +1,38 @@
 """Backup files: the state machine, the client sessions and the configuration, in the format of a snapshot.
 
-A backup file appears under its final name only when it is complete and durable.
+A backup file appears under its final name only when it is complete and durable. A backup in a stream gets its trailer
+only when it is complete, so readers reject one that was cut off.
 """
 
 from __future__ import annotations
 
 import errno
+import io
+import os
 import secrets
+import select
+import shutil
+import tempfile
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import reduce
 from pathlib import Path
-from typing import Any, NamedTuple, Self
+from typing import Any, BinaryIO, NamedTuple, Self
 
 from actors.runtime.native_threads import new_lock
 from raft.snapshot import Snapshot
-from raft.storage.disk import perform
+from raft.storage.disk import WRITE, perform
 from raft.storage.errors import DamagedStorage, StorageError
-from raft.storage.snapshots import PART, SnapshotFile, SnapshotWriter
+from raft.storage.fingerprint import EMPTY, extended
+from raft.storage.snapshots import MAGIC, PART, SnapshotFile, SnapshotWriter
 
 from .real_disk import ReadableDirectory, WritableDirectory
 
 MAX_NUMBER = 1 << 62
 """No real index, term or log time is this large, and it leaves ample headroom below overflow."""
+
+STREAM = Path("-")
+"""Stands in for the path of a backup in a stream."""
 
 CarryOut = Callable[[Any, list[Any]], object]
 """Performs operations on a disk, like `raft.storage.disk.perform`."""
@@ -34,8 +45,8 @@ class FileIsThere(StorageError):
         file: the file's path.
     """
 
-    def __init__(self, file: Path) -> None:
-        super().__init__(f"{file} already exists: choose another file, or overwrite it with --force")
+    def __init__(self, file: Path, option: str = "force=True") -> None:
+        super().__init__(f"{file} already exists: choose another file, or overwrite it with {option}")
         self.file = file
 
 
@@ -73,7 +84,7 @@ class BackupFile(NamedTuple):
     """A complete backup.
 
     Attributes:
-        file: the file's path.
+        file: the file's path; `-` for a stream.
         snapshot: index, term and log time of the last entry covered, and the members at that time.
         size_bytes: the size of the backup's content.
     """
@@ -93,13 +104,34 @@ class BackupFile(NamedTuple):
         }
 
 
-def check_is_free(file: Path, force: bool) -> None:
-    """Check that a file may be written.
+def path_or_stream(file: str | Path | BinaryIO) -> Path | BinaryIO:
+    """Validate the `file` argument of a public function.
+
+    Raises:
+        TypeError: it is neither a path nor a binary stream.
+    """
+    if isinstance(file, (str, os.PathLike)):
+        return Path(file)
+    given: object = file  # callers may ignore the annotation
+    if isinstance(given, io.TextIOBase) or not (hasattr(given, "read") or hasattr(given, "write")):
+        raise TypeError(f"file must be a path or a binary stream, not {type(file).__name__}")
+    return file
+
+
+def path_of(file: Path | BinaryIO) -> Path:
+    """Return the path by which results and errors refer to a backup."""
+    return file if isinstance(file, Path) else STREAM
+
+
+def check_is_free(file: Path | BinaryIO, force: bool) -> None:
+    """Check that a file may be written. A stream always may.
 
     Raises:
         FileIsThere: the file exists, and `force` is not set.
         NoOrdinaryFile: the path is a device, a pipe or a directory.
     """
+    if not isinstance(file, Path):
+        return
     if file.exists() and not file.is_file():
         raise NoOrdinaryFile(file)
     if not force and (file.exists() or file.is_symlink()):
@@ -176,11 +208,75 @@ class BackupWriter:
                 raise
 
 
+class StreamWriter:
+    """Like `BackupWriter`, but writes to a binary stream, which is flushed and left open.
+
+    Leaving the `with` block does not wait for a write in progress, because a pipe may stay full forever.
+    """
+
+    def __init__(self, stream: BinaryIO, snapshot: Snapshot, *, carry_out: CarryOut = perform) -> None:
+        self._stream = stream
+        self._carry_out = carry_out
+        self._writer = SnapshotWriter(STREAM.name, snapshot)
+        self._is_closed = False
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._is_closed = True
+
+    @property
+    def fingerprint(self) -> int:
+        """The fingerprint of the content so far."""
+        return self._writer.fingerprint
+
+    def begin(self) -> None:
+        """Write the header."""
+        self._carry_out(self, [operation for operation in self._writer.begin() if operation[0] == WRITE])
+
+    def add(self, data: bytes) -> None:
+        operations = self._writer.add(data)
+        if operations:
+            self._carry_out(self, operations)
+
+    def finish(self) -> BackupFile:
+        """Write the trailer, which marks the backup as complete."""
+        self._carry_out(self, self._writer.complete())
+        self._stream.flush()
+        return BackupFile(STREAM, self._writer.snapshot, self._writer.size)
+
+    def write(self, name: str, offset: int, data: bytes) -> None:
+        """Perform the disk operation `WRITE`. A snapshot is written front to back, so the offset is not needed."""
+        while data:
+            if self._is_closed:
+                raise InterruptedError(errno.EINTR, "the backup was aborted", name)
+            written: int | None = self._stream.write(data)
+            if written is None and isinstance(self._stream, io.RawIOBase):  # non-blocking, and full
+                select.select((), (self._stream,), ())
+            else:
+                data = b"" if written is None else data[written:]
+
+
+def backup_writer(
+    file: Path | BinaryIO, snapshot: Snapshot, *, force: bool = False, carry_out: CarryOut = perform
+) -> BackupWriter | StreamWriter:
+    """Return the writer for a path or a stream."""
+    if isinstance(file, Path):
+        return BackupWriter(file, snapshot, force=force, carry_out=carry_out)
+    return StreamWriter(file, snapshot, carry_out=carry_out)
+
+
 def write_backup(
-    file: Path, snapshot: Snapshot, chunks: Iterable[bytes], *, force: bool = False, carry_out: CarryOut = perform
+    file: Path | BinaryIO,
+    snapshot: Snapshot,
+    chunks: Iterable[bytes],
+    *,
+    force: bool = False,
+    carry_out: CarryOut = perform,
 ) -> BackupFile:
     """Write a backup. On failure, no new file remains and an existing one is unchanged. See `BackupWriter`."""
-    with BackupWriter(file, snapshot, force=force, carry_out=carry_out) as writer:
+    with backup_writer(file, snapshot, force=force, carry_out=carry_out) as writer:
         writer.begin()
         for data in chunks:
             writer.add(data)
@@ -188,22 +284,58 @@ def write_backup(
 
 
 @contextmanager
-def opened_backup(file: Path) -> Iterator[SnapshotFile]:
-    """Open a backup for reading. Damage found inside the `with` block also raises `DamagedBackup`.
+def opened_backup(file: Path | BinaryIO) -> Iterator[SnapshotFile]:
+    """Open a backup and verify its checksums. Damage found inside the `with` block also raises `DamagedBackup`.
 
     Raises:
         DamagedBackup: the file is damaged, or is not a backup.
         NewerFormat: the file was written by a newer release.
         OSError: the file cannot be read.
     """
-    disk = ReadableDirectory(file.parent)
+    path = path_of(file)
     try:
-        opened = SnapshotFile(disk, file.name)
-        snapshot = opened.snapshot
-        if max(snapshot.index, snapshot.term, snapshot.stamp_ms) >= MAX_NUMBER:
-            raise DamagedBackup(file, 0, "its index, term or log time is implausibly large")
-        yield opened
+        with ExitStack() as stack:
+            if isinstance(file, Path) and file.is_fifo():
+                file = stack.enter_context(file.open("rb"))
+            disk = ReadableDirectory(file.parent) if isinstance(file, Path) else _Spool(file)
+            opened = SnapshotFile(stack.enter_context(closing(disk)), path.name)
+            snapshot = opened.snapshot
+            if max(snapshot.index, snapshot.term, snapshot.stamp_ms) >= MAX_NUMBER:
+                raise DamagedBackup(path, 0, "its index, term or log time is implausibly large")
+            # Each piece has its own checksum, but only the fingerprint shows that all come from the same backup.
+            if reduce(extended, opened.pieces(), EMPTY) != opened.fingerprint:
+                raise DamagedBackup(path, 0, "its content does not match its fingerprint")
+            yield opened
     except DamagedStorage as damage:
-        raise DamagedBackup(file, damage.offset, damage.reason) from damage
-    finally:
-        disk.close()
+        raise DamagedBackup(path, damage.offset, damage.reason) from damage
+
+
+class _Spool:
+    """A stream's content in an unnamed temporary file, because a restore reads a backup more than once."""
+
+    def __init__(self, stream: BinaryIO) -> None:
+        self._file = tempfile.TemporaryFile()  # noqa: SIM115
+        try:
+            start = b""
+            while len(start) < len(MAGIC) and (more := stream.read(len(MAGIC) - len(start))):
+                start += more
+            self._file.write(start)
+            if start == MAGIC:  # anything else may be endless
+                shutil.copyfileobj(stream, self._file)
+            self._file.flush()
+        except BaseException as error:
+            self.close()
+            if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
+                error.filename = tempfile.gettempdir()
+            raise
+
+    def close(self) -> None:
+        with suppress(OSError):  # closing retries a failed write
+            self._file.close()
+
+    def size(self, name: str) -> int:
+        return self._file.seek(0, os.SEEK_END)
+
+    def read(self, name: str, offset: int, limit: int) -> bytes:
+        self._file.seek(offset)
+        return self._file.read(limit)

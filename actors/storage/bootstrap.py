@@ -17,22 +17,21 @@ import errno
 import inspect
 import secrets
 import shutil
-import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeGuard
+from typing import BinaryIO, TypeGuard
 
 from actors.log import logger
-from actors.machine import make_machine, with_sessions
+from actors.machine import make_machine, takes_snapshots, with_sessions
 from actors.runtime.gevent_actor import describe
 from raft.changes import is_plain
 from raft.errors import InvalidConfig, MachineDiffers
 from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import MalformedCommand, OutOfBounds
 from raft.machines.kv_history import FIRST_REVISION
-from raft.machines.protocols import NumberingMachine, StateMachine
+from raft.machines.protocols import NumberingMachine, SnapshotMachine, StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
 from raft.machines.snapshot_reader import MalformedSnapshot
@@ -45,7 +44,7 @@ from raft.storage.log import SEGMENT_BYTES
 from raft.storage.snapshots import PART, counted
 from raft.storage.store import create_from
 
-from .backup_file import opened_backup
+from .backup_file import BackupFile, opened_backup, path_of, path_or_stream
 from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
 from .real_disk import WritableDirectory, make_directory, sync_directory
 
@@ -79,14 +78,16 @@ class MachineFailed(StorageError):
         )
 
 
-def import_snapshot(file: Path, directory: Path, node: str, told: ProgressCallback = lambda done, of: None) -> Snapshot:
+def import_snapshot(
+    file: str | Path | BinaryIO, directory: Path, node: str, told: ProgressCallback = lambda done, of: None
+) -> Snapshot:
     """Create the data directory of a new member that starts from a snapshot instead of an empty log.
 
     Afterwards add the member to the cluster from which the snapshot was taken. The leader then sends it only the
     entries after the snapshot, so a large state need not travel over the network.
 
     Args:
-        file: an exported snapshot, or a backup of the cluster.
+        file: an exported snapshot or a backup of the cluster, as a path or a binary stream.
         directory: the new data directory; it must be empty or not exist.
         node: the new member's id, which must not appear in the snapshot's membership.
         told: progress callback, called with (bytes done, total bytes).
@@ -102,7 +103,7 @@ def import_snapshot(file: Path, directory: Path, node: str, told: ProgressCallba
         OSError: the disk fails or is full, or the directory is not writable.
     """
     _check_id(node)
-    with opened_backup(file) as source:
+    with opened_backup(path_or_stream(file)) as source:
         snapshot = source.snapshot
         if node in snapshot.configuration.members:
             raise NotImportable(
@@ -123,7 +124,7 @@ def import_snapshot(file: Path, directory: Path, node: str, told: ProgressCallba
 
 
 def restore(
-    file: Path,
+    file: str | Path | BinaryIO,
     directory: Path,
     members: Mapping[str, str],
     told: ProgressCallback = lambda done, of: None,
@@ -142,7 +143,7 @@ def restore(
     and rejects members of the old cluster (contract M9).
 
     Args:
-        file: a backup, or an exported snapshot.
+        file: a backup or an exported snapshot, as a path or a binary stream.
         directory: the parent of the data directories; it must be empty or not exist.
         members: the address of each member by its id; "" for a member without one.
         told: progress callback, called with (bytes done, total bytes).
@@ -169,7 +170,7 @@ def restore(
     floor = floor_at(time.time())
     incarnations = {node: _random_incarnation() for node in sorted(members)}
     addresses = {node: address for node, address in members.items() if address}
-    with opened_backup(file) as source:
+    with opened_backup(path_or_stream(file)) as source:
         _check_is_plain(members, source.snapshot.configuration)
         snapshot = found_new_cluster_with_a_backup(
             source.snapshot, incarnations, addresses, _random_incarnation(), skipped=gap
@@ -186,6 +187,47 @@ def restore(
     return snapshot
 
 
+def verify_backup(file: str | Path | BinaryIO, *, machine: Callable[[], StateMachine] | None = None) -> BackupFile:
+    """Check that `restore` would accept a backup, without creating a cluster.
+
+        print(verify_backup("monday.backup").snapshot.index)
+
+    This verifies every checksum, and that this release supports the backup's format and feature level. A key-value
+    store is also loaded, which takes as much memory as running a member.
+
+    Args:
+        file: a backup or an exported snapshot, as a path or a binary stream.
+        machine: creates a fresh state machine of the kind that the cluster runs. If given, it must load the backup.
+
+    Raises:
+        DamagedBackup, NewerFormat, ProgramTooOld: the file cannot be used.
+        MachineFailed: the state machine cannot be restored from the backup.
+        InvalidConfig: the machine is invalid, or the clock is more than a century ahead.
+        OSError: the file cannot be read.
+    """
+    file = path_or_stream(file)
+    with opened_backup(file) as source:
+        found_new_cluster_with_a_backup(source.snapshot, {"n1": 1}, {}, _random_incarnation())
+        if machine is not None:
+            _check_loads(machine, source.pieces)
+        for _ in with_numbers_skipped(source.pieces, SKIPPED, machine, floor_at(time.time()))():
+            pass
+        return BackupFile(path_of(file), source.snapshot, source.size)
+
+
+def _check_loads(machine: Callable[[], StateMachine], saved: Saved) -> None:
+    """Load a backup as a starting member would; `restore` itself loads only machines that have `skip_numbers`."""
+    try:
+        made = make_machine(machine)
+        if not takes_snapshots(made):
+            raise InvalidConfig("machine", machine, "a class with the methods snapshot() and restore(chunks)")
+        _restore(made, saved)
+    except (DamagedStorage, InvalidConfig):
+        raise
+    except Exception as error:
+        raise MachineFailed(error) from error
+
+
 def _create(folder: Path, identity: Identity, snapshot: Snapshot, chunks: Iterator[bytes]) -> None:
     disk = WritableDirectory(folder)
     try:
@@ -200,8 +242,9 @@ def _complete_or_absent(directory: Path) -> Iterator[Path]:
     check_is_vacant(directory)
     directory = directory.resolve()
     make_directory(directory.parent, mode_above=0o700)
-    folder = Path(tempfile.mkdtemp(PART, f".{directory.name}.", directory.parent))
+    folder = directory.parent / f".{directory.name}.{secrets.token_hex(8)}{PART}"
     try:
+        folder.mkdir(mode=0o700)  # inside the `try`, so that a signal right after it cannot leave the folder behind
         yield folder
         try:
             folder.rename(directory)
@@ -320,7 +363,7 @@ def _content(core: SnapshotSessionMachine) -> Iterator[bytes]:
         raise MachineFailed(error) from error
 
 
-def _restore(machine: NumberingMachine, saved: Saved) -> SnapshotSessionMachine:
+def _restore(machine: NumberingMachine | SnapshotMachine, saved: Saved) -> SnapshotSessionMachine:
     # Limits matter only when applying commands. No commands are applied here, so sessions are saved unchanged.
     core = with_sessions(machine, SessionLimits())
     assert isinstance(core, SnapshotSessionMachine), "it has `snapshot` and `restore`"

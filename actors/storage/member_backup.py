@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import BinaryIO
 
 from actors.machine import make_machine, with_sessions
 from raft.entries import COMMAND, Entry
@@ -24,7 +25,7 @@ from raft.storage.recovery import Recovered, recover
 from raft.storage.snapshots import SnapshotFile
 
 from . import first_limits, skipped
-from .backup_file import BackupFile, check_is_free, write_backup
+from .backup_file import BackupFile, check_is_free, path_or_stream, write_backup
 from .bootstrap import MachineFailed, ProgressCallback
 from .real_disk import read_with_retries
 
@@ -44,8 +45,8 @@ class MachineNeeded(StorageError):
     def __init__(self, covered: int, last: int) -> None:
         super().__init__(
             f"the log ends at entry {last:,}, but the newest snapshot ends at {covered:,}: name the cluster's state "
-            "machine, so that the later commands can be applied (for the key-value store: --machine actors:KeyValue)"
-            + (", or use quorate snapshot export to leave them out" if covered else "")
+            "machine, so that the later commands can be applied (for the key-value store: --machine actors:KeyValue, "
+            "or machine=KeyValue in Python)" + (", or use quorate snapshot export to leave them out" if covered else "")
         )
         self.covered = covered
         self.last = last
@@ -53,7 +54,7 @@ class MachineNeeded(StorageError):
 
 def backup_directory(
     directory: Path,
-    file: Path,
+    file: str | Path | BinaryIO,
     machine: Callable[[], StateMachine] | None = None,
     limits: SessionLimits | None = None,
     *,
@@ -69,7 +70,7 @@ def backup_directory(
 
     Args:
         directory: the data directory of the member.
-        file: the path of the backup.
+        file: the path of the backup, or a binary stream.
         machine: creates a fresh state machine of the kind that the cluster runs. Needed if the log has commands after
             the newest snapshot.
         limits: the session limits with which the cluster started. Defaults to the limits stored in the directory, or
@@ -86,6 +87,7 @@ def backup_directory(
         NoDataDirectory, NewerFormat, DamagedStorage: see `raft.storage.recovery.recover`.
         OSError: the disk fails or is full, or the file is not writable.
     """
+    file = path_or_stream(file)
     check_is_free(file, force)
     disk, found = read_with_retries(directory, recover)
     try:

@@ -35,6 +35,7 @@ COMMANDS = {
     "snapshot": "Inspect, export and import snapshots.",
     "status": "Show each node's role, log position and problems.",
     "transfer": "Transfer leadership to another member.",
+    "verify": "Check a backup without restoring it.",
     "wal": "Inspect the write-ahead log of a data directory.",
     "watch": "Print each change of KEY.",
 }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, BinaryIO
 
 from actors.client.deadline import Deadline
 from actors.runtime.default_loop import GEVENT
@@ -131,21 +131,23 @@ class ClusterAdmin:
         """
         run(self._async.set_quota(quota, timeout))
 
-    def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
+    def backup(self, file: str | Path | BinaryIO, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster.
 
         The backup contains every command acknowledged before the call, and all client sessions. The cluster keeps
         serving meanwhile. The file appears only once it is complete and durable.
 
         Args:
-            file: the path to write to.
-            timeout: limits the search for an up-to-date member. Fetching and writing the data may take longer.
+            file: the path to write to, or a binary stream, which is left open. If the call fails, the stream may
+                hold the beginning of a backup, which `restore` and `verify_backup` reject.
+            timeout: limits the search for an up-to-date member. Fetching and writing the data may take longer, and so
+                may waiting for this client's earlier backups.
             force: overwrite an existing file.
 
         Raises:
             FileIsThere: the file exists and `force` is not set.
             TakesNoSnapshots: the state machine lacks `snapshot` and `restore`.
-            Unavailable: no up-to-date member was found in time.
+            Unavailable: no up-to-date member was found in time, or all were busy with other backups.
             NotUnderstood: the members run a version without backups.
             BackupCutOff: the connection was lost during the download.
             OSError: the file could not be written.
@@ -217,12 +219,14 @@ class AsyncClusterAdmin:
         """Set the key-value store's quota in bytes, or remove it with None."""
         await kv_operations.set_quota(AsyncKeyValueCalls(self._dispatcher, self._loop), quota, timeout)
 
-    async def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
+    async def backup(self, file: str | Path | BinaryIO, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""
+        from actors.storage.backup_file import path_or_stream  # imported lazily: few clients need it
+
         runner = self._dispatcher.here()
         runner.core.check_open()
         # The runner gets no deadline, because a large backup legitimately outlasts the timeout.
-        return await runner.call(runner.core.backup(Path(file), Deadline(timeout), force))
+        return await runner.call(runner.core.backup(path_or_stream(file), Deadline(timeout), force))
 
     async def log_level(
         self, level: str | None = None, timeout: float = 5.0, *, all_members: bool = False

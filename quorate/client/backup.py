@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import BinaryIO
 
 from actors.client.deadline import Deadline
 from actors.client.requester import Requester
-from actors.errors import NodeStopped
-from actors.runtime.loop import Loop
-from actors.storage.backup_file import BackupFile, BackupWriter, check_is_free
+from actors.errors import NodeStopped, Unavailable
+from actors.runtime.loop import Lock, Loop
+from actors.runtime.native_threads import MAX_WAIT_S
+from actors.storage.backup_file import BackupFile, BackupWriter, StreamWriter, backup_writer, check_is_free
 from raft.driver.requests import Backup
 from raft.errors import ReadFailed
 from raft.membership import Configuration
@@ -20,34 +22,67 @@ from .node_connection import ReadPiece, Reply
 
 
 async def back_up(
-    file: Path, deadline: Deadline, requester: Requester, links: ClusterConnections, loop: Loop, *, force: bool
+    file: Path | BinaryIO,
+    deadline: Deadline,
+    requester: Requester,
+    links: ClusterConnections,
+    loop: Loop,
+    lock: Lock,
+    *,
+    force: bool,
 ) -> BackupFile:
-    """Download a snapshot into `file`, verifying its fingerprint."""
+    """Download a snapshot into `file`, verifying its fingerprint.
+
+    Args:
+        lock: serializes the backups that use `links`, because a member keeps only one copy per connection.
+    """
     check_is_free(file, force)
+    while not await loop.acquire(lock, MAX_WAIT_S):
+        pass
+    try:
+        deadline = Deadline(deadline.timeout_s)  # the wait for earlier backups does not count
+        member, snapshot = await _take_copy(deadline, requester, links)
+        with backup_writer(file, snapshot, force=force) as writer:
+            await _download(member, writer, links, loop)
+            return await loop.in_thread(writer.finish)
+    finally:
+        lock.release()
+
+
+async def _take_copy(deadline: Deadline, requester: Requester, links: ClusterConnections) -> tuple[str, Snapshot]:
+    """Have an up-to-date member copy its state; return the member's id and the copy's metadata."""
     await links.about(deadline)
-    # The leader is the busiest member, so it is asked last.
-    member, index, term, stamp_ms, configuration = await requester.read(
-        _BackupRequest(links), deadline, leader_last=True
-    )
-    snapshot = Snapshot(index, term, stamp_ms, Configuration.decode(configuration))
-    with BackupWriter(file, snapshot, force=force) as writer:
-        await loop.in_thread(writer.begin)
-        end = None
-        while end is None:
-            try:
-                data, end = await loop.outcome(links.submit(member, ReadPiece), None)
-            except (ReadFailed, NodeStopped) as error:
-                raise BackupCutOff(member, error) from None
-            await loop.in_thread(writer.add, data)
-        if end != writer.fingerprint:
-            raise BackupCutOff(member, "the received data does not match the sender's fingerprint; try again")
-        return await loop.in_thread(writer.finish)
+    request = _BackupRequest(links)
+    try:
+        # The leader is the busiest member, so it is asked last.
+        member, index, term, stamp_ms, configuration = await requester.read(request, deadline, leader_last=True)
+    except Unavailable as error:
+        if not request.found_busy_member:
+            raise
+        advice = "wait for other backups to finish, or allow a longer timeout"
+        raise Unavailable("no member was free to send a backup", error.timeout_s, error.attempts, advice) from None
+    return member, Snapshot(index, term, stamp_ms, Configuration.decode(configuration))
+
+
+async def _download(member: str, writer: BackupWriter | StreamWriter, links: ClusterConnections, loop: Loop) -> None:
+    """Fetch a member's copy. There is no retry: another copy would not continue the bytes already written."""
+    await loop.in_thread(writer.begin)
+    end = None
+    while end is None:
+        try:
+            data, end = await loop.outcome(links.submit(member, ReadPiece), None)
+        except (ReadFailed, NodeStopped) as error:
+            raise BackupCutOff(member, error) from None
+        await loop.in_thread(writer.add, data)
+    if end != writer.fingerprint:
+        raise BackupCutOff(member, "the received data does not match the sender's fingerprint; try again")
 
 
 class _BackupRequest:
     """Builds the backup request. A refusal becomes a retryable `ReadFailed` if another member might accept."""
 
     def __init__(self, links: ClusterConnections) -> None:
+        self.found_busy_member = False
         self._links = links
         self._older: set[str] = set()  # refusals from members that run an older version
 
@@ -60,4 +95,5 @@ class _BackupRequest:
             others_may_help = len(self._older) < len(self._links.members())
         else:
             others_may_help = isinstance(error, PortOverloaded)
-        return ReadFailed(str(error)) if others_may_help else error
+            self.found_busy_member |= others_may_help
+        return ReadFailed.received(str(error), {}) if others_may_help else error

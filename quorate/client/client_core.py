@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import SOON_S, Deadline, Pause
@@ -106,6 +106,7 @@ class ClientCore:
         self._network = Network(security, resolve=resolve, loop=loop)
         self.links = ClusterConnections(self._network, ways, discovery)
         self._client = Requester(self.links.members, self.links.submit, self.links)
+        self._backup_lock = loop.lock()
         self._session: SessionClient | None = None
         self._is_checked = False  # whether the cluster is known to run the client's state machine
 
@@ -266,11 +267,11 @@ class ClientCore:
                 found.append(EndpointAnswer(str(connection.address), None, problem))
         return found
 
-    async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
+    async def backup(self, file: Path | BinaryIO, deadline: Deadline, force: bool) -> BackupFile:
         """Download a backup from an up-to-date member."""
         from .backup import back_up  # imported lazily: few clients need it
 
-        return await back_up(file, deadline, self._client, self.links, self._loop, force=force)
+        return await back_up(file, deadline, self._client, self.links, self._loop, self._backup_lock, force=force)
 
     def member_id(self, member: str) -> str:
         """Return the id unchanged: only the leader knows who is a member."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, BinaryIO, Generic, Literal, Protocol, TypeVar
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
@@ -61,7 +61,7 @@ class Core(Protocol):
     async def transfer(self, target: str | None, deadline: Deadline) -> str:
         """Transfer leadership and return the new leader's id."""
 
-    async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
+    async def backup(self, file: Path | BinaryIO, deadline: Deadline, force: bool) -> BackupFile:
         """Write a backup. The deadline covers only the search for an up-to-date member."""
 
     async def ask_each(

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import gevent
 from pykka import Future
@@ -200,7 +200,7 @@ class LocalCore:
                     raise
             gevent.sleep(moment.take_s())
 
-    async def backup(self, file: Path, deadline: Deadline, force: bool) -> BackupFile:
+    async def backup(self, file: Path | BinaryIO, deadline: Deadline, force: bool) -> BackupFile:
         """Write a backup from an up-to-date member."""
         machine = self.nodes.machine
         if not callable(getattr(machine, "snapshot", None)):

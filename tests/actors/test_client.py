@@ -205,6 +205,15 @@ def test_a_read_may_be_repeated_after_an_unknown_outcome(leadership):
     assert members.asked == ["n1", "n1", "n2"]
 
 
+def test_read_that_runs_out_of_time_reports_the_members_refusal(leadership):
+    members = Members(n1=[TooManyReads(5, 4), SILENCE])
+
+    with pytest.raises(Unavailable) as caught:
+        run(Requester(lambda: MEMBERS, members.submit, leadership).read(b"", Deadline(0.09), "n1"))
+
+    assert caught.value.attempts == {"n1": str(TooManyReads(5, 4))}
+
+
 def test_unanswered_read_raises_unavailable_not_outcome_unknown(leadership):
     members = Members(n1=[SILENCE])
 

@@ -1,11 +1,15 @@
 """Backups of a running cluster, taken by a client: either a consistent snapshot or no file at all."""
 
+import asyncio
+import io
+
 import gevent
 import pytest
 
-from actors.errors import TakesNoSnapshots
+from actors.errors import TakesNoSnapshots, Unavailable
 from actors.machine import with_sessions
-from actors.storage.backup_file import FileIsThere, opened_backup
+from actors.storage.backup_file import DamagedBackup, FileIsThere, opened_backup
+from quorate import AsyncClient, verify_backup
 from raft.machines import kv_commands, kv_ranges
 from raft.machines.kv import KeyValue
 from raft.machines.session_table import SessionLimits
@@ -96,9 +100,75 @@ def test_large_snapshot_is_downloaded_in_chunks(tmp_path, closing):
     assert content_of(made.file).endswith(Large.content)
     assert node.statistics.frames_sent - sent >= len(Large.content) // backups.PIECE_BYTES
     assert len(node.port._backups) == 0
-    with pytest.raises(FileIsThere):
+    with pytest.raises(FileIsThere, match="overwrite it with force=True"):
         client.backup(tmp_path / "backup")
     assert client.backup(tmp_path / "backup", force=True).snapshot.index >= made.snapshot.index
+
+
+def test_concurrent_backups_through_one_client_are_all_complete(tmp_path, closing):
+    node = one_node(tmp_path, closing, machine=Large)
+    client = closing(Client(node.port.address, machine=Large))
+
+    calls = [gevent.spawn(client.cluster.backup, tmp_path / f"{n}.backup", 30) for n in range(backups.MAX_BACKUPS + 1)]
+
+    for call in gevent.joinall(calls, raise_error=True):
+        assert content_of(call.value.file).endswith(Large.content)
+
+
+def test_concurrent_async_backups_survive_the_cancellation_of_one(tmp_path, closing):
+    node = one_node(tmp_path, closing, machine=Large)
+    streams = [io.BytesIO() for _ in range(3)]
+
+    async def back_up():
+        async with AsyncClient(node.port.address, machine=Large) as client:
+            first, *others = [asyncio.create_task(client.cluster.backup(stream, 30)) for stream in streams]
+            while not streams[0].tell() and not first.done():
+                await asyncio.sleep(0)
+            first.cancel()
+            await asyncio.gather(*others)
+
+    gevent.get_hub().threadpool.apply(asyncio.run, (back_up(),))
+
+    for stream in streams[1:]:
+        assert content_of(io.BytesIO(stream.getvalue())).endswith(Large.content)
+
+
+def test_stream_is_cut_off_rather_than_continued_by_another_member(tmp_path, closing, monkeypatch):
+    nodes = cluster(closing, tmp_path, machine=Large)
+    leading(nodes)
+    client = closing(Client(endpoints_of(nodes), machine=Large))
+    stream, read, senders = io.BytesIO(), backups.Backups.read, []
+
+    def lose_the_copy_midway(copies, connection, reply):
+        senders.append(copies)
+        if len(senders) == 3:
+            copies.clear()
+        read(copies, connection, reply)
+
+    monkeypatch.setattr(backups.Backups, "read", lose_the_copy_midway)
+    with pytest.raises(BackupCutOff):
+        client.cluster.backup(stream, 30)
+
+    assert senders == [senders[0]] * 3
+    assert stream.tell() > backups.PIECE_BYTES
+    with pytest.raises(DamagedBackup, match="it is truncated"):
+        verify_backup(io.BytesIO(stream.getvalue()))
+
+
+def test_backup_beyond_the_limit_blames_the_other_backups(tmp_path, closing, monkeypatch):
+    node = one_node(tmp_path, closing)
+    client = closing(Client(node.port.address))
+    client.put("key", "value", 30)
+    monkeypatch.setattr(backups, "IDLE_S", 3600)
+    for number in range(backups.MAX_BACKUPS):
+        node.port._backups.begin(b"%d" % number, lambda error, result: None)
+
+    with pytest.raises(Unavailable, match="no member was free .* wait for other backups to finish") as caught:
+        client.cluster.backup(tmp_path / "backup", 3)
+
+    assert "majority" not in str(caught.value)
+    node.port._backups.clear()
+    assert client.cluster.backup(tmp_path / "backup", 30).file.exists()
 
 
 def test_incomplete_backup_leaves_no_file(tmp_path, closing, monkeypatch):
@@ -114,7 +184,7 @@ def test_incomplete_backup_leaves_no_file(tmp_path, closing, monkeypatch):
         client.backup(folder / "backup")
     begin = backups.Backups.begin
     monkeypatch.setattr(backups.Backups, "begin", lambda self, _, reply: begin(self, b"another connection", reply))
-    with pytest.raises(BackupCutOff, match="n1 did not send the whole backup, and no file was written: .*; try again"):
+    with pytest.raises(BackupCutOff, match="n1 did not send the whole backup: .*; try again"):
         client.backup(folder / "backup")
     monkeypatch.setattr(backups.Backups, "read", lambda *_: None)  # the next piece never comes
     with pytest.raises(gevent.Timeout), gevent.Timeout(0.2):

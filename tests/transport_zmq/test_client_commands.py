@@ -161,13 +161,26 @@ def test_large_key_listing_is_streamed(shell, monkeypatch):
     assert "no node served the read" in result.stderr
 
 
+def test_backup_to_stdout_prints_everything_else_on_stderr(shell, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    shell("put", "k", "kept")
+
+    ran = shell.run("backup", "-", "--json")
+    verified = CliRunner().invoke(cli, ["verify", "-", "--json"], input=ran.stdout_bytes)
+    assert json.loads(ran.stderr) == json.loads(verified.stdout)
+    assert not (tmp_path / "-").exists()
+
+    failed = shell.run("backup", "-", "--json", "--timeout", "0")
+    assert (failed.exit_code, failed.stdout, json.loads(failed.stderr)["error"]) == (3, "", "Unavailable")
+
+
 def test_backup_command_saves_a_restorable_file(shell, tmp_path):
     shell("put", "k", "kept")
     file = tmp_path / "backup"
 
     told = shell.json("backup", str(file))
     assert (told["ok"], told["file"], told["members"]) == (True, str(file), ["n1", "n2", "n3"])
-    assert "already exists" in shell("backup", str(file), code=2)
+    assert "already exists: choose another file, or overwrite it with --force" in shell("backup", str(file), code=2)
     assert shell.json("backup", str(file), code=2)["error"] == "FileIsThere"
     assert f"{file}: entry " in shell.run("backup", str(file), "--force").stderr
     assert f"{tmp_path / 'no'}: No such file or directory" in shell("backup", str(tmp_path / "no" / "folder"), code=2)

@@ -2,30 +2,30 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import click
 from click.core import ParameterSource
 
-from actors.storage.backup_file import BackupFile
-from quorate.cli.commands.offline import FORCE, exit_on_error, machine_option, progress, say
-from raft.storage.errors import StorageError
+from actors.storage.backup_file import BackupFile, FileIsThere, path_of
+from quorate.cli.commands.offline import FORCE, exit_on_error, machine_option, progress
 
 from .asking import connected, fail, with_client_options
+from .backup_io import backup_output, clean_up_on_signals, print_backup
 
 CLIENT_OPTIONS = ("endpoints", "key_file", "server_key", "timeout")
 
 
 @click.command("backup", short_help="Back up a cluster, or one member, to a file.")
-@click.argument("places", metavar="[DIRECTORY] FILE", nargs=-1, required=True, type=click.Path(path_type=Path))
+@click.argument("places", metavar="[DIRECTORY] FILE", nargs=-1, required=True, type=click.Path(allow_dash=True))
 @machine_option("required with DIRECTORY if the log has commands after the latest snapshot")
 @FORCE
 @with_client_options
+@clean_up_on_signals()
 def command(
-    places: tuple[Path, ...],
+    places: tuple[str, ...],
     machine: Callable[[], Any] | None,
     force: bool,
     endpoints: str,
@@ -39,9 +39,13 @@ def command(
     \b
       quorate backup monday.backup --endpoints db1:7201
       quorate backup data/n1 monday.backup --machine actors:KeyValue
+      quorate backup - | gzip > monday.backup.gz
       quorate restore monday.backup new --members n1,n2,n3
 
     FILE contains the state and the sessions of all clients. It appears only when it is complete.
+
+    If FILE is -, the backup goes to standard output, and all messages, including --json, go to standard error. After a
+    failure the output is incomplete, and quorate verify and quorate restore reject it.
 
     The backup of a running cluster is a point-in-time copy with every acknowledged write; the cluster keeps serving
     meanwhile. If it uses keys, this needs a key with the admin role. --timeout limits the search for an up-to-date
@@ -58,37 +62,41 @@ def command(
       0  FILE is complete
       1  DIRECTORY is damaged
       2  there is nothing to back up, --machine is needed, or a file cannot be read or written
-      3  no up-to-date member was found in time, or the transfer was interrupted
+      3  no up-to-date member was free in time, or the transfer was interrupted
       5  refused; a retry would be refused too
     """
-    *directories, file = places
+    *directories, name = places
     if len(directories) > 1:
         raise click.UsageError(
             "too many arguments; name one DIRECTORY and one FILE, or for a running cluster only FILE"
         )
-    if not directories:
-        if machine is not None:
-            raise click.UsageError("--machine applies only to a data directory; give DIRECTORY before FILE")
-        if file.is_dir():
-            raise click.UsageError(f"{file} is a directory; also give the FILE to write the backup to")
-        with connected(endpoints, key_file, server_key, as_json) as client:
-            try:
-                written = client.cluster.backup(file, timeout, force=force)
-            except (StorageError, OSError) as error:
-                fail(error, as_json)
-    else:
+    if directories:
         context = click.get_current_context()
-        if any(context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in CLIENT_OPTIONS):
+        if any(context.get_parameter_source(option) is ParameterSource.COMMANDLINE for option in CLIENT_OPTIONS):
             raise click.UsageError("--endpoints and the other client options cannot be used with DIRECTORY")
-        from actors.storage.member_backup import backup_directory  # slow to import, and only needed here
+    elif machine is not None:
+        raise click.UsageError("--machine applies only to a data directory; give DIRECTORY before FILE")
+    elif name != "-" and Path(name).is_dir():
+        raise click.UsageError(f"{Path(name)} is a directory; also give the FILE to write the backup to")
+    with backup_output(name) as file:
+        if directories:
+            written = _from_directory(Path(directories[0]), file, machine, force)
+        else:
+            with connected(endpoints, key_file, server_key, as_json) as client:
+                try:
+                    written = client.cluster.backup(file, timeout, force=force)
+                except FileIsThere as error:
+                    fail(FileIsThere(error.file, "--force"), as_json)
+                except OSError as error:
+                    error.filename = error.filename or path_of(file)
+                    fail(error, as_json)
+        print_backup(written, as_json)
 
-        with exit_on_error(directories[0], file), progress("reading") as told:
-            written = backup_directory(directories[0], file, machine, force=force, told=told)
-    _print_result(written, as_json)
 
+def _from_directory(
+    directory: Path, file: Path | BinaryIO, machine: Callable[[], Any] | None, force: bool
+) -> BackupFile:
+    from actors.storage.member_backup import backup_directory  # slow to import, and only needed here
 
-def _print_result(written: BackupFile, as_json: bool) -> None:
-    if as_json:
-        click.echo(json.dumps({"ok": True, **written.as_object()}))
-    else:
-        say(f"{written.file}: entry {written.snapshot.index:,}, {written.size_bytes:,} bytes")
+    with exit_on_error(directory, path_of(file)), progress("reading") as told:
+        return backup_directory(directory, file, machine, force=force, told=told)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
@@ -13,7 +13,7 @@ import click
 
 from actors.lists import parts
 from actors.machine import import_machine
-from actors.storage.backup_file import DamagedBackup
+from actors.storage.backup_file import DamagedBackup, FileIsThere
 from actors.storage.real_disk import DirectoryInUse, ReadableDirectory
 from actors.text import one_line
 from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
@@ -52,7 +52,8 @@ def _machine(context: click.Context, option: click.Parameter, name: str | None) 
     if name is None:
         return None
     try:
-        return import_machine(name)
+        with redirect_stdout(sys.stderr):  # stdout may be about to carry a backup
+            return import_machine(name)
     except InvalidConfig as error:
         raise click.BadParameter(f"{name!r}; it must be {error.bound}") from None
 
@@ -136,6 +137,8 @@ def exit_on_error(source: Path, target: Path) -> Iterator[None]:
         end(DAMAGED, f"{source}: {error}")
     except NoDataDirectory as error:
         end(UNUSABLE, _no_data_directory(source, error))
+    except FileIsThere as error:
+        end(UNUSABLE, str(FileIsThere(error.file, "--force")))
     except (StorageError, InvalidConfig, DirectoryInUse) as error:
         end(UNUSABLE, str(error))
     except OSError as error:

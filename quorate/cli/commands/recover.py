@@ -16,6 +16,7 @@ from actors.storage.survivor import check_place, recover
 from actors.text import one_line
 from raft.snapshot import Snapshot
 
+from .backup_io import clean_up_on_signals
 from .offline import (
     DIRECTORY,
     GAP,
@@ -40,6 +41,7 @@ from .offline import (
 @GAP
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @JSON
+@clean_up_on_signals()
 def command(
     survivor: Path,
     directory: Path,

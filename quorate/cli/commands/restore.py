@@ -8,13 +8,15 @@ from typing import Any
 
 import click
 
+from actors.storage.backup_file import path_of
 from actors.storage.bootstrap import restore
 
-from .offline import DIRECTORY, FILE, GAP, JSON, exit_on_error, machine_option, members_option, print_cluster, progress
+from .backup_io import FILE_OR_DASH, backup_input, clean_up_on_signals
+from .offline import DIRECTORY, GAP, JSON, exit_on_error, machine_option, members_option, print_cluster, progress
 
 
 @click.command("restore", short_help="Create a new cluster from a backup.")
-@click.argument("file", type=FILE)
+@click.argument("file", type=FILE_OR_DASH)
 @click.argument("directory", type=DIRECTORY)
 @members_option(
     "The members of the new cluster; with addresses, unless all nodes run in one process.",
@@ -23,13 +25,16 @@ from .offline import DIRECTORY, FILE, GAP, JSON, exit_on_error, machine_option, 
 @machine_option("required if it defines skip_numbers, and for an empty key-value store")
 @GAP
 @JSON
+@clean_up_on_signals()
 def command(
-    file: Path, directory: Path, members: dict[str, str], machine: Callable[[], Any] | None, gap: int, as_json: bool
+    file: str, directory: Path, members: dict[str, str], machine: Callable[[], Any] | None, gap: int, as_json: bool
 ) -> None:
     """Create a new cluster from the backup FILE: a data directory for each member, in DIRECTORY.
 
     \b
       quorate restore monday.backup new --members n1,n2,n3
+
+    If FILE is -, the backup is read from standard input, and buffered in an unnamed file in $TMPDIR.
 
     To open the result from Python, use LocalCluster(directory="new").
 
@@ -48,6 +53,7 @@ def command(
     Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a backup, 2 when a newer version of Quorate
     wrote it, the members are invalid, or a file cannot be read or written.
     """
-    with exit_on_error(file, directory), progress("restoring") as told:
-        snapshot = restore(file, directory, members, told, machine=machine, gap=gap)
+    source = backup_input(file)
+    with exit_on_error(path_of(source), directory), progress("restoring") as told:
+        snapshot = restore(source, directory, members, told, machine=machine, gap=gap)
     print_cluster(directory, snapshot, as_json)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from typing import BinaryIO
 
 import click
 
-from actors.storage.backup_file import write_backup
+from actors.storage.backup_file import BackupFile, path_of, write_backup
 from actors.storage.bootstrap import import_snapshot
 from actors.storage.ownership import check_is_vacant
 from actors.storage.real_disk import ReadableDirectory, read_with_retries
@@ -17,10 +18,10 @@ from raft.storage.errors import DamagedStorage
 from raft.storage.identity import read_identity
 from raft.storage.snapshots import SnapshotFile
 
+from .backup_io import FILE_OR_DASH, backup_input, backup_output, clean_up_on_signals
 from .offline import (
     DAMAGED,
     DIRECTORY,
-    FILE,
     FORCE,
     JSON,
     UNUSABLE,
@@ -118,46 +119,55 @@ def verify(directory: Path) -> None:
 
 @command.command(short_help="Copy the newest snapshot to a file.")
 @click.argument("directory", type=DIRECTORY)
-@click.argument("file", type=FILE)
+@click.argument("file", type=FILE_OR_DASH)
 @FORCE
 @JSON
-def export(directory: Path, file: Path, force: bool, as_json: bool) -> None:
+@clean_up_on_signals()
+def export(directory: Path, file: str, force: bool, as_json: bool) -> None:
     """Copy the newest snapshot of DIRECTORY to FILE, verifying it while copying.
 
     FILE appears only when it is complete. It lacks the commands after the snapshot; quorate backup includes them.
+    If FILE is -, the copy goes to standard output, and --json to standard error.
 
     Exit code 0 when the copy is complete, 1 when the snapshot is damaged, 2 when there is none or FILE cannot be
     written.
     """
-    with opened(directory) as disk, exit_on_error(directory, file), progress("copying") as told:
+    with backup_output(file) as target:
+        written = _export(directory, target, force)
+        if as_json:
+            click.echo(json.dumps(written.as_object()))
+        else:
+            say(f"{written.file}: entry {written.snapshot.index:,}, {written.size_bytes:,} bytes")
+
+
+def _export(directory: Path, file: Path | BinaryIO, force: bool) -> BackupFile:
+    with opened(directory) as disk, exit_on_error(directory, path_of(file)), progress("copying") as told:
         read_identity(disk)
         names = _names(disk)
         if not names:
             end(UNUSABLE, f"{directory} holds no snapshot yet")
         try:
             newest = SnapshotFile(disk, names[-1])
-            written = write_backup(file, newest.snapshot, newest.counted(told), force=force)
+            return write_backup(file, newest.snapshot, newest.counted(told), force=force)
         except DamagedStorage as damage:
             remedy = (
                 f"if quorate wal verify says that the node starts without it, use quorate backup {directory} instead"
             )
             end(DAMAGED, f"{_described(directory, damage)}; {remedy}")
-    if as_json:
-        click.echo(json.dumps(written.as_object()))
-    else:
-        say(f"{file}: entry {written.snapshot.index:,}, {written.size_bytes:,} bytes")
 
 
 @command.command("import", short_help="Seed a new member from a snapshot.")
-@click.argument("file", type=FILE)
+@click.argument("file", type=FILE_OR_DASH)
 @click.argument("directory", type=DIRECTORY)
 @click.option("--node", help="The id of the new member.  [default: the name of DIRECTORY]")
 @JSON
-def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> None:
+@clean_up_on_signals()
+def import_(file: str, directory: Path, node: str | None, as_json: bool) -> None:
     """Create DIRECTORY for a new member that starts from the snapshot FILE instead of an empty log.
 
     Then add the member to the cluster from which the snapshot was taken, as with `add_member("n4")`. The leader sends
-    it only what came after the snapshot, so a large state need not travel over the network.
+    it only what came after the snapshot, so a large state need not travel over the network. If FILE is -, the snapshot
+    is read from standard input.
 
     Nothing is overwritten: DIRECTORY must be empty or not exist. No member of the snapshot may have the same id. To
     replace a member that has lost its directory, and with it its votes and acknowledgements, remove it first and take a
@@ -166,10 +176,11 @@ def import_(file: Path, directory: Path, node: str | None, as_json: bool) -> Non
     Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a snapshot, 2 when this member cannot start
     from it, or a file cannot be read or written.
     """
-    with exit_on_error(file, directory), progress("importing") as told:
+    source = backup_input(file)
+    with exit_on_error(path_of(source), directory), progress("importing") as told:
         check_is_vacant(directory)
         node = directory.resolve().name if node is None else node
-        snapshot = import_snapshot(file, directory, node, told)
+        snapshot = import_snapshot(source, directory, node, told)
     if as_json:
         click.echo(json.dumps({"directory": str(directory), "node": node, "index": snapshot.index}))
     else:
