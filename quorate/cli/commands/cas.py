@@ -7,7 +7,7 @@ import sys
 import click
 
 from quorate.client.client import Client
-from quorate.client.kv_calls import checked
+from quorate.client.kv_results import checked
 from raft.machines import kv_commands
 from raft.machines.kv import DONE
 
