@@ -27,6 +27,6 @@ class BackOff:
         self.due_ms = now + self._pause_ms
 
     def attempted(self, now: int) -> None:
-        """Double the delay."""
+        """Record a leadership transfer attempt, and double the delay before the next one."""
         self._pause_ms = min(2 * self._pause_ms, MAX_BACK_OFF * self._timeout_ms)
         self.due_ms = now + self._pause_ms

@@ -29,7 +29,7 @@ class PreVote:
         self.granted = {node.id: True}
 
     def ask(self) -> None:
-        """Send the request to every voter that has not responded."""
+        """Send the pre-vote request to every voter that has not responded."""
         node = self._node
         request = PreVoteRequest(node.id, node.term + 1, self.campaign, node.log.last_index, node.log.last_term)
         for voter in node.other_voters:
@@ -62,7 +62,7 @@ class PreCandidate(Role):
         self.node.become_follower(self.node.term, None, now, "voted for another")
 
     def on_deadline(self, now: int) -> None:
-        """Start a new round: no majority responded in time."""
+        """Start a new pre-vote round, because no majority responded in time."""
         self.node.campaign(now)
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:

@@ -30,7 +30,7 @@ class CommitNotice:
         return not may_wait
 
     def settle(self, now: int) -> None:
-        """End a batch: set the deadline for delayed notices."""
+        """Set the deadline for delayed commit notices; called at the end of a batch."""
         if not self._is_kept:
             self.due_ms = None
         elif self.due_ms is None:
@@ -38,5 +38,5 @@ class CommitNotice:
         self._is_kept = False
 
     def hurry(self, now: int) -> None:
-        """Send pending notices now."""
+        """Make pending commit notices due immediately."""
         self.due_ms = now

@@ -35,7 +35,7 @@ class DiskSpace:
         self.is_full = False
 
     def note(self, limit_bytes: int, is_full: bool) -> None:
-        """Record a report from the storage. The limit is a guarantee, so it never decreases."""
+        """Record the storage's latest space limit. The limit is a guarantee, so it never decreases."""
         if self.limit_bytes is None or limit_bytes > self.limit_bytes:
             self.limit_bytes = limit_bytes
         if is_full != self.is_full:
@@ -48,7 +48,7 @@ class DiskSpace:
         return _UNLIMITED if self.limit_bytes is None else max(self.limit_bytes - self._node.log.taken_bytes, 0)
 
     def problem(self, size_bytes: int) -> "ProposalRefused":
-        """Return the error for a command that does not fit: the disk is full, or too little is reserved so far."""
+        """Return the error for a command that does not fit: `NoSpace` if the disk is full, else `Overloaded`."""
         left = self.free_bytes
         if self.is_full:
             return NoSpace(size_bytes, left)
@@ -56,7 +56,7 @@ class DiskSpace:
         return Overloaded(pending, pending + left)
 
     def fitting(self, entries: "tuple[Entry, ...]") -> "tuple[Entry, ...]":
-        """Return the leader's entries up to the first command for which there is no space.
+        """Return the prefix of the leader's entries that fits on this node's disk.
 
         Entries already in the log need no space.
         """

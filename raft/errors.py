@@ -53,7 +53,7 @@ class InvalidConfig(UsageError):
     Attributes:
         field: the name of the setting.
         value: the value given.
-        bound: the values allowed, in words.
+        bound: a description of the allowed values.
     """
 
     def __init__(self, field: str, value: object, bound: str) -> None:
@@ -68,7 +68,7 @@ class ProposalRefused(NoEffect):
 
 
 class NotLeader(ProposalRefused):
-    """Only the leader accepts proposals (thesis section 6.2).
+    """The request went to a member that is not the leader; only the leader accepts proposals (thesis 6.2).
 
     Attributes:
         leader: the leader's id, if this node knows it, or None.
@@ -97,7 +97,7 @@ class MemberRemoved(NotLeader):
 
 
 class Overloaded(ProposalRefused):
-    """Too many bytes are waiting to be committed, or to reach the leader's own disk.
+    """The leader rejected a command because too many bytes are uncommitted, or not yet on its own disk.
 
     Attributes:
         pending_bytes: bytes of log that are not committed, or not on the leader's own disk.
@@ -211,7 +211,7 @@ class ChangeRefused(ProposalRefused):
 
 
 class TermNotCommitted(ChangeRefused):
-    """Membership cannot change until the leader has committed an entry in its term (contract M2)."""
+    """A membership change was refused: the leader has not yet committed an entry in its term (contract M2)."""
 
     def __init__(self, term: int) -> None:
         super().__init__(f"nothing is committed in term {term} yet; try again in a moment")
@@ -257,14 +257,17 @@ class SilentVoters(InvalidChange):
 
 
 class LastVoter(ChangeRefused):
-    """No voter with a state machine would be left (contract M6)."""
+    """A membership change was refused because it would leave no voter with a state machine (contract M6)."""
 
     def __init__(self) -> None:
         super().__init__("no voter with a state machine would be left; add another one first")
 
 
 class WitnessMajority(ChangeRefused):
-    """Witnesses alone would form a majority, and could commit entries whose data no member holds (contract M8)."""
+    """A membership change was refused because witnesses alone would form a majority (contract M8).
+
+    Such a majority could commit entries whose data no member holds.
+    """
 
     def __init__(self) -> None:
         super().__init__("the witnesses would form a majority by themselves; add full voters first")
@@ -334,7 +337,7 @@ class StorageFailed(FatalError):
 
 
 class WrongKind(FatalError):
-    """A witness has the storage of a full member, or the other way round (contract M8).
+    """A witness was started on a full member's storage, or a full member on a witness's (contract M8).
 
     Attributes:
         member: the member's id.

@@ -28,12 +28,12 @@ HIGHEST_LEVEL = 10_000
 
 
 def is_level(value: object) -> bool:
-    """Whether a value is a valid level."""
+    """Whether a value is a valid feature level."""
     return type(value) is int and BASE_LEVEL <= value <= HIGHEST_LEVEL
 
 
 class Features:
-    """The feature level of one node.
+    """Tracks the cluster's active feature level, as known to one node.
 
     Raises:
         ProgramTooOld: the stored data has a feature level that this node does not support.
@@ -61,7 +61,7 @@ class Features:
             raise errors.ProgramTooOld(configuration.feature_level, supported)
 
     def follow_commit(self) -> None:
-        """Adopt the level of newly committed configurations."""
+        """Adopt the feature level of newly committed configurations."""
         log = self._node.log
         if log.appliable_index > self._known_index:
             self._known_index = log.appliable_index
@@ -72,13 +72,16 @@ class Features:
 
 
 class Upgrade:
-    """Raises the feature level, on behalf of one leader."""
+    """Raises the cluster's feature level once all members support a higher one; runs on the leader."""
 
     def __init__(self, leader: "Leader") -> None:
         self._leader = leader
 
     def advance(self, now: int) -> None:
-        """Raise the level to the highest that all members support. Do not call during a membership change (M2)."""
+        """Raise the feature level to the highest that all members support.
+
+        Must not be called during a membership change (contract M2).
+        """
         leader = self._leader
         node = leader.node
         configuration = node.configuration
@@ -99,7 +102,7 @@ class Upgrade:
         return tuple([member for member in node.configuration.members if self._supported_by(member, now) < wanted])
 
     def _supported_by(self, member: str, now: int) -> int:
-        """Return the highest level that a member is known to support, 0 if unknown.
+        """Return the highest feature level that a member is known to support, 0 if unknown.
 
         An unresponsive member counts as unknown: it may be restarting with another release.
         """

@@ -40,7 +40,7 @@ class Follower(Role):
         self.restart_timer(timer_start_ms)
 
     def hears_leader(self, now: int) -> bool:
-        """Whether the leader was heard from within an election timeout; if so, this node will not help depose it."""
+        """Whether the leader was heard from within an election timeout; if so, this node refuses to vote."""
         grace_ms = self.node.config.election_timeout_ms + self._quiet_ms
         return self.heard_ms is not None and now - self.heard_ms < grace_ms
 
@@ -65,12 +65,12 @@ class Follower(Role):
             self.node.reads.wake_leader()
 
     def on_pre_vote_request(self, message: "PreVoteRequest", now: int) -> None:
-        """Respond as any role does, and leave quiescence: another node has lost contact with the leader."""
+        """Answer the pre-vote request, and leave quiescence: another node has lost contact with the leader."""
         Role.on_pre_vote_request(self, message, now)
         self.wake(now)
 
     def on_vote_granted(self, now: int) -> None:
-        """Give the candidate a whole election timeout to win."""
+        """Restart the election timer after granting a vote, so that the candidate has a full timeout to win."""
         self.restart_timer(now)
 
     def on_deadline(self, now: int) -> None:
@@ -134,7 +134,7 @@ class Follower(Role):
             self.node.reads.on_reply(message)
 
     def on_heartbeat(self, message: "Heartbeat", now: int) -> None:
-        """Respond at once: if the term is durable, a heartbeat response never waits for the disk (contract E11)."""
+        """Answer a heartbeat at once: if the term is durable, the response never waits for the disk (contract E11)."""
         is_new = message.round > self._round
         if not self._heard(message.sender, now, 2 * message.pause_ms if is_new else self._quiet_ms):
             return

@@ -73,7 +73,7 @@ class Leader(Role):
         self._follow_members(now)
 
     def start(self, now: int, voted: "dict[str, int]") -> None:
-        """Open the term with a no-op; once committed, it commits all earlier entries too (paper sections 5.4.2, 8).
+        """Append a no-op entry for the new term; committing it commits all earlier entries (paper 5.4.2, 8).
 
         Entries of earlier terms are never committed by counting replicas: Figure 8 of the paper shows how an entry that
         a majority holds can still be overwritten.
@@ -98,12 +98,12 @@ class Leader(Role):
 
     @property
     def has_committed(self) -> bool:
-        """Whether an entry of this term is committed, so that the leader knows everything committed before it."""
+        """Whether an entry of this term is committed, so that the leader's commit index covers all earlier terms."""
         return self.node.log.commit_index >= self.first_index
 
     @property
     def wait(self) -> bool:
-        """Whether reads are waiting for heartbeat responses."""
+        """Whether any reads are waiting for a quorum's heartbeat responses."""
         return self._read_rounds.wait
 
     # Members
@@ -125,7 +125,10 @@ class Leader(Role):
         self._stuck = [follower for follower in self._stuck if follower in self.progress]
 
     def bind(self, now: int) -> bool:
-        """Bind newly seen ids to their incarnations, assigning a cluster id if needed; return whether any were new."""
+        """Bind newly seen member ids to their incarnations, and assign a cluster id if needed.
+
+        Return whether any id was new.
+        """
         configuration = self.node.identity.bind(self.node.configuration)
         if configuration is not None:
             self.append(CONFIGURATION, configuration.encode(), now)
@@ -150,16 +153,16 @@ class Leader(Role):
     # Time
 
     def hears_leader(self, now: int) -> bool:
-        """Whether a quorum is in contact, or this leader has only just woken up; if so, pre-votes are refused."""
+        """Whether this leader has recently heard from a quorum or left quiescence; if so, it refuses pre-votes."""
         return now - max(self.quorum_heard_ms(now), self._woke_ms) < self.grace_ms
 
     @property
     def grace_ms(self) -> int:
-        """How long a quorum may be silent: an election timeout, or two pauses of a quiescent leader (contract L4)."""
+        """The check-quorum timeout: an election timeout, or two pauses of a quiescent leader (contract L4)."""
         return self.node.config.election_timeout_ms + 2 * self._pause_ms
 
     def on_deadline(self, now: int) -> None:
-        """Send heartbeats, or step down: on quorum loss (thesis 6.2), or if this disk stalls and a peer is ahead."""
+        """Send heartbeats, or step down if the quorum is lost (thesis 6.2) or the disk stalls while a peer is ahead."""
         node = self.node
         if now - max(self.quorum_heard_ms(now), self._woke_ms) > self.grace_ms:
             # Others may have elected a leader that this node cannot see; clients must not wait here (contract E5).
@@ -196,7 +199,7 @@ class Leader(Role):
         self._note_echo()
 
     def wake(self, now: int) -> None:
-        """Return to the usual heartbeat interval, because there is work (contract L4)."""
+        """Leave quiescence and return to the usual heartbeat interval (contract L4)."""
         if not self._pause_ms:
             return
         if self.hears_leader(now):
@@ -386,7 +389,7 @@ class Leader(Role):
         node.snapshots.ask_for_chunk(follower, snapshot, progress.snapshot_offset)
 
     def on_snapshot_gone(self, follower: str, snapshot: "Snapshot") -> None:
-        """Restart the transfer with the newest snapshot, unless that is the one that the storage could not find."""
+        """Resend the newest snapshot after the one in transit was deleted, unless the newest is the missing one."""
         newest = self.node.snapshots.newest
         progress = self.progress.get(follower)
         if progress is not None and newest is not None and newest != snapshot and progress.snapshot == snapshot:
@@ -394,7 +397,7 @@ class Leader(Role):
             self.node.tracer.snapshot_offered(follower, newest)
 
     def on_snapshot_received(self, message: "SnapshotReceived", now: int) -> None:
-        """Continue with the next chunk."""
+        """Handle a follower's acknowledgement of a snapshot chunk, and continue with the next chunk."""
         self.progress[message.sender].chunk_received(message.index, message.offset, message.size_bytes, now)
 
     def _append(self, first: int, last: int, for_witness: bool) -> "tuple[Append, int]":
@@ -419,7 +422,10 @@ class Leader(Role):
             self.commit()
 
     def on_append_rejected(self, message: "AppendRejected", now: int) -> None:
-        """Backtrack by whole terms, to this log's last entry whose term is at most the hint's (paper section 5.3)."""
+        """Move the follower's next index back, skipping whole conflicting terms (paper section 5.3).
+
+        Probing resumes from this log's last entry whose term is at most the term of the follower's hint.
+        """
         next_index = self.node.log.last_at_most(message.hint_index, message.hint_term) + 1
         progress = self.progress[message.sender]
         if message.round <= self.round and progress.disproves(message.prev_index, message.round):
@@ -452,12 +458,12 @@ class Leader(Role):
             progress.missed_commit(message.commit, message.round)
 
     def on_pre_vote_request(self, message: "PreVoteRequest", now: int) -> None:
-        """Reject, as any role does, and leave quiescence: a member has lost contact with this leader."""
+        """Reject the pre-vote, and leave quiescence: a member has lost contact with this leader."""
         self.wake(now)
         Role.on_pre_vote_request(self, message, now)
 
     def on_append(self, message: "Append | Heartbeat | SnapshotChunk", now: int) -> None:
-        """Ignore a second leader of this term, which election safety rules out (contract S1)."""
+        """Ignore an append from a second leader of this term, which election safety rules out (contract S1)."""
         self.node.drop("second leader", message.sender)
 
     on_heartbeat = on_append

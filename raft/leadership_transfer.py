@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Transfer:
-    """A leadership transfer in progress. The initiating node keeps tracking it after stepping down.
+    """The state of a leadership transfer in progress, which the old leader keeps after stepping down.
 
     Attributes:
         ticket: identifies the request in its `Answer`; 0 if the node started the transfer on its own initiative.

@@ -25,7 +25,7 @@ APPLY_BYTES = 256 * 1024
 
 
 class Log:
-    """The log of one node.
+    """The in-memory Raft log of one node, with its commit, applied and durable indexes.
 
     Args:
         entries: the durable entries found on disk, consecutive and starting right after the base. The log copies a
@@ -408,7 +408,7 @@ class Log:
         self.appliable_index = appliable
 
     def check(self) -> None:
-        """Assert the invariants of this file; the simulator checks them after every event."""
+        """Assert the log's invariants; the simulator checks them after every event."""
         assert self.base_index <= self.applied_index <= self._applying_index, "S7: cut off or applied too much"
         assert self._applying_index <= self.appliable_index, "S7: handed out beyond commit or disk"
         assert self.appliable_index <= min(self.commit_index, self.durable_index), "S7: appliable beyond commit or disk"

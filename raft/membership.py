@@ -198,7 +198,7 @@ class Configuration:
         )
 
     def left(self) -> "Configuration":
-        """Return the configuration that follows this joint one (thesis section 4.3)."""
+        """Return the configuration that results from leaving this joint configuration (thesis section 4.3)."""
         return self.replaced(outgoing=())
 
     # Encoding
@@ -326,7 +326,7 @@ class Configuration:
 
 
 def united(ids: "tuple[str, ...]", others: "tuple[str, ...]") -> "tuple[str, ...]":
-    """Return the sorted union of two tuples of ids."""
+    """Return the sorted union of two tuples of member ids."""
     return tuple(sorted(set(ids + others)))
 
 

@@ -32,7 +32,7 @@ def is_number(value: object, smallest: int = 0) -> bool:
 
 
 def log_position_problem(index: object, term: object) -> "str | None":
-    """Return what is wrong with the index and term of an entry, or None; both are 0 before the first entry."""
+    """Validate an entry's index and term; return an error message or None. Both are 0 before the first entry."""
     if not is_number(index) or not is_number(term):
         return "index and term of a log position must be numbers"
     return None if (index == 0) == (term == 0) else "index and term of a log position must be 0 together"
@@ -61,7 +61,7 @@ class Message:
     term: int
 
     def problem(self) -> "str | None":
-        """Return what is malformed, or None. Never raises, whatever the fields hold."""
+        """Validate the message; return an error message, or None if it is well-formed. Never raises."""
         if type(self.sender) is not str or not 1 <= len(self.sender) <= MAX_ID_LENGTH:
             return "sender must be a member id"
         if not is_number(self.term, 1):
@@ -360,7 +360,7 @@ class AppendAccepted(Message):
         self.round = round
 
     def supersedes(self, older: Message) -> bool:
-        """Whether this acknowledges at least as much."""
+        """Whether this message acknowledges at least the entries that the older one does."""
         return not isinstance(older, AppendAccepted) or self.match_index >= older.match_index
 
     def _body_problem(self) -> "str | None":
@@ -564,7 +564,7 @@ class HeartbeatEcho(Message):
         self.feature_level = feature_level
 
     def supersedes(self, older: Message) -> bool:
-        """Whether this acknowledges the same round or a later one."""
+        """Whether this response acknowledges the same heartbeat round as the older one, or a later round."""
         return not isinstance(older, HeartbeatEcho) or self.round >= older.round
 
     def _body_problem(self) -> "str | None":

@@ -368,7 +368,7 @@ class Node:
         return self.now
 
     def _settle_term(self, message: Message, now: int) -> bool:
-        """Adopt a higher term, answer a lower one (paper section 5.1); return whether to handle the message."""
+        """Adopt a message's higher term, or reject its lower one (paper 5.1); return whether to handle it."""
         if message.term < self.term:
             if isinstance(message, (Append, Heartbeat, SnapshotChunk, VoteRequest)):
                 # This also unblocks a node that rejoins with the highest term: its response makes the leader step down,

@@ -63,7 +63,7 @@ class Outbox:
             self.send(held[1], self._held.pop(held))
 
     def drop_held(self) -> None:
-        """Drop the held messages: they are obsolete."""
+        """Discard the messages that are waiting for a write, because they are obsolete."""
         self._held = {}
 
     def take_back_pre_votes(self) -> None:

@@ -188,7 +188,7 @@ class Progress:
         return rose
 
     def begin_snapshot(self, snapshot: "Snapshot") -> None:
-        """Send a snapshot instead of entries, from its beginning."""
+        """Switch the follower to snapshot replication, starting at offset 0."""
         self.state = SNAPSHOT
         self.snapshot = snapshot
         self.snapshot_offset = self._max_bytes = 0
@@ -272,7 +272,7 @@ class Progress:
         self.next_index = next_index
 
     def disqualified(self) -> None:
-        """Discard the follower's heartbeat responses and promises."""
+        """Discard the follower's heartbeat acknowledgements and lease promise, so that neither counts any more."""
         self.echoed_round = 0
         self.heard_ms = 0
         self.promised_until_ms = 0

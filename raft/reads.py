@@ -145,7 +145,7 @@ class Reads:
         return [read for read in reads if read.deadline > now]
 
     def ask_again(self) -> None:
-        """Resubmit the reads, because leadership may have changed before the reads were confirmed."""
+        """Resubmit the pending reads, because leadership may have changed before they were confirmed."""
         for read in self._leased:
             read.index = None
         self._fresh = sorted(self._leased + self._asked + self._fresh, key=lambda read: read.ticket)
@@ -187,7 +187,7 @@ class Reads:
         return bool(self._fresh)
 
     def wake_leader(self) -> None:
-        """Send the leader a request, because any request wakes a quiescent leader (contract L4)."""
+        """Schedule a request to the leader, because any request wakes a quiescent leader (contract L4)."""
         self._wakes_leader = True
 
     def ask_leader(self, leader: str, now: int) -> None:
@@ -309,14 +309,14 @@ class ReadRounds:
 
     @property
     def wait(self) -> bool:
-        """Whether reads are waiting for heartbeat responses."""
+        """Whether any reads are waiting for a quorum's heartbeat responses."""
         return bool(self._rounds)
 
     @property
     def want_round(self) -> bool:
-        """Whether a round must be sent for reads alone.
+        """Whether pending reads need an extra heartbeat round.
 
-        Never before the first commit of the term: until then the leader does not know what its predecessors have
+        Always false before the first commit of the term: until then the leader does not know what its predecessors have
         committed (thesis section 6.4).
         """
         waiting = bool(self._requests) or self._leader.node.reads.are_fresh

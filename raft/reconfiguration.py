@@ -242,7 +242,7 @@ class Reconfiguration:
                 return
 
     def _has_handed_over(self, now: int) -> bool:
-        """Whether this leader may leave the joint configuration: if removed, it tries a transfer first (M5)."""
+        """Whether this leader may leave the joint configuration; a removed leader first tries a transfer (M5)."""
         leader = self._leader
         node = leader.node
         if node.id in node.configuration.voters:

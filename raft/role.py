@@ -118,47 +118,47 @@ class Role:
         node.outbox.send_when_durable(message.sender, reply)
 
     def on_vote_granted(self, now: int) -> None:
-        """Give the candidate time to win; matters only to roles that might campaign against it."""
+        """Called after this node grants a vote, so that roles that might campaign give the candidate time to win."""
 
     # Each remaining message is meant for one role. Any other role drops it as stale.
 
     def on_pre_vote_reply(self, message: "PreVoteReply", now: int) -> None:
-        """Handled by a pre-candidate, and by a node that asks whether a cluster exists already (contract M12)."""
+        """Handle a pre-vote reply; used by pre-candidates and by the bootstrap check (contract M12)."""
         if self.node.eligibility.bootstrapper is not None:
             self.node.eligibility.bootstrapper.answered(message)
 
     def on_vote_reply(self, message: "VoteReply", now: int) -> None:
-        """Handled only by a candidate."""
+        """Handle a vote reply; ignored unless this node is a candidate."""
 
     def on_append_accepted(self, message: "AppendAccepted", now: int) -> None:
-        """Handled only by a leader."""
+        """Handle an append acknowledgement; ignored unless this node is the leader."""
 
     def on_append_rejected(self, message: "AppendRejected", now: int) -> None:
-        """Handled only by a leader."""
+        """Handle an append rejection; ignored unless this node is the leader."""
 
     def on_no_room(self, message: "NoRoom", now: int) -> None:
-        """Handled only by a leader."""
+        """Handle a follower's report that its disk is full; ignored unless this node is the leader."""
 
     def on_heartbeat_echo(self, message: "HeartbeatEcho", now: int) -> None:
-        """Handled only by a leader."""
+        """Handle a heartbeat response; ignored unless this node is the leader."""
 
     def on_read_request(self, message: "ReadRequest", now: int) -> None:
-        """Handled only by a leader."""
+        """Handle a follower's ReadIndex request; ignored unless this node is the leader."""
 
     def on_read_reply(self, message: "ReadReply", now: int) -> None:
-        """Handled only by a follower."""
+        """Handle the leader's ReadIndex reply; ignored unless this node is a follower."""
 
     def on_timeout_now(self, message: "TimeoutNow", now: int) -> None:
-        """Handled only by a follower; a candidate is already campaigning."""
+        """Handle a leader's request to campaign at once; ignored unless this node is a follower."""
 
     def on_snapshot_received(self, message: "SnapshotReceived", now: int) -> None:
-        """Handled only by a leader."""
+        """Handle a snapshot chunk acknowledgement; ignored unless this node is the leader."""
 
     def on_snapshot_gone(self, follower: str, snapshot: "Snapshot") -> None:
-        """Handled only by a leader."""
+        """Called when a snapshot being sent has been deleted; ignored unless this node is the leader."""
 
     def on_restored(self, index: int) -> None:
-        """Handled only by a follower, which reports to its leader."""
+        """Called when a snapshot is installed, so that a follower can report that to its leader."""
 
     def on_higher_term(self, message: "HigherTerm", now: int) -> None:
         """Do nothing: `Node.step` has adopted the higher term."""

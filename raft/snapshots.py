@@ -191,7 +191,7 @@ class Snapshots:
 
     @property
     def have_unstaged(self) -> bool:
-        """Whether an installation waits for a write."""
+        """Whether a received snapshot still needs the write that installs it."""
         return self._is_checked and self.installing is not None and self._install_write == 0
 
     def stage(self, number: int) -> "Snapshot | None":
@@ -243,7 +243,6 @@ class Snapshots:
             self._notify_machine(node.role.leader, snapshot, restoring.taken_bytes, restoring.taken_bytes)
 
     def _reset_log(self, snapshot: Snapshot) -> None:
-        """Replace the log with the installed snapshot."""
         self.installing = None
         self._install_write = 0
         self.newest = snapshot
@@ -257,7 +256,7 @@ class Snapshots:
 
     @property
     def have_work(self) -> bool:
-        """Whether `take` would return anything."""
+        """Whether there are chunks to store or send, or a snapshot to restore from; see `take`."""
         return bool(self.chunks or self.requests) or self._restore is not None
 
     def take(self) -> "tuple[list[SnapshotChunk], list[ChunkRequest], Snapshot | None]":

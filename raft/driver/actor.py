@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Persisted:
-    """From the storage: the write with this number is durable."""
+    """Message from the storage: the write with this sequence number is durable."""
 
     __slots__ = ("number",)
 
@@ -34,7 +34,7 @@ class Persisted:
 
 
 class StorageBroke:
-    """From the storage: a write has failed, and no later one will be attempted."""
+    """Message from the storage: a write has failed, and no later write will be attempted."""
 
     __slots__ = ("reason",)
 
@@ -43,7 +43,7 @@ class StorageBroke:
 
 
 class SpaceLeft:
-    """From the storage: how many bytes of entries it guarantees to accept (contract D2).
+    """Message from the storage: how many bytes of entries it guarantees to accept (contract D2).
 
     Args:
         limit_bytes: the total size of entries (see `Entry.size_bytes`) that it can accept, counted from startup.
@@ -58,7 +58,7 @@ class SpaceLeft:
 
 
 class SnapshotSaved:
-    """From the storage: this snapshot is durable."""
+    """Message from the storage: this snapshot is durable."""
 
     __slots__ = ("snapshot",)
 
@@ -67,7 +67,7 @@ class SnapshotSaved:
 
 
 class ChunkRead:
-    """From the storage: the requested chunk of a snapshot.
+    """Message from the storage that carries a requested snapshot chunk.
 
     Args:
         request: the `ChunkRequest`.
@@ -86,7 +86,7 @@ class ChunkRead:
 
 
 class DownloadChecked:
-    """From the storage: the download of a leader's snapshot is complete, or has failed.
+    """Message from the storage: the download of a leader's snapshot is complete, or has failed.
 
     Args:
         fits: whether the content matches the fingerprint in its chunks. If not, or if the disk had no space for a
@@ -101,7 +101,7 @@ class DownloadChecked:
 
 
 class Tick:
-    """From the timer: the deadline has passed."""
+    """Message from the timer: the node's deadline has passed."""
 
     __slots__ = ()
 
@@ -287,7 +287,7 @@ class RaftActor:
         return is_durable
 
     def abandon(self, reason: str) -> None:
-        """Answer all pending requests, because the node stops. Pending proposals may still take effect."""
+        """Fail all pending requests when the node stops. Pending proposals may still take effect."""
         self._abandon_proposals(reason)
         if self._blocking_queries is not None:
             self._blocking_queries.abandon(reason)
@@ -299,7 +299,6 @@ class RaftActor:
             reply(OutcomeUnknown(reason) if read is None else ReadFailed(reason), None)
 
     def _abandon_proposals(self, reason: str) -> None:
-        """Answer all pending proposals with `OutcomeUnknown`."""
         proposals = self._proposals
         self._proposals = []
         error = OutcomeUnknown(reason)

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class LogTimer:
-    """Proposes the commands that a state machine asks for.
+    """Proposes commands on the state machine's behalf: expiry ticks and changes to replicated settings.
 
     Args:
         node: the node; commands are proposed only while it is the leader.

@@ -18,7 +18,7 @@ RESTORING = "this node is restoring its state machine from a snapshot"
 
 
 class MachineReads:
-    """Reads a node's state machine.
+    """Serves reads and backups from a node's state machine.
 
     Args:
         is_late: returns whether the rest of a batch's work should wait for the next batch.

@@ -22,7 +22,7 @@ class Timer:
 
 
 class Transport:
-    """The connection to the other members."""
+    """The interface through which a node sends messages to the other members."""
 
     def send(self, messages) -> None:
         """Send a list of (receiver id, message). The network may drop, duplicate or reorder them."""
@@ -101,7 +101,7 @@ class StateMachine:
         """Return the answer to a query, and change nothing. A state machine without this method serves no reads."""
 
     def watcher(self, query):
-        """Return a function that returns the answer to a query, or None while there is none yet.
+        """Return a poll function for a blocking query: it returns the answer, or None until there is one.
 
         A state machine without this method has no blocking queries (see `blocking_queries.WaitFor`).
         """
@@ -139,7 +139,7 @@ class StateMachine:
     """The state digest, used to compare replicas: a `machines.state_digest.StateDigest`. Optional."""
 
     def snapshot(self):
-        """Return what `restore` needs to reproduce the current state, as an iterable of bytes.
+        """Serialize the current state for `restore`, as an iterable of bytes.
 
         The iterable is read incrementally while more commands are applied, and those must not change its content.
         Without this method there are no snapshots, and the log is never compacted. If the method raises, a node with a
@@ -167,7 +167,7 @@ class MachineWrapper:
 
 
 class Restorer:
-    """Lets the node run while its state machine is restored. Without a restorer the restore blocks the node."""
+    """Restores the state machine while the node keeps running. Without a restorer, a restore blocks the node."""
 
     def restore(self, machine, chunks, size_bytes: "int | None") -> bool:
         """Run `machine.restore(chunks)`; return True if it has already finished, as is best for short restores.
@@ -184,7 +184,7 @@ class Restorer:
 
 
 class Observer:
-    """Receives events.
+    """Receives a node's events, such as role changes, for logging and monitoring.
 
     Attributes:
         level: the highest level of events to receive (see `events/observer.py`), or None for no events; read once.

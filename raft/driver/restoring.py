@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class MachineRestored:
-    """From the restorer: the restore has finished or failed.
+    """Message from the restorer: restoring the state machine has finished or failed.
 
     Args:
         error: the exception that the state machine raised, or None.
@@ -54,11 +54,11 @@ class Restoring:
 
 
 class Restoration:
-    """Manages the restores of one state machine.
+    """Manages the background restores of one state machine from snapshots.
 
     Args:
         restorer: see `ports.Restorer`.
-        scheduler: is given each restored snapshot's size and restore time, to schedule later snapshots.
+        scheduler: receives each restored snapshot's size and restore time, to schedule later snapshots.
 
     Attributes:
         report: the class of the message that `end` handles.
@@ -99,7 +99,7 @@ class Restoration:
                 node.tracer.restore_progress(restoring, restoring.size_bytes)
 
     def end(self, message: MachineRestored) -> None:
-        """Return the restored state machine to the node.
+        """Finish a background restore, and hand the state machine back to the node.
 
         Raises:
             Exception: the exception that the machine raised; the node must stop.

@@ -28,7 +28,7 @@ MAX_THRESHOLD_MULTIPLE = 5  # threshold multiple that ends deferral; slots add u
 
 
 class SnapshotAborted:
-    """From the storage: reading the snapshot's content failed. Earlier snapshots are intact.
+    """Message from the storage: reading a new snapshot's content failed. Earlier snapshots are intact.
 
     Args:
         error: the exception that the state machine raised.
@@ -109,7 +109,7 @@ class SnapshotScheduler:
         self._failed(message.error, now)
 
     def _failed(self, error: Exception, now: int) -> None:
-        """Retry with exponential back-off."""
+        """Schedule a retry of a failed snapshot, with exponential back-off."""
         node = self._node
         self.failure = error
         node.log.applied_bytes += self._covered_bytes
@@ -119,7 +119,7 @@ class SnapshotScheduler:
     # Large snapshots
 
     def _is_early(self) -> bool:
-        """Whether the log is still small relative to the state, or it is another member's slot."""
+        """Whether a snapshot is premature: the log is small relative to the state, or it is another member's slot."""
         node = self._node
         index = node.log.applied_index
         covered = self._covered
@@ -134,7 +134,7 @@ class SnapshotScheduler:
         return True
 
     def _may_begin(self, entries: int) -> bool:
-        """Whether the log has grown enough, and it is this member's slot.
+        """Whether a snapshot may start: the log has grown enough, and it is this member's snapshot slot.
 
         Args:
             entries: the number of entries applied since the last snapshot.
@@ -170,16 +170,16 @@ class SnapshotScheduler:
     # Long snapshots
 
     def expect(self, milliseconds: int) -> None:
-        """Use the restore time as the estimated duration of the first snapshot."""
+        """Record the restore time as the estimated duration of the first snapshot."""
         self._expected_ms = milliseconds
 
     @property
     def is_long(self) -> bool:
-        """Whether a snapshot is expected to block the node long enough for others to notice."""
+        """Whether taking a snapshot is expected to block the node for a significant part of an election timeout."""
         return SHORT_STALL_DIVISOR * max(self._lasted_ms, self._expected_ms) >= self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:
-        """Whether to defer: it is another member's slot, or this node should transfer leadership first."""
+        """Whether to defer a snapshot: it is another member's slot, or this node should transfer leadership first."""
         node = self._node
         configuration = node.configuration
         members = [voter for voter in configuration.voters if configuration.may_lead(voter)]
@@ -225,7 +225,7 @@ class SnapshotScheduler:
         return is_own and 2 * (index % entries) < entries and (not covered or covered // entries < turn)
 
     def _can_be_spared(self, leading: "Leader", now: int) -> bool:
-        """Whether the members that this leader can reach form a quorum without it."""
+        """Whether the members that this leader can reach form a quorum without the leader."""
         heard = {}
         for half in self._node.configuration.voter_sets:
             for voter in half:

@@ -18,7 +18,7 @@ TRACE = 4  # every message
 
 
 class Event:
-    """Something that happened at a node. Treat it as read-only: observers share it.
+    """Base class of the events that a node reports. Treat events as read-only: observers share them.
 
     Each class lists its fields in `FIELDS`, in the order of the constructor's arguments.
 
@@ -93,7 +93,7 @@ class Refused(Event):
 
 
 class RefusalEnded(Event):
-    """No member refuses the node any more, so it takes part in bootstrapping the cluster (contract M12)."""
+    """No peer rejects the node any more, so it takes part in bootstrapping the cluster (contract M12)."""
 
     __slots__ = FIELDS = ("node",)
 
@@ -115,7 +115,7 @@ class FollowerHealth(Event):
     Attributes:
         node: id of the leader.
         follower: id of the follower.
-        stuck: True if it has stopped, False if it has recovered.
+        stuck: True if the follower has stalled, False if it has recovered.
     """
 
     __slots__ = FIELDS = ("node", "follower", "stuck")

@@ -47,7 +47,7 @@ class SnapshotMachine(StateMachine, Protocol):
     """A state machine whose state can be saved in a snapshot, so that the log can be compacted."""
 
     def snapshot(self) -> bytes | Iterable[bytes]:
-        """Return what `restore` needs to reproduce the current state, as bytes or an iterable of bytes.
+        """Serialize the current state for `restore`, as bytes or an iterable of bytes.
 
         The result may be read incrementally while later commands are applied, and they must not affect it: a generator
         must copy its data before the first yield. If this method or the iteration raises, the node logs the error and
@@ -93,7 +93,7 @@ class WatchableMachine(StateMachine, Protocol):
     """A state machine that reports changes, so that clients need not poll."""
 
     def watcher(self, query: Any) -> Callable[[], Any]:
-        """Return a function that returns the answer to a query, or None while there is none yet.
+        """Return a poll function for a blocking query: it returns the answer, or None until there is one.
 
         The function is called immediately, and again after commands are applied or a snapshot is restored, until it
         returns an answer; the client must then send a new query. It must therefore be fast, and must not change the
@@ -110,7 +110,7 @@ class TimedMachine(StateMachine, Protocol):
     """
 
     def pass_time(self, now_ms: int) -> None:
-        """Advance time before the next command. Must be deterministic, like `apply`; time never decreases."""
+        """Advance the machine's log time before the next command. Must be deterministic; time never decreases."""
 
     def due_ms(self) -> int | None:
         """Return the log time at which `pass_time` would next change the state, or None if no such time is known.
@@ -137,7 +137,7 @@ class VersionedMachine(StateMachine, Protocol):
     oldest: int
 
     def use_version(self, version: int) -> None:
-        """Behave like this version from now on.
+        """Switch to the behaviour of the given machine version.
 
         Called before the first command, before and after `restore`, and when another version becomes active. All
         members apply a given command under the same version. The effect must not depend on when this method is called.
@@ -148,7 +148,7 @@ class NumberingMachine(SnapshotMachine, Protocol):
     """A state machine that issues numbers which must never repeat, such as fencing tokens."""
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
-        """Continue after `max(last + count, floor)`, where `last` is the last number that was issued.
+        """Skip ahead: issue only numbers above `max(last + count, floor)`, where `last` is the last one issued.
 
         The lost cluster may have issued up to `count` numbers after the backup was taken. `floor` is the wall-clock
         time in microseconds since 2020, below 2**52; it keeps this cluster's numbers above those of clusters restored

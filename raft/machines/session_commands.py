@@ -100,7 +100,7 @@ def set_limits(encoded: bytes) -> bytes:
 
 
 def set_machine(encoded: bytes) -> bytes:
-    """Encode a command that activates a machine version, given the encoded name and versions."""
+    """Encode a command that activates a machine version, given the machine's encoded name and versions."""
     return b"\x07" + encoded
 
 
@@ -110,7 +110,7 @@ def compare() -> bytes:
 
 
 def expect_state(index: int, digest: int) -> bytes:
-    """Encode a command that stops the members whose state at an entry has a different digest."""
+    """Encode a command that stops every member whose state digest at a given entry differs from the expected one."""
     return struct.pack(">BQQ", EXPECT, index, digest)
 
 

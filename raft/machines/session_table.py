@@ -183,7 +183,7 @@ class Session:
 
 
 class SessionTable:
-    """All sessions.
+    """The replicated table of client sessions, which caches replies to deduplicate retried commands.
 
     Args:
         limits: the limits to use until the log sets others.
@@ -218,7 +218,7 @@ class SessionTable:
         return self._limits
 
     def agree(self, limits: SessionLimits) -> None:
-        """Activate limits from the log."""
+        """Activate session limits that were committed to the log."""
         self._limits = limits
         self.is_agreed = True
         self._free_space()

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 
 class SessionMachine:
-    """Applies entries of the log to a user's state machine. Implements the machine port of the core.
+    """Wraps a user's state machine with client sessions, so that a retried command is applied only once.
 
     This class has no `snapshot`, so the core keeps the whole log. It has `read` and `watcher` if the machine does:
     queries go straight to the machine, because they change nothing and need no session. A machine with `pass_time`
@@ -179,7 +179,7 @@ class SessionMachine:
         return Reply(INVALID, "an operator has skipped this command")
 
     def _apply_outside(self, entry: "Entry") -> Reply:
-        """Apply an entry that is not a command in a session."""
+        """Apply an entry that does not belong to a client session."""
         table = self._table
         has_version = False
         try:
@@ -208,7 +208,7 @@ class SessionMachine:
         return Reply(APPLIED, self._machine.apply(command.payload))
 
     def _apply_to_machine(self, command: "Command", entry: "Entry") -> bool:
-        """Apply a command about the state machine as a whole; return whether it has set the version.
+        """Apply a versioning or state comparison command; return whether it set the machine version.
 
         Raises:
             ValueError: the command is invalid; every member raises this.
@@ -261,7 +261,7 @@ class SnapshotSessionMachine(SessionMachine):
             self.state.failures = lambda: self.failures
 
     def snapshot(self) -> "Iterable[bytes]":
-        """Return what `restore` needs to reproduce the current state."""
+        """Serialize the current state for `restore`, as an iterable of bytes."""
         snapshot = chunks_of(self._snapshots.snapshot())
         return _chain(self.version.snapshot(), self._table.snapshot(), snapshot)
 

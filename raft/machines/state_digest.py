@@ -28,7 +28,7 @@ _HAS_LAYOUT = 1 << 63
 
 
 class StateDigest:
-    """Computes the digest, and compares it with the majority's digest from the log.
+    """Computes a digest of the state machine, and compares it with the majority's digest from the log.
 
     Args:
         snapshot: returns the current state as an iterable of bytes; None if the state cannot be compared.
@@ -85,7 +85,7 @@ class StateDigest:
         return self.every_entries * self.size_factor
 
     def suspect(self, index: int = 0) -> None:
-        """Ask for a comparison after this entry."""
+        """Request a state comparison after this entry."""
         self.suspect_index = max(index, self.suspect_index or 0)
 
     def differs(self, one: int, other: int) -> bool:
@@ -97,7 +97,7 @@ class StateDigest:
         return compare()
 
     def outcome(self, index: int, value: int) -> bytes:
-        """Return the command that stops the members whose digest at an entry differs."""
+        """Return the command that stops every member whose digest at an entry differs from the given one."""
         return expect_state(index, value)
 
     def begin(self, index: int, comparable: "Callable[[], tuple[int, Iterable[bytes]]] | None" = None) -> None:
@@ -119,7 +119,7 @@ class StateDigest:
                 self._chunks = None
 
     def advance(self) -> bool:
-        """Read the next piece of the state; return whether it was the last.
+        """Hash the next chunk of the state; return whether it was the last.
 
         Raises:
             StateDiffers: this member has diverged from the majority and must stop.

@@ -21,7 +21,7 @@ _ASKING_TIMEOUTS = const(3)  # election timeouts to wait for members that do not
 
 
 class Bootstrapper:
-    """The bootstrap check of a member that knows of no cluster. It ends once the log contains a cluster id.
+    """Checks that no cluster exists yet before a member bootstraps one. Ends once the log has a cluster id.
 
     Args:
         now: the node's start time, in milliseconds.
@@ -74,7 +74,7 @@ class Bootstrapper:
             node.outbox.send(member, request)
 
     def answered(self, message: "PreVoteReply") -> None:
-        """Record that a peer has no objection: it knows of no cluster, or this node belongs to its cluster."""
+        """Record that a peer does not object to bootstrap: it knows of no cluster, or this node is in its cluster."""
         if message.campaign != self._number:
             return
         if message.sender in self._pending:
@@ -87,7 +87,7 @@ class Bootstrapper:
             self._settle()
 
     def refused(self, message: "Message", now: int) -> None:
-        """Record that a member belongs to a cluster that does not know this incarnation.
+        """Record that a peer objects to bootstrap: it belongs to a cluster that does not know this incarnation.
 
         The refusal counts even if the peer knows of no commit: the only record of one may have been on the lost disk.
         """

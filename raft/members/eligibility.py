@@ -40,7 +40,7 @@ class Eligibility:
         self.bootstrapper = Bootstrapper.of(node, now)
 
     def follow_configuration(self) -> None:
-        """Stop asking whether a cluster exists once the configuration has a cluster id."""
+        """End the bootstrap check once the configuration has a cluster id."""
         if self._node.configuration.cluster:
             self.bootstrapper = None
 
@@ -69,13 +69,13 @@ class Eligibility:
         return self.may_have_lost_disk or (is_joining and not request.cluster)
 
     def promise(self, now: int) -> int:
-        """Promise to elect nobody for a while, and return the duration in milliseconds."""
+        """Make a lease promise (neither vote nor campaign for a while), and return its duration in milliseconds."""
         promise_ms = self._node.config.lease_promise_ms
         self.promised_until_ms = max(self.promised_until_ms, now + promise_ms)
         return promise_ms
 
     def pre_vote_granted(self, term: int, now: int) -> None:
-        """Give the other candidate time to write its own vote, once per term (contract E7).
+        """Delay this node's campaign once per term, so the other candidate can persist its vote (contract E7).
 
         Otherwise, with slow disks, all members would start a campaign before the first vote request arrives.
         """

@@ -51,7 +51,7 @@ class Identity:
         self.check_kind()
 
     def check_kind(self) -> None:
-        """Stop the node if a witness has the storage of a full member, or the other way round (M8).
+        """Stop the node if its storage was created for a witness and it is a full member, or vice versa (M8).
 
         A witness's storage has no payloads, so as a full member it would replicate empty commands. Configurations that
         refer to an earlier incarnation of this id, which had different storage, are not checked.
@@ -106,7 +106,10 @@ class Identity:
             message.cluster = self.cluster
 
     def knows(self, message: "Message") -> bool:
-        """Whether to handle a message. If not, count the drop, and notify a sender that will never be accepted."""
+        """Verify a message's sender, and return whether to handle the message.
+
+        A rejected message is counted as dropped, and a sender that will never be accepted is notified.
+        """
         node = self._node
         configuration = node.configuration
         sender = message.sender
@@ -135,7 +138,7 @@ class Identity:
         return False
 
     def bind(self, configuration: "Configuration") -> "Configuration | None":
-        """Return the configuration with a cluster id and the newly seen ids bound; None if there are none."""
+        """Return the configuration with a cluster id and newly seen ids bound to incarnations; None if no id is new."""
         heard, self.unbound = self.unbound, {}
         bound = dict(configuration.incarnations)
         for member in sorted(heard):

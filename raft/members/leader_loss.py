@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class MemberDown:
-    """From the transport: a member's process appears to have exited."""
+    """Message from the transport: a member's process appears to have exited."""
 
     __slots__ = ("member",)
 

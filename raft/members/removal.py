@@ -96,7 +96,7 @@ class Removal:
         return min(alone_ms, _MAX_ASKING_TIMEOUTS * node.config.election_timeout_ms)
 
     def told(self, message: NotMember, now: int) -> None:
-        """Record that this node is not a member, if the entry named by the sender is new enough to prove it."""
+        """Record that this node was removed, if the committed entry in a `NotMember` message is recent enough."""
         node = self._node
         cluster = node.identity.cluster or node.configuration.cluster
         entry = (message.commit_term, message.commit_index)

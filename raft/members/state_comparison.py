@@ -74,7 +74,7 @@ class StateComparison:
             state.suspect(node.log.last_index)
 
     def deadline(self, now: int) -> "int | None":
-        """Return when `settle` has something to do; None if nothing is due."""
+        """Return when `settle` must be called next; None if nothing is due."""
         state = self._state
         if state.is_running:
             return now

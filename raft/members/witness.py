@@ -77,7 +77,7 @@ class WitnessMachine:
 
 
 class WitnessMode:
-    """The witness mode of one leader.
+    """Decides, on the leader, which entries witnesses are sent: normal or degraded mode.
 
     Attributes:
         degraded: whether a witness holds, or was sent, entries that the full voters have not committed by themselves.
@@ -108,7 +108,7 @@ class WitnessMode:
         self._close_index = self._leader.node.log.commit_index
 
     def limit(self) -> int:
-        """Return the last entry that a witness may be sent now."""
+        """Return the index of the last entry that a witness may be sent now."""
         leader = self._leader
         configuration = leader.node.configuration
         if not self._sends_all:
@@ -118,7 +118,7 @@ class WitnessMode:
         return max([leader.match_of(member) for member in configuration.members if configuration.may_lead(member)])
 
     def sent(self, last_index: int) -> None:
-        """Record the last entry that a witness was sent."""
+        """Record the index of the last entry sent to a witness."""
         self._sent_index = max(self._sent_index, last_index)
 
     def _full_voters_suffice(self, now: int) -> bool:

@@ -52,7 +52,7 @@ class HardState:
         return f"HardState({self.number}, {self.term}, {self.vote!r}, {self.cluster})"
 
     def encode(self, incarnation: int) -> bytes:
-        """Return one copy, valid only in the directory of this incarnation."""
+        """Encode one copy of the hard state, valid only in the data directory of this incarnation."""
         body = struct.pack(_BODY, incarnation, self.number, self.term, self.cluster) + pack_text(self.vote)
         sealed = seal(body, VERSION)
         return MAGIC + struct.pack(_FRAME, VERSION, len(sealed)) + sealed
@@ -69,7 +69,7 @@ class HardState:
 
 
 def creation(incarnation: int, first: HardState):
-    """Return the operations that create the file with an initial hard state."""
+    """Return the disk operations that create the hard state file with its initial content."""
     return [(CREATE, FILE, _SIZE_BYTES)] + first.writing(incarnation) + [(SYNC_DIRECTORY,)]
 
 

@@ -21,7 +21,7 @@ _BODY = "<QQQQ"
 
 
 def note(incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> "Operations":
-    """Return the operations that write the marker; everything else must have been synced without an error.
+    """Return the operations that write the clean-shutdown marker. All other data must already be synced.
 
     Args:
         hard_state_number: the number of the last hard state.
@@ -31,7 +31,7 @@ def note(incarnation: int, hard_state_number: int, position: "tuple[int, int]") 
 
 
 def was_closed(disk, incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> bool:
-    """Whether a marker exists and matches the recovered state."""
+    """Whether a clean-shutdown marker exists and matches the recovered state."""
     expected = _encode(incarnation, hard_state_number, position)
     return FILE in disk.names() and disk.read(FILE, 0, len(expected) + 1) == expected
 

@@ -23,7 +23,7 @@ SYNC_DIRECTORY = "sync_directory"
 
 
 class Disk:
-    """The methods that an implementation provides; it need not inherit from this class. Failures raise `OSError`."""
+    """The file system interface that the storage uses; no need to inherit from it. Failures raise `OSError`."""
 
     def names(self) -> "list[str]":
         """Return the names of all files, in any order."""
@@ -57,7 +57,7 @@ class Disk:
 
 
 def replacement(name: str, data: bytes) -> "Operations":
-    """Return the operations that create a file, or replace it, atomically and durably."""
+    """Return the disk operations that create or replace a file atomically and durably."""
     new_name = name + ".new"
     return [
         (CREATE, new_name, 0),

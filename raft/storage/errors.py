@@ -9,7 +9,7 @@ REPLACE_MEMBER = (
 
 
 class StorageError(NoEffect):
-    """No node may start from this data directory; the message gives the cause and the remedy."""
+    """The data directory is unusable, so no node may start from it; the message gives the cause and remedy."""
 
 
 class NoDataDirectory(StorageError):
@@ -36,7 +36,7 @@ class DamagedStorage(StorageError):
 
 
 class NewerFormat(StorageError):
-    """A newer release wrote the file.
+    """A file has a newer format than this release can read.
 
     Attributes:
         file: its name, within the data directory.

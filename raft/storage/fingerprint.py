@@ -12,6 +12,6 @@ EMPTY = 0
 
 
 def extended(fingerprint: int, data: bytes) -> int:
-    """Return the updated fingerprint after `data` is appended."""
+    """Return a snapshot fingerprint, updated to cover the appended `data`."""
     size = (fingerprint >> 32) + len(data) & 0xFFFFFFFF
     return size << 32 | crc32(data, fingerprint & 0xFFFFFFFF)

@@ -43,7 +43,7 @@ def segment_bytes_for(entry_bytes: int) -> int:
 
 
 class Segment:
-    """A full segment, or the current segment.
+    """Metadata of one log segment file, full or current.
 
     Attributes:
         number: counts from 1.
@@ -60,7 +60,7 @@ class Segment:
 
 
 class Log:
-    """The append end of the log.
+    """The writer of the segmented write-ahead log.
 
     Records are buffered until `flush`.
 
@@ -212,7 +212,7 @@ class Log:
         return [(SYNC, self.segments[-1].name)]
 
     def mark(self) -> "Operations":
-        """Return the operations that record how far the log is known to be durable, for recovery to rely on.
+        """Return the operations that write a sync mark, which tells recovery how far the log is durable.
 
         Used when there is nothing else to write, so that the last batch is covered too.
         """

@@ -79,7 +79,7 @@ class Replayed:
 
 
 class Recovered:
-    """The result of recovery.
+    """The result of crash recovery: the contents of a data directory, and the repairs that it needs.
 
     Attributes:
         identity: the owner of the directory.
@@ -247,7 +247,7 @@ def _header(disk, number: int, incarnation: int):
 
 
 def _snapshots(disk, found: Recovered, log: Replayed):
-    """Find the newest intact snapshot that leaves no gap before the log, and any partly received snapshots.
+    """Find the newest intact snapshot that leaves no gap before the log, and any partial snapshot downloads.
 
     A damaged snapshot is skipped only if the log has every entry since an older snapshot, or since the beginning.
     Otherwise recovery stops, because continuing would lose data (contract D1).

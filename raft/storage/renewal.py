@@ -26,7 +26,7 @@ _NO_SPACE = (28, 122)  # ENOSPC and EDQUOT
 
 
 def renew(disk, found) -> None:
-    """Rewrite everything that may not be on the disk, and make it durable.
+    """Rewrite and sync all recovered data that may exist only in the page cache.
 
     The data is taken from memory or verified again, because the page cache may have evicted it since recovery.
 

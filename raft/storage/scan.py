@@ -29,7 +29,7 @@ PIECE_BYTES = 1 << 18  # a larger record is read twice
 
 
 class Window:
-    """Reads a file in pieces, large enough to be fast and small enough to save memory."""
+    """A buffered file reader, whose buffer is large enough for speed and small enough to save memory."""
 
     def __init__(self, disk, name: str) -> None:
         self._disk = disk

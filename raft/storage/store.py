@@ -75,7 +75,10 @@ def exists(disk) -> bool:
 
 
 def changes_members(entries: "tuple[Entry, ...]") -> bool:
-    """Whether any entry is a configuration. A member that lost such an entry could be elected by the former voters."""
+    """Whether any entry is a configuration change.
+
+    Such entries are always synced: a member that lost one could be elected by the former voters.
+    """
     return CONFIGURATION in [entry.kind for entry in entries]
 
 
@@ -164,7 +167,7 @@ class Store:
         return self._log.sync(), self._log.position
 
     def mark(self) -> "tuple[Operations, tuple[int, int]]":
-        """Return the operations that record how far the log is durable, and the position; see `Log.mark`."""
+        """Return the operations that write a sync mark, and the position to pass to `synced`; see `Log.mark`."""
         operations = self._log.mark()
         return operations, self._log.position
 
@@ -204,7 +207,7 @@ class Store:
 
     @property
     def is_short(self) -> bool:
-        """Whether space must be reserved."""
+        """Whether the store needs to reserve more disk space."""
         return not self._log.has_spare or self._wants_ballast
 
     def reserve(self) -> "Operations":
@@ -224,7 +227,7 @@ class Store:
                 self._ballast_bytes = size
 
     def ballast_is_gone(self) -> None:
-        """Record that `BALLAST` was deleted, because a snapshot needed its space."""
+        """Record that the `BALLAST` file was deleted to free disk space for a snapshot."""
         self._ballast_bytes = 0
 
     @property
