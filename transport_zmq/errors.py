@@ -54,7 +54,7 @@ class CannotListen(TransportError):
 
 
 class InsecureBind(TransportError):
-    """A port without keys would be open to the whole network. Without keys, only loopback is allowed.
+    """Refused to open a port to the network without keys; only loopback addresses are allowed without keys.
 
     Attributes:
         address: the listen address.
@@ -84,7 +84,7 @@ class KeyFileError(TransportError):
 
 
 class KeyFileExposed(KeyFileError):
-    """Other users can read a secret key, so it may have leaked."""
+    """A secret key file is readable by other users, so the key may have leaked."""
 
     def __init__(self, path: object, mode: int) -> None:
         super().__init__(
@@ -158,7 +158,7 @@ class NotAdmitted(Unauthorized):
 
     @classmethod
     def key(cls, node: str, key: str) -> NotAdmitted:
-        """The node does not accept the client's key."""
+        """Return the error for a node that does not accept the client's key."""
         return cls(
             node,
             key,
@@ -168,13 +168,13 @@ class NotAdmitted(Unauthorized):
 
     @classmethod
     def no_keys(cls, node: str) -> NotAdmitted:
-        """The node requires keys, and the client has none."""
+        """Return the error for a client without keys whose node requires them."""
         why = "it accepts only clients with keys; give --key-file and --server-key (in Python: keys, server_keys)"
         return cls(node, "", why)
 
     @classmethod
     def plain(cls, node: str) -> NotAdmitted:
-        """The client has keys, and the node has none."""
+        """Return the error for a client with keys whose node has none."""
         why = (
             "it has no keys, and this client requires them; start the node with --key-file and --allow-list, or the "
             "client without keys"
@@ -183,7 +183,7 @@ class NotAdmitted(Unauthorized):
 
     @classmethod
     def server_key(cls, node: str) -> NotAdmitted:
-        """The node hung up: it has an unexpected key, or it has no key and closed the connection without saying so."""
+        """Return the error for a node that aborted the handshake: it probably has no keys, or an unexpected key."""
         why = (
             "it aborted the handshake, so it probably has no keys, or not the key that this client expects; compare "
             "--server-key with the output of quorate keys show for the node's key file"

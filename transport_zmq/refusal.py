@@ -87,7 +87,7 @@ REMEDIES = {
 
 
 class Refusal(NoEffect):
-    """A frame is refused.
+    """A received frame was rejected.
 
     Attributes:
         reason: one of `REASONS`.

@@ -26,7 +26,7 @@ class _SenderRecord:
 
 
 class RefusalLog:
-    """Rate-limits the log lines about refusals."""
+    """Rate-limits the log lines about refused frames and connections."""
 
     def __init__(self) -> None:
         self._records: dict[tuple[str, str], _SenderRecord] = {}  # by reason and sender

@@ -24,7 +24,7 @@ TOO_LATE = "too late"  # the client has stopped waiting
 
 
 class Statistics:
-    """Counters since the transport was created.
+    """The transport's traffic and error counters, since it was created.
 
     Attributes:
         frames_sent, bytes_sent: frames passed to ZeroMQ, and their size.

@@ -33,7 +33,7 @@ _DROPPED = {links.TOO_LARGE: TOO_LARGE_TO_SEND, links.QUEUE: QUEUE_FULL}
 
 
 class Boards:
-    """All boards that this member has a key for.
+    """The UDP transport to all boards (microcontroller members) that this member has a key for.
 
     Args:
         listen: the UDP address; port 0 picks a free port.
@@ -114,7 +114,7 @@ class Boards:
 
 
 class Board:
-    """One board, with the same interface as `Peer`.
+    """The link to one board (a microcontroller member), with the same interface as `Peer`.
 
     Attributes:
         key: the key that the board shares with this member.
@@ -145,7 +145,7 @@ class Board:
 
     @property
     def reached(self) -> str:
-        """The board's source address, in configured form if possible; empty if the board is not connected.
+        """The address that the board sends from, in its configured form if possible; empty if it is disconnected.
 
         A configured host name is kept, on the assumption that the name follows the board.
         """

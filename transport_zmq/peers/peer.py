@@ -21,7 +21,7 @@ from transport_zmq.wire.limits import Limits
 
 @dataclass
 class Link:
-    """Two channels to one address, so that no heartbeat waits behind a snapshot."""
+    """A pair of channels to one peer address, so that heartbeats never queue behind snapshot chunks."""
 
     channel: Channel
     snapshot_channel: Channel
@@ -63,12 +63,12 @@ class Peer:
 
     @property
     def connected(self) -> bool:
-        """Whether frames can be sent."""
+        """Whether the peer is connected, so that frames can be sent."""
         return any(link.channel.connected for link in self._used.values())
 
     @property
     def proofs(self) -> dict[str, int]:
-        """The incarnation that has answered at each address that is still connected."""
+        """The incarnation that answered a probe, for each peer address that is still connected."""
         return {at: link.answered_by for at, link in self.links.items() if link.answered_by and link.channel.connected}
 
     @property
@@ -83,7 +83,7 @@ class Peer:
         return [host for link in self._used.values() for host in link.channel.unresolved]
 
     def set_addresses(self, addresses: list[str], hints: list[str] | None = None) -> None:
-        """Send to all `addresses`, and keep links open to all `hints`, which include `addresses`."""
+        """Set the peer's addresses: frames go to all `addresses`, and links stay open to all `hints`, a superset."""
         hints = addresses if hints is None else hints
         if hints[:1] != self._hints[:1]:
             self.answers_probes = False  # the peer may have restarted with an older release

@@ -49,7 +49,7 @@ ONLY_WITNESS = "in a cluster with servers a board is a witness, and stores nothi
 
 
 class PeerTransport:
-    """The transport of one member.
+    """The ZeroMQ transport that carries one member's Raft messages to and from its peers.
 
     The transport connects to and probes every address hint in the address book. A sender that is not in the
     configuration yet is answered at the address that it advertises, since a joining member knows no other addresses.

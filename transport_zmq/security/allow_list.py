@@ -87,7 +87,7 @@ def _roles(text: str) -> tuple[str, ...]:
 
 
 class AllowList:
-    """The accepted keys. Its `repr` is safe: the list has public keys only.
+    """The public keys that may connect, with their roles. The `repr` is safe to log: it has no secrets.
 
     Args:
         path: the file, which is read immediately. None gives an empty list, for clients, which accept no connections.

@@ -16,7 +16,7 @@ HEADER = "# name  roles  public key"
 
 
 class NotOnList(KeyFileError):
-    """The list has no such name or key."""
+    """The allow-list has no such name or key."""
 
     def __init__(self, path: object, who: str, names: Iterable[str]) -> None:
         known = ", ".join(dict.fromkeys(names)) or "nobody"

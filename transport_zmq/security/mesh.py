@@ -32,7 +32,7 @@ JOIN = "join"
 
 
 class MeshError(PortableError):
-    """The mesh files cannot be created; nothing was changed."""
+    """The configuration files for a mesh of boards cannot be created; nothing was changed."""
 
 
 class NewMember(NamedTuple):
@@ -50,7 +50,7 @@ class NewMember(NamedTuple):
 
 
 class Mesh:
-    """The mesh files in one directory, which may be missing, empty or written by earlier calls.
+    """The settings and key files for a mesh of boards, in a directory that may be missing, empty or reused.
 
     Raises:
         MeshError, KeyFileError: the directory holds other files, or cannot be read.
@@ -132,7 +132,6 @@ def _peer(member: Mapping[str, Any], key: str) -> dict[str, Any]:
 
 
 def _check(members: Mapping[str, Mapping[str, Any]], joins: bool) -> None:
-    """Check that the members can form a cluster."""
     witnesses = tuple(sorted(id for id, member in members.items() if member.get(WITNESS)))
     if any(member.get(SERVER) for member in members.values()):
         full = sorted(id for id, member in members.items() if not member.get(SERVER) and id not in witnesses)

@@ -29,7 +29,7 @@ Reply = Callable[[Exception | None, Any], object]
 
 
 class _Copy:
-    """The part of a state machine copy that is not fetched yet. Empty until the node has taken the copy."""
+    """The part of a backup that the client has not fetched yet. Empty until the node has taken the backup."""
 
     def __init__(self) -> None:
         self.content: Iterator[bytes] | None = None
@@ -49,7 +49,7 @@ class Backups:
         return len(self._copies)
 
     def begin(self, connection: bytes, reply: Reply) -> Reply:
-        """Reserve a slot, dropping the connection's earlier copy; return the callback that receives the new copy.
+        """Reserve a backup slot, dropping the connection's earlier backup; return the callback for the new one.
 
         Raises:
             PortOverloaded: other clients are taking too many backups.
@@ -76,7 +76,7 @@ class Backups:
         return taken
 
     def read(self, connection: bytes, reply: Reply) -> None:
-        """Answer a client with the next piece of its copy."""
+        """Send a client the next chunk of its backup."""
         copy = self._copies.get(connection)
         content = None if copy is None else copy.content
         if copy is None or content is None:
@@ -90,7 +90,7 @@ class Backups:
         self._copies.clear()
 
     def _sweep(self) -> None:
-        """Drop the copies of clients that have gone."""
+        """Drop the backups of clients that have disconnected."""
         oldest_s = time.monotonic() - EXPIRY_S
         self._copies = {connection: copy for connection, copy in self._copies.items() if copy.used_s > oldest_s}
         if self._copies:

@@ -117,7 +117,7 @@ _OUT_OF_BAND_KINDS = frozenset((*_OF_DAEMON, *_OF_BACKUP))
 
 
 class ClientPort:
-    """Receives requests from clients, sends them to the node, and answers.
+    """The server for client requests: forwards each request to the node, and returns the response.
 
     Args:
         listen: address to listen on, as `host:port`; port 0 picks a free port.
@@ -381,7 +381,7 @@ class ClientPort:
         return ReadAll(queries, CONSISTENCIES[kind], reply, partial(self._encode_read, caller))
 
     def _encode_read(self, caller: Caller, result: Any) -> bytes:
-        """Encode a result as part of the read, so that a batch that overruns its time defers the remaining reads."""
+        """Encode a read's result; runs as part of the read, so that encoding counts against the batch's time budget."""
         if caller.room_bytes <= 0:
             self._network.statistics.dropped[SLOW_CLIENT] += 1
             raise ReadFailed(UNREAD)
@@ -409,7 +409,7 @@ class ClientPort:
         return caller
 
     def _answer_at_once(self, caller: Caller, request: Request) -> None:
-        """Handle a request that needs only the port, not the node."""
+        """Answer a request that the client port can handle without the node."""
         kind, number, _, argument = request
         if kind == HELLO:
             self._answer(caller, [Answer(number, DONE, self._once(HELLO, self._hello))])
@@ -443,7 +443,7 @@ class ClientPort:
         raise NotUnderstood(self._member, request.kind)
 
     def _back_up(self, caller: Caller, request: Request, now_s: float) -> None:
-        """Take a copy of the state for a client, or send the next piece of that copy.
+        """Start a backup for a client, or send the backup's next chunk.
 
         Raises:
             RaftError: the request is refused.
@@ -511,7 +511,6 @@ class ClientPort:
         return message
 
     def _put(self, messages: list[Any]) -> None:
-        """Send the collected messages to the node, and clear the list."""
         if messages:
             assert self._actor is not None, "messages exist only while there is a node"
             try:
@@ -572,7 +571,7 @@ class ClientPort:
             return of_error(number, error)
 
     def _stop(self, pending: Pending, error: RaftError | None) -> None:
-        """Answer a watch that has seen no change."""
+        """Cancel a watch that has seen no change, and answer its client."""
         self._watches.stop(pending)
         self._on_reply(pending, error, None)
 
@@ -597,7 +596,7 @@ class ClientPort:
             self._flush_soon = get_hub().loop.run_callback(self._flush)
 
     def _once(self, kind: int, describe: Callable[[], Any]) -> bytes:
-        """Encode node information at most once per loop iteration, since clients may ask at any rate."""
+        """Return encoded node information, cached for one loop iteration because clients may poll at any rate."""
         encoded = self._described.get(kind)
         if encoded is None:
             encoded = self._described[kind] = result_codec.encode(describe())
@@ -620,7 +619,7 @@ class ClientPort:
             self._callers.pop(caller.connection, None)
 
     def _cut(self, caller: Caller, why: str) -> None:
-        """Close the connection of a client that does not read."""
+        """Close the connection of a client that is not reading its responses."""
         caller.forget(SLOW_CLIENT)
         if self._listener is not None:
             self._listener.cut(caller.descriptor, DEAF, why)

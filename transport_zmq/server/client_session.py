@@ -44,7 +44,7 @@ class Pending:
 
 
 class Caller:
-    """A client with pending requests or answers.
+    """The server-side state of one client with pending requests or queued responses.
 
     Args:
         connection: its ZeroMQ routing id.

@@ -70,7 +70,7 @@ def _restoring(how_far: tuple[int, int] | None) -> dict[str, int] | None:
 def greeting(
     member: str, leader: str | None, machine: StateMachine | None, limits: SessionLimits, frame_bytes: int
 ) -> dict[str, Any]:
-    """Return a node's greeting to a new client. Together with `ways`, it supplies all of `node_connection.About`."""
+    """Return the handshake fields for a new client. With `ways`, they make up `node_connection.About`."""
     return {
         "member": member,
         "leader": leader,

@@ -13,7 +13,7 @@ RETRY_S = 0.01  # pause before retrying a client that is not reading
 
 
 class Unread:
-    """Retries sending to slow clients.
+    """Retries sending queued responses to slow clients.
 
     Args:
         max_bytes: the limit on the bytes queued for all slow clients. Above it, the clients that have been stalled

@@ -35,7 +35,7 @@ class _Mallinfo2(ctypes.Structure):
 
 
 class Growth:
-    """Measures memory growth beyond what the accepted frames counted in `statistics` account for."""
+    """Measures memory growth that the accepted frames, as counted in `statistics`, do not explain."""
 
     def __init__(self, statistics: Statistics) -> None:
         self._statistics = statistics
@@ -47,7 +47,7 @@ class Growth:
             self._begin()
 
     def unexplained_bytes(self) -> int:
-        """Return the unexplained growth since the measurement began."""
+        """Return the bytes allocated since the measurement began that accepted frames do not explain."""
         frames_bytes = self._statistics.bytes_received - self._received_bytes
         return allocated_bytes() - self._allocated_bytes - COPIES * frames_bytes
 

@@ -17,7 +17,7 @@ RESOLVE_INTERVAL_S = 30.0  # interval between DNS lookups while connected, since
 
 
 class Channel:
-    """Keeps one connection to a peer. A coroutine resolves names and chooses the route, so senders never wait.
+    """Maintains one connection to a peer. A coroutine resolves names and picks the route, so senders never wait.
 
     The name is resolved again whenever the connection is lost or fails, and periodically while it is up, because a
     restarted pod has a new address.
@@ -56,7 +56,7 @@ class Channel:
 
     @property
     def connected(self) -> bool:
-        """Whether frames can be sent."""
+        """Whether the peer is connected, so that frames can be sent."""
         return self._connection is not None and self._connection.connected
 
     @property

@@ -24,7 +24,7 @@ MAX_ABORTED_HANDSHAKES = 3  # this many aborted handshakes in a row mean that th
 
 
 class ClientConnection(Connection):
-    """Keeps one route to a node connected until it is closed.
+    """A client's connection to a node over one route, which reconnects until it is closed.
 
     Args:
         network, route, on_change: as for `Connection`.

@@ -30,7 +30,7 @@ SILENCE_MS = 5000  # a connection that makes no progress for this long is dead
 
 
 class Route(NamedTuple):
-    """One way to reach a peer.
+    """One way to connect to a peer: a resolved endpoint and the expected server key.
 
     Attributes:
         address: as configured.
@@ -44,7 +44,7 @@ class Route(NamedTuple):
 
 
 class Connection:
-    """Keeps one route connected until it is closed.
+    """An outgoing ZeroMQ connection over one route, which reconnects until it is closed.
 
     Args:
         queue_bytes: maximum size of the queue; a single frame may exceed it.

@@ -10,7 +10,7 @@ from gevent import get_hub
 
 
 class DeferrableTimer:
-    """Calls a function periodically.
+    """Calls a function periodically, but wakes an idle event loop only after `max_s`.
 
     Args:
         least_s: the minimum interval between calls. This interval does not wake a sleeping loop.

@@ -140,7 +140,7 @@ class Inbound:
             self._unfinished -= connection.unfinished
 
     def count(self, frame: zmq.Frame) -> None:
-        """Account for a frame. This is called for every frame, so it must be fast."""
+        """Record a received frame in its connection's counters. Runs for every frame, so it must be fast."""
         descriptor = descriptor_of(frame)
         connection = self._connections.get(descriptor)
         if connection is None and descriptor >= 0:
@@ -176,13 +176,13 @@ class Inbound:
                 self._cut(descriptor, REVOKED, connection.key)
 
     def close(self) -> None:
-        """Stop checking; called before the socket is closed."""
+        """Stop the periodic connection checks; call this before closing the socket."""
         self._timer.stop()
         self._connections.clear()
         self._silent.clear()
 
     def _look(self) -> None:
-        """Close connections that send an endless message, or send faster than this process reads."""
+        """Close connections that never finish a message, or that send faster than this process reads."""
         now_s, begun_s = time.monotonic(), time.process_time()
         if begun_s < self._due_s and now_s - self._looked_s < IDLE_CHECK_S:
             return

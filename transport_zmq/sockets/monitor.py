@@ -30,10 +30,10 @@ _numbers = count()
 
 
 class Monitor:
-    """Passes on the events of one socket until it is closed.
+    """Forwards a ZeroMQ socket's monitor events to a callback until it is closed.
 
     Args:
-        socket: not connected or bound yet.
+        socket: the socket to monitor, which must not be connected or bound yet.
         events: a mask of the events to report.
         on_event: called with each event and its value, a descriptor or a code; must not raise.
     """

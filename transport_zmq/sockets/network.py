@@ -58,12 +58,12 @@ class Network:
         )
 
     def close(self) -> None:
-        """Release everything. All users of the network must be closed first."""
+        """Release all network resources. All users of the network must be closed first."""
         self.leave()
         self.end()
 
     def leave(self) -> None:
-        """Stop using the event loop."""
+        """Detach the network from the event loop."""
         if self._authenticator is not None:
             self._authenticator.close()
 

@@ -27,7 +27,7 @@ _REQUEST_PARTS = 7  # version, request id, domain, address, identity, mechanism,
 
 
 class Security:
-    """A node's own keys, and the allow-list of other parties' keys."""
+    """The CURVE settings of a node: its own key pair, and the allow-list of other parties' keys."""
 
     def __init__(self, keys: KeyPair, allow_list: AllowList) -> None:
         self.keys = keys

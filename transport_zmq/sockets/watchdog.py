@@ -20,12 +20,12 @@ BULK_BYTES = 4096  # heartbeats and small requests in flight stay below this siz
 
 
 def unanswered_ms(silence_ms: int) -> int:
-    """Return ZeroMQ's heartbeat timeout: 0 (disabled) on systems where the watchdog works."""
+    """Return the ZeroMQ heartbeat timeout to set: 0 (disabled) on systems that support `Watchdog`."""
     return 0 if tcp.REPORTS else silence_ms
 
 
 class Watchdog:
-    """Watches one connection at a time.
+    """Closes a TCP connection that makes no progress. Watches one connection at a time.
 
     Progress means that the other end sends something, or acknowledges part of a large backlog. The kernel still
     acknowledges data for a hung process, so a few acknowledged bytes prove nothing.

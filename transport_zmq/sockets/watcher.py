@@ -82,13 +82,13 @@ class Watcher:
             self._stop_next = None
 
     def schedule_check(self) -> None:
-        """Schedule a check, because a call outside `on_ready` may have consumed a signal."""
+        """Schedule a readiness check: a socket call outside `on_ready` may have consumed the edge-triggered signal."""
         if self._unwatch is not None:
             self._check_soon()
 
     @property
     def is_ready(self) -> bool:
-        """Whether the socket is ready. This may consume a signal, so it schedules a check."""
+        """Whether the socket is ready. Asking may consume the edge-triggered signal, so this schedules a recheck."""
         self.schedule_check()
         return bool(self._ready_for() & self._event)
 

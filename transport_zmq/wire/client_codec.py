@@ -96,7 +96,8 @@ class Request(NamedTuple):
     """A client request.
 
     Attributes:
-        kind: one of the constants above. A received request may have an unknown kind from a later release.
+        kind: the request type, one of this module's constants. A received request may have an unknown kind from a later
+            release.
         number: identifies the answer; unique among the pending requests of a connection.
         grace_ms: the client's timeout, from 1 ms to a day.
         argument: depends on the kind.

@@ -37,18 +37,18 @@ def question(member: str, receiver: str) -> bytes:
 
 
 def is_question(header: Header) -> bool:
-    """Whether a frame without messages asks for contexts."""
+    """Whether a frame without messages requests trace contexts."""
     return not (header.incarnation or header.address)
 
 
 def frame_of(member: str, receiver: str, cluster: int, rows: Iterable[Traced]) -> bytes:
-    """Return a frame with contexts."""
+    """Return a frame that carries trace contexts."""
     body = [_ROW.pack(index, term, context.encode()) for index, term, context in rows]
     return Header(CONTEXTS, cluster, 0, member, receiver).encode() + b"".join(body[:MAX_ROWS])
 
 
 def contexts_in(body: memoryview) -> list[Traced]:
-    """Decode the contexts in an untrusted body.
+    """Decode the trace contexts in an untrusted frame body.
 
     Raises:
         Refusal: the body is malformed. No other error is ever raised, whatever the bytes.

@@ -101,7 +101,7 @@ def split(frame: bytes) -> tuple[Header, memoryview]:
 
 @lru_cache(maxsize=KEPT_HEADERS)
 def _header(head: bytes) -> Header:
-    """Decode a header. The cache saves decoding the same one for every frame."""
+    """Decode a frame header; cached, because consecutive frames repeat the same header."""
     _, version, kind, cluster, incarnation, *lengths = _HEAD.unpack_from(head)
     if version not in SENT_FROM:
         raise Refusal(VERSION, f"{version}; this release reads versions up to {max(SENT_FROM)}")

@@ -50,7 +50,7 @@ class Framer:
         return self._header(receiver, cluster, incarnation) + END
 
     def forget(self) -> None:
-        """End the batch. Within a batch, an append that goes to several peers is encoded once."""
+        """Clear the encoding cache at the end of a batch. The cache encodes an append once for all its receivers."""
         self._packer.forget()
 
     def frames(self, receiver: str, messages: list[Message]) -> Iterator[bytes]:

@@ -17,7 +17,9 @@ REQUEST_VALUES = 8  # a request's overhead beyond its query, as an equivalent nu
 
 @dataclass(frozen=True)
 class Limits:
-    """The limits of one node. All members should have the same `Config`, and so the same limits.
+    """The size and connection limits of the peer transport.
+
+    All members should have the same `Config`, and therefore the same limits.
 
     Attributes:
         frame_bytes: maximum size of a frame that is sent or accepted.
@@ -44,7 +46,7 @@ class Limits:
 
 @dataclass(frozen=True)
 class ClientLimits:
-    """The limits of the client port. Each protects the memory of the node.
+    """The limits of the client port, which bound the node's memory use.
 
     Attributes:
         frame_bytes: maximum size of a frame; larger ones are refused.

@@ -18,7 +18,7 @@ ANSWER = 5  # frame kind
 
 
 def probe(member: str, receiver: str, cluster: int, nonce: int) -> bytes:
-    """Return a probe. The nonce must not be 0, because that frame would be a request for trace contexts."""
+    """Return an address probe frame. The nonce must not be 0, which denotes a request for trace contexts."""
     return Header(PEER, cluster, nonce, member, receiver).encode() + END
 
 
