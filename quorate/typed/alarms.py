@@ -10,14 +10,14 @@ SPARE = 64  # cancelled alarms allowed in the heap, beyond one per live alarm
 
 
 class Alarm(NamedTuple):
-    """The method name and arguments that an alarm calls. Together they identify the alarm."""
+    """A timer's identity: the name of the method to call, and its arguments."""
 
     method: str
     args: tuple[Any, ...]
 
 
 class Alarms:
-    """The pending alarms.
+    """A machine's pending alarms (timers in log time).
 
     Attributes:
         due_ms: the log time of the next alarm, or None.

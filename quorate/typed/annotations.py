@@ -128,7 +128,7 @@ def _unresolved(thing: Any) -> dict[str, Any]:
 
 
 class Kinds:
-    """Builds one kind per type. The kinds are usable after `finish`.
+    """Builds and caches one `Kind` (serializer) per type. The kinds are usable after `finish`.
 
     Attributes:
         latest: the highest `Since` version of any record field.
@@ -141,7 +141,9 @@ class Kinds:
         self._aliases: list[Any] = []  # the aliases being resolved
 
     def of(self, annotation: Any, is_whole: bool = True) -> Kind:
-        """Return the kind of an annotation; set `is_whole` if it describes a whole field, argument or result.
+        """Return the `Kind` (serializer) for an annotation.
+
+        Set `is_whole` if the annotation describes a whole field, argument or result.
 
         Raises:
             InvalidMachine: values of this type cannot be serialized.
@@ -184,7 +186,7 @@ class Kinds:
         return Field(name, kind, default, since, bool(marks_of(annotation)), is_optional or since > 1)
 
     def finish(self) -> None:
-        """Find the recursive classes.
+        """Finalize the kinds by detecting recursive classes.
 
         Raises:
             InvalidMachine: a mutable recursive class is used as a key or set item. A restore would hash its instances
@@ -341,7 +343,7 @@ _RECORDS: list[tuple[Callable[[Any], bool], Callable[[Any], tuple[Named, list[_M
 
 
 def in_place(place: str, make: Callable[[], Kind]) -> Kind:
-    """Call `make`, and prefix its error with the source location `place`."""
+    """Call `make`, and prefix any error that it raises with the source location `place`."""
     try:
         return make()
     except InvalidMachine as error:
@@ -349,7 +351,7 @@ def in_place(place: str, make: Callable[[], Kind]) -> Kind:
 
 
 def check_default(place: str, since: int, has_default: bool) -> None:
-    """Check that anything added after version 1 has a default."""
+    """Check that a field or argument added after machine version 1 has a default."""
     if since > 1 and not has_default:
         raise InvalidMachine(f"{place} was added in version {since}, so it needs a default: older data lacks it")
 

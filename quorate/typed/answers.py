@@ -50,7 +50,7 @@ def refusal_from(name: str, text: str, attributes: dict[str, Any] | None = None)
 
 
 def unfit(place: str, problem: Misfit | UnicodeEncodeError, encoding: Encoding) -> bytes:
-    """Return the answer for a result that cannot be encoded."""
+    """Return the error response for a result that cannot be encoded."""
     if isinstance(problem, Misfit):
         return pack_refusal(UNFIT, problem.describe(f"the result of {place}", not encoding.is_first))
     return pack_refusal(UNFIT, f"the result of {place} has a str that UTF-8 cannot encode")

@@ -33,7 +33,7 @@ class _Options(NamedTuple):
 
 
 class _Method:
-    """A command or a query, bound to a client."""
+    """A callable for one command or query, bound to a client."""
 
     def __init__(self, declared: Declared, client: Any, options: _Options) -> None:
         self._declared = declared
@@ -116,7 +116,7 @@ class _AsyncStub:
 
 
 class _RealMethod(_Method):
-    """Calls to a real cluster, written as coroutines. Subclasses either await them or run them to completion."""
+    """Base class for calls to a non-simulated cluster: coroutines that subclasses await or run synchronously."""
 
     def __init__(self, declared: Declared, client: Any, options: _Options) -> None:
         if isinstance(client, KeyValueCalls):
@@ -126,7 +126,7 @@ class _RealMethod(_Method):
         super().__init__(declared, client, options)
 
     async def _send(self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """Send a call. If the members predate time zones, send it again with UTC offsets."""
+        """Send a call. If the members are too old to accept time zones, resend it with UTC offsets."""
         declared = self._declared
         try:
             return declared.answer_or_none(await send(declared.encode(args, kwargs), timeout))
@@ -170,7 +170,7 @@ class _Query(_RealMethod):
 
 
 class Calls(_Calls):
-    """The proxy for a `Client` or a `LocalCluster`."""
+    """The blocking proxy that calls a machine's commands and queries through a `Client` or a `LocalCluster`."""
 
     _command, _query = _Command, _Query
 
@@ -267,7 +267,7 @@ class SimulatedCalls(Calls):
 
 
 def calls_on(machine: type[Machine], client: Any) -> Any:
-    """Return the right kind of proxy for a client."""
+    """Return the proxy that matches the client: blocking, asyncio or simulated."""
     if not hasattr(client, "propose"):
         return SimulatedCalls(machine, client)
     return (AsyncCalls if iscoroutinefunction(client.propose) else Calls)(machine, client)

@@ -25,7 +25,7 @@ _EXAMPLES: dict[type, str] = {
 
 
 def example_of(cls: type) -> str | None:
-    """Return a sample annotation for a collection class, or None if it is not a collection."""
+    """Return an example annotation for a collection class, for error messages; None for other classes."""
     return next((text for kind, text in _EXAMPLES.items() if issubclass(cls, kind)), None)
 
 

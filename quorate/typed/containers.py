@@ -23,7 +23,7 @@ _MAX_COMPARISONS_PER_KEY = 16
 
 
 class Natural(Composite):
-    """Values of type `Any`: the JSON types, and bytes."""
+    """The serializer for values annotated `Any`: the JSON types, and bytes."""
 
     classes = (list, dict)
 
@@ -52,7 +52,7 @@ class Natural(Composite):
 
 
 class Items(Composite):
-    """A homogeneous list, tuple, set, frozenset or deque.
+    """The serializer for a homogeneous list, tuple, set, frozenset or deque.
 
     Set iteration order differs between members, so set items are sorted by their encoding.
     """
@@ -107,7 +107,7 @@ class Items(Composite):
 
 
 class Row(Kind):
-    """A fixed-length tuple with one type per position."""
+    """The serializer for a fixed-length tuple with one type per position."""
 
     def __init__(self, text: str, items: list[Kind]) -> None:
         super().__init__(text)
@@ -132,7 +132,7 @@ class Row(Kind):
 
 
 class Mapping(Composite):
-    """A dict or a standard subclass, encoded as a list of alternating keys and values in insertion order.
+    """The serializer for a dict or standard subclass: a list of alternating keys and values, in insertion order.
 
     A `defaultdict` defaults to the empty value of its item type, because a factory function cannot be stored.
     """
@@ -203,7 +203,7 @@ def _alternating(keys: list[Any], values: list[Any]) -> list[Any]:
 
 
 def _check_hashes(keys: list[Any]) -> None:
-    """Reject keys that would take quadratic time to insert. The hashes of numbers are predictable."""
+    """Reject dict keys whose hash collisions would make insertion quadratic. Number hashes are predictable."""
     if len(keys) > _FEW_KEYS and not {str, bytes}.issuperset(map(type, keys)):
         comparisons = sum(count * count for count in Counter(map(hash, keys)).values())
         if comparisons > _FEW_KEYS**2 + _MAX_COMPARISONS_PER_KEY * len(keys):
@@ -211,7 +211,7 @@ def _check_hashes(keys: list[Any]) -> None:
 
 
 class OrNone(Kind):
-    """An optional value: `T | None`."""
+    """The serializer for an optional value, `T | None`."""
 
     def __init__(self, text: str, kind: Kind) -> None:
         super().__init__(text, lambda: None)
@@ -245,7 +245,7 @@ class OrNone(Kind):
 
 
 class OneOf(Kind):
-    """A union. Each value is tagged with its type's name, so the alternatives may be reordered.
+    """The serializer for a union. Values are tagged with their type's name, so alternatives may be reordered.
 
     Members write canonical type names and accept any spelling. Clients write the name as annotated, which is the only
     spelling that 0.1.0 accepts.

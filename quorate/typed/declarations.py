@@ -116,6 +116,6 @@ def _marked(method: Any, mark: Mark) -> Any:
 
 
 def mark_of(cls: type, name: str) -> Mark | None:
-    """Return a method's mark. An override inherits the mark of the method that it overrides."""
+    """Return a method's `@command` or `@query` metadata, which an override inherits from the base method."""
     marks = [getattr(vars(base).get(name), _MARK, None) for base in cls.__mro__]
     return next((mark for mark in marks if mark is not None), None)

@@ -52,7 +52,7 @@ def _contents(value: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _summary(value: Any, contents: list[tuple[str, Any]]) -> object:
-    """Return a value's observable properties other than its contents."""
+    """Return the properties, other than its contents, by which a value is compared: length, time zone and so on."""
     if isinstance(value, (set, frozenset)):
         return len(value)  # unordered items cannot be paired
     if isinstance(value, datetime):

@@ -85,11 +85,11 @@ class UnknownValue(Misfit):
 
 @dataclass(frozen=True)
 class Encoding:
-    """How to write or read a value.
+    """The options and state used while serializing or deserializing a value.
 
     Attributes:
         max_depth: the maximum `depth`.
-        is_first: whether to use encoding 1.
+        is_first: whether to use version 1 of the serialization format.
         is_request: whether the value comes from a client, in which case unknown fields are rejected.
         has_zones: whether a datetime keeps its zone and fold, not just its offset.
         is_exact: whether to reject values that would lose information.
@@ -115,7 +115,7 @@ class Encoding:
 
     @cached_property
     def is_bounded(self) -> bool:
-        """Whether values that are expensive to use are rejected."""
+        """Whether to reject values that are expensive to process; true for requests, except in encoding 1."""
         return self.is_request and not self.is_first
 
     def inside(self, value: object) -> Encoding:

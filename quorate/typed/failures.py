@@ -24,7 +24,7 @@ def is_environmental(error: Exception) -> bool:
 
 
 class Failures:
-    """The exceptions that one replica has caught. Each traceback is logged once.
+    """Records the exceptions that one replica's commands have raised. Each traceback is logged once.
 
     Attributes:
         last: a description of the latest exception.

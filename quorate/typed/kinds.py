@@ -17,7 +17,7 @@ from .packing import Link
 
 
 class Kind:
-    """Serializes the values of one type.
+    """The serializer for the values of one type.
 
     Args:
         text: the type, as written in the source.
@@ -52,7 +52,7 @@ class Kind:
         return value if self.is_immutable else self.read(self.encode(value, VALUE_2), VALUE_2)
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
-        """Capture what `write` needs, isolated from later changes to the value."""
+        """Capture the data that `write` needs from a value, so that later changes to the value do not affect it."""
         return value
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
@@ -96,7 +96,7 @@ class Kind:
         return [self.write(part, encoding) for part in parts]
 
     def begin(self) -> Any:
-        """Return an accumulator for parts."""
+        """Return an empty accumulator, in which `add` reassembles a value from its `parts`."""
         return []
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
@@ -110,7 +110,7 @@ class Kind:
 
 
 class Composite(Kind):
-    """A kind whose values contain other values.
+    """Base class of the serializers for values that contain other values.
 
     A snapshot stores a shared value once, and a `Link` at each reference to it.
 

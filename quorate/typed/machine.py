@@ -218,7 +218,7 @@ class Machine:
         return self._inside.answer(self, self._typed.queries, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:
-        """Return a function that returns the query's encoded result, or None while the query returns None."""
+        """Return a poll function for a blocking query: it returns the encoded result, or None if the query does."""
 
         def tell() -> bytes | None:
             answer = self._inside.answer(self, self._typed.queries, query)

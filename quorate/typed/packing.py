@@ -23,7 +23,7 @@ _packer = msgpack.Packer()
 
 
 class Refusal:
-    """The answer to a rejected command: a code from `answers`, and its details."""
+    """The response to a rejected command: an error code from `answers`, and its details."""
 
     __slots__ = ("code", "details")
 

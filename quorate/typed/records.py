@@ -41,7 +41,7 @@ class Field(NamedTuple):
     is_optional: bool = True
 
     def since_in(self, encoding: Encoding) -> int:
-        """Return the version that added the field, as seen by an encoding."""
+        """Return the machine version that added the field, according to the given serialization format."""
         return self.since if self.is_marked_directly or not encoding.is_first else 1
 
     def may_be_omitted(self, encoding: Encoding) -> bool:
@@ -73,7 +73,9 @@ class _Layout:
 
 
 class Named(Composite):
-    """Values with named fields. `define` is separate from the constructor because a field may refer to this kind.
+    """Base class of the serializers for values with named fields.
+
+    `define` is separate from the constructor because a field may refer to this kind.
 
     Attributes:
         is_mutable: whether object identity matters, so that sharing must be preserved.
@@ -119,7 +121,7 @@ class Named(Composite):
 
 
 class Record(Named):
-    """Instances of one dataclass. Restoring sets each field directly, bypassing `__init__`, to get an exact copy."""
+    """The serializer for a dataclass. Restoring sets each field directly, bypassing `__init__`, for an exact copy."""
 
     def define(self, fields: Sequence[Field]) -> None:
         super().define(fields)
@@ -235,7 +237,7 @@ class _Draft:
 
 
 class Tuples(Record):
-    """Instances of one `NamedTuple`."""
+    """The serializer for a `NamedTuple` class."""
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
         draft = _Draft()
@@ -244,7 +246,7 @@ class Tuples(Record):
 
 
 class Models(Record):
-    """Instances of one pydantic model. Validators ran when the instance was created, and do not run again."""
+    """The serializer for a pydantic model. Validators run when an instance is created, not when it is restored."""
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
         """Capture the field values, and the names of the fields that were set explicitly."""
@@ -284,7 +286,7 @@ class Models(Record):
 
 
 class TypedDicts(Named):
-    """Instances of one `TypedDict`. Key order is part of the value; a key with a default may be absent."""
+    """The serializer for a `TypedDict`. Key order is part of the value; a key with a default may be absent."""
 
     def define(self, fields: Sequence[Field]) -> None:
         super().define(fields)

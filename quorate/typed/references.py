@@ -37,7 +37,7 @@ _ONE_OWNER = _max_references([[]]) + 1  # the reference count of an item referen
 
 
 class Survey:
-    """Finds shared objects before a snapshot. The search uses bulk operations, because it blocks the member.
+    """Finds objects with several references before a snapshot. Uses bulk operations, since it blocks the member.
 
     Args:
         state: the value of each field.
@@ -106,7 +106,7 @@ def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
 
 
 class Rows:
-    """Collects the rows of a snapshot while the state is captured.
+    """Collects a snapshot's table of shared objects, one row per object, while the state is captured.
 
     Attributes:
         shared: maps the id of each shared object to its first row's link, or to None until it has a row.
@@ -182,7 +182,7 @@ class Objects:
         self._pending: list[tuple[Record, Any, Any]] = []  # blank instances, with their contents
 
     def follow(self, link: Link, kind: Composite, encoding: Encoding) -> Any:
-        """Return the object in a row."""
+        """Return the shared object that a link refers to, building it on first use."""
         row = self.rows[link.row]
         value = self._objects.get(row[0])
         if value is None:

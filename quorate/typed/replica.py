@@ -146,7 +146,7 @@ def _canonical(version: int) -> Encoding:
 
 
 class Hooks:
-    """Implements `raft.machines.protocols.Hooks`, plus what the client port and the simulator need."""
+    """Implements `raft.machines.protocols.Hooks`, plus extra hooks for the client port and the simulator."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
@@ -164,7 +164,7 @@ class Hooks:
         return was_first and not replica.is_first and replica.now_ms > 0
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return a checksum of the field names, and the state in a form that is identical on equal replicas."""
+        """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""
         replica = self._replica
         return self._machine._typed.layout(replica.version), replica.snapshot(self._machine, is_exact=False)
 
@@ -190,7 +190,7 @@ class Hooks:
         self._replica.failures.is_silent = True
 
     def lost_by_restore(self) -> str:
-        """Restore a copy of the machine, and return the first difference; empty if there is none."""
+        """Snapshot and restore a copy of the machine, and describe the first difference; empty if there is none."""
         machine = self._machine
         copy = object.__new__(type(machine))
         Replica(self._replica.version).restore(copy, self._replica.snapshot(machine))

@@ -59,7 +59,7 @@ class Parameter(NamedTuple):
 
 
 class Declared:
-    """A command or a query of a machine.
+    """The signature of one command or query, with methods to encode its requests and decode its responses.
 
     Raises:
         InvalidMachine: the method cannot be called remotely.
@@ -164,7 +164,6 @@ class Declared:
         return request
 
     def _bound(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Any]:
-        """Return the value of each parameter."""
         try:
             bound = self._signature.bind(*args, **kwargs).arguments
         except TypeError as error:
@@ -243,7 +242,7 @@ class Declared:
 
 
 class Rejected(PortableError):
-    """A request is rejected before it runs.
+    """A request was rejected before it ran.
 
     Attributes:
         code: one of the codes in `answers`.
@@ -290,7 +289,7 @@ class Shape:
         ]
 
     def arrange(self, values: list[Any]) -> list[Any]:
-        """Return all arguments in order."""
+        """Return a request's arguments in declared order, with defaults for the missing ones."""
         given = dict(zip(self._places, values, strict=True))
         # Copy mutable defaults, or several commands would store the same object in the state.
         others = {place: parameter.kind.copy(parameter.default) for place, parameter in self._others}

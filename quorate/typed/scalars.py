@@ -21,7 +21,7 @@ _ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){
 
 
 class Plain(Kind):
-    """Values that msgpack supports natively."""
+    """The serializer for values that msgpack supports natively."""
 
     is_immutable = True
 
@@ -38,7 +38,7 @@ class Plain(Kind):
 
 
 class Converted(Kind):
-    """Instances of a class that each convert to one plain value."""
+    """The serializer for a class whose instances each convert to one msgpack-native value."""
 
     is_immutable = True
 
@@ -67,7 +67,7 @@ class Converted(Kind):
 
 
 class Member(Converted):
-    """Enum members, encoded by name, or by value for a `Flag`."""
+    """The serializer for an enum: members are encoded by name, or by value for a `Flag`."""
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
         try:
@@ -79,7 +79,7 @@ class Member(Converted):
 
 
 class Decimals(Converted):
-    """A Decimal, encoded as a string."""
+    """The serializer for a `Decimal`, which is encoded as a string."""
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
         if encoding.is_first:
@@ -93,7 +93,7 @@ class Decimals(Converted):
 
 
 class Datetimes(Converted):
-    """A datetime, encoded in ISO 8601, or as [local time, fold, zone] if that would lose information.
+    """The serializer for a datetime: ISO 8601, or [local time, fold, zone] if that would lose information.
 
     The zone is None, the key of a `ZoneInfo`, or a list of an offset in microseconds and a name.
     """
@@ -144,7 +144,7 @@ def _named_zone(key: str) -> ZoneInfo:
 
 
 class Choice(Kind):
-    """A `Literal`."""
+    """The serializer for a `Literal` type."""
 
     is_immutable = True
 

@@ -176,7 +176,7 @@ def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> C
 
 
 def _unpacked(chunks: Iterable[bytes]) -> Iterator[Any]:
-    """Yield the header and the batches."""
+    """Yield a snapshot's header, then its batches."""
     is_whole = False
     for packed in unpacker(chunks):
         if packed == []:
