@@ -23,7 +23,7 @@ REMOVED = "it was removed from the cluster; add it again with `quorate member ad
 
 
 def on_refusal(refused: Refused) -> str:
-    """Return why a member is refused, and the remedy."""
+    """Return a message that explains why peers reject this member, and how to fix it."""
     if not refused.bound:
         return (
             f"refused by {refused.by}: this directory is empty, and no member of the cluster has this id; "

@@ -12,7 +12,7 @@ ANY_HOST = ("0.0.0.0", "::")
 
 
 def reachable(address: Address) -> str:
-    """Return a listen address as a string to dial; empty for a wildcard host or port 0."""
+    """Convert a listen address to a string that clients can dial; empty for a wildcard host or port 0."""
     return "" if address.host in ANY_HOST or address.port == 0 else str(address)
 
 
@@ -62,7 +62,7 @@ def _announced(listen: Address) -> str:
 
 
 def _complete(announced: str, peer_addresses: list[str]) -> str:
-    """Return an announced address, with the host of the first peer address if it has none; empty if it is unusable."""
+    """Fill in an announced address's missing host from the first peer address; empty if the address is unusable."""
     if announced.startswith(":"):
         announced = next((address.rpartition(":")[0] for address in peer_addresses if address), "") + announced
     try:

@@ -10,7 +10,7 @@ HANGS_S = 5.0
 
 
 class DiskWatch:
-    """Checks the disk after the node's batches; heartbeats produce batches even when idle.
+    """Detects disk stalls. Checked after the node's batches, which heartbeats trigger even on an idle node.
 
     Args:
         hangs_s: returns how long writes have been pending with none completing.

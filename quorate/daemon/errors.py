@@ -23,7 +23,7 @@ class InvalidSetting(SettingsError):
     """An option has an invalid value.
 
     Attributes:
-        bound: what is allowed, in words.
+        bound: a description of the allowed values.
         source: where the value was given.
     """
 

@@ -30,7 +30,7 @@ _PRIVATE = (
 
 
 class HostNames:
-    """The names of this host.
+    """The host names that the HTTP server accepts in a `Host` header.
 
     IP addresses, names without a dot and names with a private suffix are always accepted.
 
@@ -42,7 +42,7 @@ class HostNames:
         self._names = frozenset(name.lower().removesuffix(".") for name in names)
 
     def knows(self, host: str) -> bool:
-        """Return whether to answer a request with this `Host` header; only non-browser clients omit it."""
+        """Return whether to accept a `Host` header. An empty one is accepted: only non-browser clients omit it."""
         name = name_in(host)
         return (
             not host

@@ -39,7 +39,7 @@ _NO_STREAM = "only pages served by this node or by a member in --http-peers may 
 
 
 class HttpServer:
-    """Answers HTTP requests.
+    """The daemon's HTTP server: health checks, status, metrics and the live page.
 
     Args:
         address: the listen address; port 0 picks a free port.
@@ -158,7 +158,7 @@ class HttpServer:
         return "421 Misdirected Request", _TEXT, _UNKNOWN_HOST.format(shown)
 
     def _is_from_unknown_peer(self, environment: dict[str, Any]) -> bool:
-        """Return whether the request is from a foreign origin, which cannot read a stream but would use up a slot."""
+        """Return whether the request is cross-origin from a non-member, which would waste an event stream slot."""
         origin = environment.get("HTTP_ORIGIN", "")
         if origin:
             return origin not in self._origins and origin.partition("://")[2] != environment.get("HTTP_HOST", "")

@@ -22,7 +22,7 @@ HANDLER = "quorate.handler"
 
 
 class ConnectionTable:
-    """The open connections. At the limit, a new connection evicts the oldest one, preferring an idle one.
+    """The open HTTP connections. At the limit, a new connection evicts the oldest one, preferring an idle one.
 
     Args:
         statistics: counts dropped connections.
@@ -46,13 +46,12 @@ class ConnectionTable:
         self._streams.add(handler)
 
     def leave(self, handler: Handler) -> None:
-        """Forget a connection; a no-op if it is already gone."""
         self._handlers.pop(handler, None)
         self._streams.discard(handler)
 
 
 class Handler(WSGIHandler):
-    """Serves one connection, with limits on its duration and size.
+    """Serves one HTTP connection, with limits on its duration and request size.
 
     Attributes:
         is_answered: whether a request is being answered.
@@ -132,7 +131,7 @@ class Handler(WSGIHandler):
 
 
 class Server(WSGIServer):
-    """An HTTP server with the limits of this module.
+    """An HTTP server that limits the number of connections, their duration and the request size.
 
     Args:
         statistics: counts dropped connections.
@@ -159,7 +158,6 @@ class _Bounded:
         self.begin()
 
     def begin(self) -> None:
-        """Reset the limit for the next request."""
         self._left = MAX_REQUEST_BYTES
 
     def readline(self, limit: int = MAX_REQUEST_BYTES) -> bytes:

@@ -30,7 +30,7 @@ SIGNALLED = 128  # shells report a signal as 128 plus its number
 
 
 class DaemonProcess:
-    """One member. Its data directory outlives its processes.
+    """A cluster member run as a daemon subprocess. Its data directory persists across restarts.
 
     Args:
         folder: where its data directory and log go.

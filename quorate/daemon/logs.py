@@ -55,7 +55,7 @@ class EventLog:
 
     Args:
         level: one of `options.LOG_LEVELS`.
-        problem: returns why a member cannot be found; empty if it can.
+        problem: returns why a member is unreachable; empty if it is reachable.
 
     Attributes:
         level: the most detailed event level to observe.
@@ -69,7 +69,7 @@ class EventLog:
         self.set_level(level)
 
     def set_level(self, level: str) -> None:
-        """Observe the events that a log level needs."""
+        """Set the event level to the one that the given log level requires."""
         self.level = _OBSERVED.get(level, ESSENTIAL)
 
     def observe(self, event: object, trace_id: str = "") -> None:

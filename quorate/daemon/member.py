@@ -278,7 +278,7 @@ class Member:
         return json.dumps(found, default=str).encode()
 
     def release(self) -> None:
-        """Make everything durable, close all ports and release the directory."""
+        """Sync all data to disk, close all ports and release the data directory."""
         if self._metrics is not None:
             self._metrics.end()
         if self._http is not None:
@@ -378,10 +378,8 @@ class _Observers:
 
     @property
     def level(self) -> int:
-        """The most detailed event level that any observer needs.
-
-        Metrics and traces never need more detail than the live page does.
-        """
+        """The most detailed event level that any observer needs."""
+        # Metrics and tracing are left out: they never need more detail than the event history.
         return max(self.log.level, self._history.level, self.recorder.level)
 
     def observe(self, event: object) -> None:
@@ -484,7 +482,7 @@ def _report_exposure(allow_list: AllowList) -> None:
 
 
 def _beginning(settings: Settings, stored: Identity | None) -> Configuration | None:
-    """Return the member's first configuration, from its data directory or else from --peers; None if it joins.
+    """Return the initial configuration, from the data directory or else --peers; None for a joining member.
 
     Raises:
         MissingSetting: neither source provides a configuration.

@@ -79,7 +79,7 @@ class MemberAddresses:
         transport.follow(actor.configuration)
 
     def look(self) -> None:
-        """Run the periodic checks; call it between the node's batches."""
+        """Run the periodic address checks; call this between the node's batches."""
         if self._actor is None or self._transport is None:
             return
         if self.book.settle(*self._actor.committed_on_disk):
@@ -94,7 +94,7 @@ class MemberAddresses:
             self._bring_up_to_date(self._actor, self._transport)
 
     def close(self) -> None:
-        """Wait for any pending save to finish."""
+        """Wait for any pending save of the address book to finish."""
         if self._saving is not None:
             self._saving.wait(SAVED_WITHIN_S)
 
@@ -166,7 +166,7 @@ class MemberAddresses:
         actor.actor_ref.tell(ChangeMembership(moved.changes, done))
 
     def _report_disputes(self, disputes: list[tuple[str, str, str]]) -> None:
-        """Log each conflict in which members claim the same address, once.
+        """Log a conflict, once, when several members claim the same address.
 
         A brief conflict is normal when two members swap addresses.
         """
@@ -184,7 +184,7 @@ class MemberAddresses:
                 )
 
     def _log_missing_members(self, now_s: float) -> None:
-        """Log the missing members: after a grace period, then on every change, or with exponential backoff."""
+        """Log the unreachable members: after a grace period, then on every change, or with exponential backoff."""
         attempt_timeout_s = GRACE_TIMEOUTS * self._timeout_s
         if self._alone_since_s is None:
             self._alone_since_s = self._reported_s = now_s

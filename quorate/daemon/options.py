@@ -56,7 +56,7 @@ class Unreadable(PortableError):
 
 
 class Option(NamedTuple):
-    """One option.
+    """The definition of one daemon option.
 
     Attributes:
         name: the flag, without dashes.

@@ -12,7 +12,9 @@ OLD_COLLECTIONS = 50
 
 
 def settle() -> None:
-    """Make threads switch quickly and the garbage collector run rarely; call this when all modules are loaded.
+    """Tune the interpreter: shorten the thread switch interval and make garbage collection rare.
+
+    Call this once all modules are loaded.
 
     The log and the state machine hold no garbage, and scanning them repeatedly would cost more than everything
     else that a busy member does.

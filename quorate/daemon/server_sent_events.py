@@ -40,11 +40,11 @@ class Connection(Protocol):
 
     @property
     def socket(self) -> Any:
-        """The socket."""
+        """The connection's underlying socket."""
 
 
 class Streams:
-    """Sends a node's status and events to live pages.
+    """Streams a node's status and events to live pages (browser dashboards) as server-sent events.
 
     Args:
         tell: returns the status of the node as a JSON object; must not block or raise.
@@ -63,7 +63,7 @@ class Streams:
         return len(self._streams) >= MAX_STREAMS
 
     def notify(self) -> None:
-        """Report that something may have changed. Costs nothing while no page watches."""
+        """Signal that the status or events may have changed. A no-op while no live page is connected."""
         if self._streams:
             self._alarm.set()
 
@@ -120,11 +120,11 @@ class Streams:
 
 
 class _Stream:
-    """The stream to one page.
+    """The server-sent event stream to one live page.
 
     Attributes:
         number: the number of the last event sent.
-        lasting: the last status that was sent, without the fields that change all the time.
+        lasting: the last status that was sent, without its volatile fields.
         woken: set when there is something to send, or the page has disconnected.
         gone: whether the page has disconnected. A page that sends more data counts as gone, too.
     """
@@ -154,7 +154,7 @@ def _send(write: Callable[[bytes], object], data: bytes) -> None:
 
 
 def _lasting(status: dict[str, Any]) -> dict[str, Any]:
-    """Return a status without the fields that change all the time."""
+    """Return a status without its volatile fields."""
     lasting = {name: value for name, value in status.items() if name not in _VOLATILE_FIELDS}
     lasting["connected"] = status.get("transport", {}).get("connected")
     followers = status.get("followers", ())

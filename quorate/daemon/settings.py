@@ -36,7 +36,7 @@ _CONFIG_FIELDS = (
 
 
 class Given(NamedTuple):
-    """The value of an option, as given.
+    """The unparsed value of an option, and its source.
 
     Attributes:
         text: the value; None if it is not set.
@@ -165,7 +165,6 @@ def _value(option: Option, given: Given) -> Any:
 
 
 def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
-    """Check options against each other."""
     if (values["key_file"] is None) != (values["allow_list"] is None):
         has, lacks = ("key-file", "allow-list") if values["allow_list"] is None else ("allow-list", "key-file")
         problem = f"{has} is set ({given[has].source}), but {lacks} is not; set both, see quorate keys --help"

@@ -23,10 +23,10 @@ VERSION = importlib.metadata.version("quorate-raft")
 
 
 class State:
-    """Reports the state of a daemon.
+    """Reports a daemon's liveness, readiness and status.
 
     Args:
-        missing: returns which members cannot be found, and the remedy; empty if there are none.
+        missing: returns a message that names the unreachable members and the remedy; empty if there are none.
         is_witness: whether the member has no state machine.
 
     Attributes:
@@ -52,7 +52,7 @@ class State:
         self._began_s = time.monotonic()
 
     def begin(self, actor: NodeActor, supervisor: Supervisor) -> None:
-        """Set the node, once it has started."""
+        """Attach the node whose state is reported, once that node has started."""
         self._actor = actor
         self._supervisor = supervisor
 
@@ -103,7 +103,7 @@ class State:
         return is_refused or self.waits_to_be_added
 
     def facts(self) -> dict[str, Any]:
-        """Return the daemon-specific status fields, as a JSON object."""
+        """Return the daemon-specific fields of the member's status, as a JSON object."""
         refused = None if self._supervisor is None else self._supervisor.status().refused
         statistics = self._statistics
         why_not = self.why_not_ready()

@@ -22,7 +22,7 @@ class Failure(PortableError):
     """Raised to answer a request with a Maelstrom error.
 
     Args:
-        code: one of the codes above; use a definite code only if the request certainly has no effect.
+        code: a Maelstrom error code; use a definite code only if the request is known to have had no effect.
     """
 
     def __init__(self, code: int, text: str) -> None:

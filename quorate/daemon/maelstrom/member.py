@@ -27,7 +27,7 @@ STOP_S = 1.0
 
 
 class MaelstromMember:
-    """A running member.
+    """A cluster member that runs under the Maelstrom test harness.
 
     Args:
         members: the ids of all members, including this one.
@@ -77,7 +77,7 @@ class MaelstromMember:
 
     @property
     def position(self) -> dict[str, Any]:
-        """The term, role and commit index of the node, for the log."""
+        """The node's term, role and commit index, for log messages."""
         return self._actor.position
 
     def receive(self, envelope: Envelope) -> None:
@@ -87,7 +87,7 @@ class MaelstromMember:
             self._handler.take(envelope)
 
     def close(self) -> None:
-        """Stop the node cleanly, and make everything durable."""
+        """Stop the node cleanly, and sync all data to disk."""
         self._handler.close()
         self._actor.actor_ref.stop()
         self._actor.join(STOP_S)

@@ -39,11 +39,11 @@ Body = dict[str, Any]
 
 
 class _Refused(Exception):
-    """The request has certainly had no effect so far, and may be sent again."""
+    """The request was rejected without taking effect, and is safe to retry."""
 
 
 class _NoBytes(Exception):
-    """Another node has sent a body without a required field."""
+    """A message from another node lacks a required field."""
 
 
 class RequestHandler:
@@ -112,7 +112,7 @@ class RequestHandler:
         return lin_kv.answer(body, self._asked(partial(ask, command, deadline), deadline))
 
     def _asked(self, ask: Callable[[], Result], deadline: Deadline) -> Result:
-        """Retry until the request is accepted or the deadline passes."""
+        """Retry a request until it is accepted or the deadline passes."""
         pause = Pause(deadline, SOON_S)
         while True:
             try:

@@ -36,7 +36,7 @@ GROWTH = 2  # maximum expansion factor of a base64 frame in JSON, or of a JSON-e
 
 
 class MaelstromService:
-    """Runs one member.
+    """Runs one cluster member as a Maelstrom node, over stdin and stdout.
 
     Raises:
         SettingsError: a value is invalid.

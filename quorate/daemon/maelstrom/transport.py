@@ -24,7 +24,7 @@ FRAME = "raft"  # the body type that carries a frame
 
 
 class MaelstromTransport:
-    """The transport of one member.
+    """A peer transport that sends one member's Raft messages through Maelstrom.
 
     Args:
         send: called with (receiver, body) to send a message through Maelstrom.
