@@ -170,7 +170,7 @@ class LocalCluster(KeyValueCalls):
 
     @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
     def cluster(self) -> ClusterAdmin:
-        """Administration: membership, leadership and backups."""
+        """The administration API: membership, leadership and backups."""
         return self._admin
 
     def __enter__(self) -> Self:

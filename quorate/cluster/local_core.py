@@ -58,7 +58,7 @@ FLUSH_S = 1.0  # `close` starts no new sync after this long; a healthy disk need
 
 
 class LocalCore:
-    """Starts the members and implements `quorate.client.dispatch.Core` for them.
+    """Starts the members of a local cluster, and implements `quorate.client.dispatch.Core` for them.
 
     Args:
         nodes: the members, created but not yet started.
@@ -116,7 +116,7 @@ class LocalCore:
             raise ClusterClosed
 
     def check_key_value(self) -> None:
-        """Like `check_open`, and raise `NotKeyValue` for any other state machine."""
+        """Like `check_open`, but also raise `NotKeyValue` unless the state machine is the key-value store."""
         self.check_open()
         machine = self.nodes.machine
         if not isinstance(machine, KeyValue):
@@ -222,7 +222,7 @@ class LocalCore:
     async def ask_each(
         self, kind: DaemonRequest, argument: str | None, deadline: Deadline, all_members: bool
     ) -> list[EndpointAnswer]:
-        """Return no answers: a local cluster has no daemons."""
+        """Return an empty result: a local cluster has no daemons to query."""
         return []
 
     async def wait_for_leader(self, deadline: Deadline) -> str:
@@ -258,7 +258,7 @@ class LocalCore:
             raise InvalidChange(id, "a witness cannot become a full member, nor the reverse; remove it first")
 
     def _prepared(self, change: Change, new: list[str]) -> Change:
-        """If the member is new, start it and record it in `new`. Return the change with its incarnation filled in."""
+        """Return a membership change with its incarnation filled in; start a new member and record it in `new`."""
         id = change.member
         if change.part == REMOVED:
             return change

@@ -34,16 +34,16 @@ MAX_NODES = 9  # more nodes would make a cluster slower, not safer
 
 
 class LocalNode:
-    """One node, running or down.
+    """One node of a local cluster, running or down.
 
     Attributes:
         id: the node's id.
         witness: whether it votes without a state machine (contract M8).
         configuration: the bootstrap configuration; None if the node joins later, or its storage was erased.
-        storage: survives crashes of the node.
+        storage: the node's storage, which survives its crashes.
         config: per-node settings; None to use the cluster's settings.
         machine: the state machine from its last run; None for a witness.
-        supervisor: starts and stops it.
+        supervisor: starts and stops the node.
         has_run: whether this cluster has started it before.
     """
 
@@ -72,9 +72,9 @@ class LocalNodes:
         metrics: collects metrics; None to collect none.
 
     Attributes:
-        network: delivers their messages.
+        network: delivers messages between the nodes.
         leadership: tracks the current leader.
-        clock: their common clock.
+        clock: the clock shared by all nodes.
     """
 
     def __init__(
@@ -131,7 +131,7 @@ class LocalNodes:
         raise UnknownNode(node, ids)
 
     def new_id(self) -> str:
-        """Return an unused id that has never been returned before."""
+        """Return a node id that is unused and has never been returned before."""
         while True:
             self._last_number += 1
             id = f"n{self._last_number}"
@@ -252,7 +252,6 @@ class LocalNodes:
     # Internals
 
     def _stop_and_remove(self, id: str) -> LocalNode:
-        """Stop a node if it is running, and remove it from the node table."""
         supervisor = self._nodes[id].supervisor
         if supervisor.running:
             supervisor.crash()

@@ -11,7 +11,7 @@ from raft.messages import Message
 
 
 class LocalNetwork:
-    """Delivers messages immediately and in order, but drops them if the link is cut or the receiver is down.
+    """An in-process network: delivers messages at once and in order, unless the link is cut or the receiver down.
 
     Attributes:
         dropped: how many messages were not delivered.
