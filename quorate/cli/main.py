@@ -73,7 +73,7 @@ def main() -> None:
 
 
 def _end(error: OSError) -> NoReturn:
-    """Exit because the output cannot be written."""
+    """Exit after a write to standard output has failed."""
     from quorate.cli import output
 
     output.end(error)
@@ -92,7 +92,7 @@ def _show(error: click.ClickException) -> None:
 
 
 def _advice(error: click.ClickException) -> str:
-    """Suggest `--` if an unknown option might be a value that starts with "-"."""
+    """Return a hint to use `--` if an unknown option might be a value that starts with "-"; otherwise ""."""
     if not isinstance(error, click.NoSuchOption) or error.possibilities or error.ctx is None:
         return ""
     command = error.ctx.command

@@ -9,7 +9,7 @@ import click
 
 
 class NumberRange(click.FloatRange):
-    """A number within bounds. Unlike `click.FloatRange`, it rejects nan."""
+    """A click parameter type for a number within bounds. Unlike `click.FloatRange`, it rejects nan."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
         number = float(super().convert(value, param, ctx))

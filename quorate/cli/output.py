@@ -11,7 +11,7 @@ PIPE_CLOSED = 141  # the shell's exit code for a closed pipe
 
 
 def end(error: OSError) -> NoReturn:
-    """Exit silently on a broken pipe, otherwise with an error message."""
+    """Exit after an output error: silently on a broken pipe, otherwise with an error message."""
     # Redirect stdout, so that Python does not fail again when it flushes stdout at exit.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     if isinstance(error, BrokenPipeError):

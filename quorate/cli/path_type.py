@@ -12,7 +12,7 @@ from actors.paths import with_home
 
 
 class PathType(click.Path):
-    """A path with ~ expanded, which shells do not do in `--option=~/path` or in variables."""
+    """A click path type that expands ~, which shells do not do in `--option=~/path` or in variables."""
 
     def __init__(self, path_type: type[str] | type[Path] = Path, **options: Any) -> None:
         super().__init__(path_type=path_type, **options)

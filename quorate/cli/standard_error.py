@@ -20,7 +20,10 @@ TIMEOUT_S = 2.0  # write timeout
 
 
 def set_up() -> None:
-    """Replace `sys.stderr`. Call it before anything else opens a file, which could take descriptor 0, 1 or 2."""
+    """Replace `sys.stderr` with a best-effort stream.
+
+    Call this before opening any file, which could otherwise take descriptor 0, 1 or 2.
+    """
     while (opened := os.open(os.devnull, os.O_RDWR)) <= NUMBER:
         pass
     os.close(opened)
@@ -31,10 +34,10 @@ def set_up() -> None:
 
 
 def _opened() -> int:
-    """Return the descriptor to write to.
+    """Return the file descriptor to use for stderr output.
 
-    `select` reports a terminal as writable when it can take a single byte, so writes must be non-blocking. The terminal
-    is reopened for that, because stderr's flags are shared with the shell.
+    `select` reports a terminal as writable as soon as it can accept a single byte, so writes must be non-blocking. The
+    terminal is reopened for that, because stderr's flags are shared with the shell.
     """
     try:
         return os.open(os.ttyname(NUMBER), os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
@@ -43,7 +46,7 @@ def _opened() -> int:
 
 
 class _BestEffortStream(io.RawIOBase):
-    """Accepts every write, and drops what cannot be written in time."""
+    """An output stream that never fails: data that cannot be written in time is dropped."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -66,7 +69,7 @@ class _BestEffortStream(io.RawIOBase):
         return size
 
     def _write_some(self, data: memoryview) -> int:
-        """Return the number of bytes written; 0 on timeout."""
+        """Write as much as the descriptor accepts, and return the number of bytes written; 0 on timeout."""
         end = time.monotonic() + TIMEOUT_S
         while (left_s := end - time.monotonic()) > 0 and select.select((), (self._descriptor,), (), left_s)[1]:
             with suppress(BlockingIOError):  # another writer filled the buffer first

@@ -35,7 +35,7 @@ class Histogram:
 
     @property
     def buckets(self) -> list[tuple[int, int]]:
-        """The counts, as (bucket, count) pairs in order."""
+        """The non-empty buckets, as sorted (bucket, count) pairs."""
         return sorted(self._counts.items())
 
     def percentile_s(self, percent: float) -> float | None:

@@ -51,7 +51,7 @@ class Settings:
 
 
 class _Load:
-    """The closed loop: each response triggers the next request."""
+    """A closed-loop load generator: each response triggers the next request."""
 
     def __init__(self, client: Client, settings: Settings) -> None:
         self.durations_s: list[float] = []

@@ -34,7 +34,7 @@ class BenchmarkFailed(Exception):
 
 @dataclass(frozen=True)
 class Measured:
-    """One measurement.
+    """The throughput and latency measured at one level of concurrency.
 
     Attributes:
         outstanding: number of requests in flight, across all clients.
@@ -154,7 +154,6 @@ def _line(process: subprocess.Popen[bytes]) -> dict[str, Any]:
 
 
 def _report_progress(seconds: float, progress: Callable[[float], object]) -> None:
-    """Report progress until the clients should be done."""
     begun_s = time.monotonic()
     while (passed_s := time.monotonic() - begun_s) < seconds:
         progress(passed_s / seconds)

@@ -43,7 +43,7 @@ MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
 
 def asks(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the client options to a command, and pass it `client`, `timeout` and `as_json`."""
+    """Decorate a command with the client options, and pass it `client`, `timeout` and `as_json`."""
 
     @wraps(function)
     def run(
@@ -140,7 +140,7 @@ def fail(error: Exception, as_json: bool) -> NoReturn:
 
 
 def complain(problem: object) -> None:
-    """Print a problem in one line on stderr."""
+    """Print an error message as one line on stderr."""
     click.echo(f"quorate: {one_line(problem)}", err=True)
 
 

@@ -116,7 +116,6 @@ def create(
 
 
 def _explain_servers(boards: dict[str, NewMember], found: bool) -> None:
-    """Print how to configure the servers for the new boards."""
     click.echo(f"Start each server with --listen-udp 0.0.0.0:{PORT} and its file as --board-keys.")
     if found:
         peers = ",".join(f"{id}={member.address}" for id, member in boards.items())

@@ -69,7 +69,7 @@ def machine_option(note: str) -> Callable[[Command], Command]:
 
 
 def _members(context: click.Context, option: click.Parameter, text: str | None) -> dict[str, str] | None:
-    """Return each member's address by id; "" for a member that has no address."""
+    """Return a dict from member id to address; the address is "" for a member that has none."""
     if text is None:
         return None
     members: dict[str, str] = {}
@@ -152,7 +152,7 @@ def _newer(file: Path, error: NewerFormat) -> str:
 
 
 def _no_data_directory(directory: Path, error: Exception) -> str:
-    """Explain that the path is not a data directory, and suggest a subdirectory that is one, if any."""
+    """Return the error message for a path that is not a data directory, suggesting a subdirectory that is."""
     members = sorted(file.parent for file in directory.glob(f"*/{IDENTITY}")) if directory.is_dir() else []
     if members:
         return f"{directory} is not a data directory, but contains some; choose one, such as {members[0]}"

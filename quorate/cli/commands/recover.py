@@ -98,7 +98,6 @@ def _print_losses(node: str, stored: Snapshot) -> None:
 
 
 def _ask(directory: Path) -> None:
-    """Exit unless the user confirms."""
     if not sys.stdin.isatty():
         end(UNUSABLE, "nothing was created: cannot ask for confirmation without a terminal; use --yes to confirm")
     if not click.confirm(f"Create a new cluster in {directory}?", err=True):
@@ -106,7 +105,6 @@ def _ask(directory: Path) -> None:
 
 
 def _print_next_steps(directory: Path, snapshot: Snapshot) -> None:
-    """Print the commands that the operator should run next."""
     starts = [
         one_line(f"  quorate serve --name {quote(node)} --data-dir {quote(str(directory / node))} …")
         for node in snapshot.configuration.members

@@ -196,7 +196,7 @@ def _described(directory: Path, damage: DamagedStorage) -> str:
 
 
 def _end(directory: Path, damage: list[DamagedStorage]) -> None:
-    """Print the damage and exit. The damage may not prevent startup, so the message does not call it fatal."""
+    """Print a snapshot corruption error and exit. The error is not called fatal: the member may still start."""
     for error in damage:
         say(f"quorate: {_described(directory, error)}")
     if damage:

@@ -25,11 +25,11 @@ class Refused(Exception):
 
 
 class NoResult(Exception):
-    """The outcome is unknown: the board reported that, or exited before answering."""
+    """A request's outcome is unknown: the board reported an unknown outcome, or exited before answering."""
 
 
 class BoardProcess:
-    """One board. Its files outlive its processes.
+    """A board, run as a MicroPython process on this host. Its files persist across restarts.
 
     Args:
         folder: its directory, with `board.json`.

@@ -83,11 +83,11 @@ async def _run(report: Report, folder: Path, interpreter: str, pace_s: float) ->
 
 
 class _Failed(Exception):
-    """A step timed out; the message is the failed check."""
+    """A demo step timed out; the message names the check that failed."""
 
 
 class _Play:
-    """The demo's steps. `found` collects results for `run`; `writers` are the writing tasks."""
+    """Runs the steps of the board demo. `found` collects results for `run`; `writers` are the writing tasks."""
 
     def __init__(self, report: Report, boards: list[BoardProcess], pace_s: float) -> None:
         self.found: dict[str, Any] = {}
@@ -178,7 +178,6 @@ class _Play:
         await asyncio.sleep(self._pace_s)
 
     async def _keep_writing(self, board: BoardProcess) -> None:
-        """Keep writing to one board, one value at a time."""
         number = 0
         while self._is_writing:
             key = f"{board.id}{number}"
@@ -199,7 +198,6 @@ class _Play:
             await asyncio.sleep(REST_S)
 
     async def _write(self) -> None:
-        """Wait for `WRITES` more acknowledged writes."""
         wanted = len(self._acknowledged) + WRITES
 
         async def are_written() -> bool:

@@ -111,11 +111,9 @@ class _Demo:
         self._check_contents()
 
     def stop(self) -> None:
-        """Abandon unfinished writes."""
         gevent.killall(self._writers)
 
     def check(self, held: bool, claim: str) -> None:
-        """Print whether a claim is true, and remember a failure."""
         self.passed = self.passed and held
         yes, no = ("ok:", "NOT:") if self._console.options.ascii_only else ("✓", "✗")
         mark = (yes, "green") if held else (no, "bold red")

@@ -48,7 +48,6 @@ def find(given: str | None = None, fetched: Path = FETCHED) -> str:
 
 
 def _version(program: str) -> tuple[int, ...] | None:
-    """Return the MicroPython version, or None if the program is not MicroPython."""
     try:
         ran = subprocess.run(
             [program, "-c", ASK_VERSION],

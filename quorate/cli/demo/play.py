@@ -58,7 +58,7 @@ def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
 
 
 class _Play:
-    """The demo's steps. `found` collects results for `run`; `writer` is the writing greenlet."""
+    """Runs the steps of the daemon demo. `found` collects results for `run`; `writer` is the writing greenlet."""
 
     def __init__(self, report: Report, daemons: list[DaemonProcess], client: Client, pace_s: float) -> None:
         self.found: dict[str, Any] = {}
@@ -181,7 +181,7 @@ class _Play:
             self._acknowledged[key] = f"value of {key}"
 
     def _write(self, count: int, what: str) -> None:
-        """Wait until this many more writes are acknowledged."""
+        """Wait until the given number of additional writes are acknowledged."""
         wanted = len(self._acknowledged) + count
         with self._console.status(f"{what} ..."):
             self._wait(lambda: len(self._acknowledged) >= wanted or self.writer.dead)

@@ -14,7 +14,7 @@ NUMBERS = {"term": "term", "last entry": "last_index", "committed": "commit_inde
 
 
 class Report:
-    """Prints to a console, and records the result of each check.
+    """Prints a demo's progress to the console, and records the result of each check.
 
     Attributes:
         passed: whether all checks succeeded so far.
@@ -32,7 +32,6 @@ class Report:
         self.console.print(Text.assemble("\n", (f"{self._steps}. {title}.", "bold"), f" {story}"))
 
     def check(self, held: bool, claim: str) -> None:
-        """Print whether a claim is true, and record it."""
         self.passed = self.passed and held
         self.checks.append({"claim": claim, "held": held})
         yes, no = ("ok:", "NOT:") if self.console.options.ascii_only else ("✓", "✗")
@@ -40,7 +39,7 @@ class Report:
         self.console.print(Text.assemble("  ", mark, f" {claim}"))
 
     def table(self, processes: Mapping[str, int | None], nodes: Mapping[str, Mapping[str, Any] | None]) -> None:
-        """Print each member's pid, if it is running, and its status, if it has answered."""
+        """Print a table of the members: the pid of each running one, and the status of each that has answered."""
         table = Table()
         table.add_column("node")
         table.add_column("process", justify="right")

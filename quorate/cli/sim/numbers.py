@@ -6,7 +6,7 @@ from quorate.cli.number_range import NumberRange
 
 
 class Positive(NumberRange):
-    """A number above 0.
+    """A click parameter type for a number above 0.
 
     Args:
         most: the upper bound, inclusive.

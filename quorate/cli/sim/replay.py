@@ -109,7 +109,6 @@ def _shown(line: object) -> str:
 
 
 def _differing(recorded: object, replayed: object) -> list[str]:
-    """Return the names of the fields in which two lines differ."""
     if not isinstance(recorded, Mapping) or not isinstance(replayed, Mapping):
         return []
     names = sorted({*recorded, *replayed})

@@ -72,7 +72,7 @@ def _costs(summary: Summary) -> dict[str, dict[str, float]]:
 
 
 def as_object(summary: Summary, replays: list[str]) -> dict[str, object]:
-    """Return the totals as a JSON object."""
+    """Return the totals of all simulation runs as a JSON object."""
     return {
         "runs": summary.runs,
         "violations": [
