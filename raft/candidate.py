@@ -20,7 +20,7 @@ class PreVote:
     Attributes:
         campaign: a random id for this round. Unlike votes, pre-votes are not bound to a term, and a late reply to an
             earlier round must not count (contract E2).
-        granted: the answer of each voter so far.
+        granted: whether each voter that has replied granted the pre-vote.
     """
 
     def __init__(self, node: "Node") -> None:

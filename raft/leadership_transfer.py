@@ -23,7 +23,7 @@ class Transfer:
 
     Attributes:
         ticket: identifies the request in its `Answer`; 0 if the node started the transfer on its own initiative.
-        term: the term in which it began.
+        term: the term in which the transfer began.
         target: the intended leader.
         deadline: when the transfer times out, in milliseconds.
     """

@@ -31,8 +31,8 @@ class Log:
         entries: the durable entries found on disk, consecutive and starting right after the base. The log copies a
             tuple or a list; it takes ownership of any other container, see `ready.Restored`.
         base_index: index of the last entry removed by compaction, 0 for none.
-        base_term: its term.
-        base_stamp_ms: its log time.
+        base_term: the term of that entry.
+        base_stamp_ms: the log time of that entry.
         configurations: the configurations that precede these entries, or None. Any found in the entries are added.
 
     Raises:

@@ -339,7 +339,7 @@ class Configurations:
 
     Attributes:
         newest: the configuration in force, committed or not.
-        newest_index: the index of its entry.
+        newest_index: the log index of the newest configuration's entry.
     """
 
     def __init__(self, index: int, configuration: Configuration) -> None:

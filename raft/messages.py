@@ -107,7 +107,7 @@ class PreVoteRequest(Message):
         term: the term of the election that would follow, one above the sender's own.
         campaign: a random id for this pre-vote; replies echo it, so that stale replies can be ignored.
         last_index: index of the sender's last entry.
-        last_term: its term.
+        last_term: the term of that entry.
     """
 
     __slots__ = FIELDS = ("sender", "term", "campaign", "last_index", "last_term")
@@ -160,7 +160,7 @@ class VoteRequest(Message):
 
     Attributes:
         last_index: index of the candidate's last entry.
-        last_term: its term.
+        last_term: the term of that entry.
         transfer: whether the campaign is part of a leadership transfer; if so, voters grant the request even if they
             hear from a leader or have made a lease promise (L3).
     """
@@ -294,7 +294,7 @@ class Append(Message):
 
     Attributes:
         prev_index: index of the entry before the first one sent.
-        prev_term: its term.
+        prev_term: the term of that entry.
         commit: the leader's commit index.
         entries: a tuple of consecutive entries, possibly empty.
     """
@@ -378,7 +378,7 @@ class AppendRejected(Message):
     Attributes:
         prev_index: copied from the rejected append.
         hint_index: index of the hinted entry; 0 if there is none.
-        hint_term: its term.
+        hint_term: the term of that entry.
         round: as in `AppendAccepted`; distinguishes a late rejection from proof that entries were lost (contract D6).
     """
 
@@ -429,12 +429,12 @@ class SnapshotChunk(Message):
     """InstallSnapshot: one chunk of the leader's snapshot (paper section 7).
 
     Attributes:
-        snapshot: the `Snapshot` that it belongs to.
+        snapshot: the `Snapshot` that the chunk belongs to.
         fingerprint: 64 bits, computed by the storage from the whole content, so that members with the same bytes have
             the same fingerprint.
         offset: where the chunk begins, in bytes.
         data: the chunk.
-        last: whether it is the last chunk of the snapshot.
+        last: whether this is the last chunk of the snapshot.
     """
 
     __slots__ = FIELDS = ("sender", "term", "snapshot", "fingerprint", "offset", "data", "last")

@@ -49,7 +49,7 @@ class Progress:
         heard_ms: when `echoed_round` was *sent*; initially the time of the election.
         promised_until_ms: a lower bound, by the leader's clock, on when the follower's lease promise expires (contract
             L2).
-        no_room: whether its last reply to an append said that its disk is full (contract D2).
+        no_room: whether the follower's last append reply reported a full disk (contract D2).
         advanced_ms: when the follower last made progress (a higher match index or new snapshot bytes), or was last
             fully caught up.
         heard_since_ms: when the follower last became reachable again, by the leader's clock.

@@ -280,7 +280,7 @@ class Round:
 
     Attributes:
         number: the round's number.
-        index: the commit index when it was sent.
+        index: the commit index when the round was sent.
         reads: the leader's own reads.
         requests: the requests of followers, as (follower, nonce, number).
     """

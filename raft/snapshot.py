@@ -11,7 +11,7 @@ class Snapshot:
     """Snapshot metadata.
 
     Attributes:
-        index: the last entry that it covers, 1 or more.
+        index: the index of the last entry that the snapshot covers, 1 or more.
         term: the term of that entry.
         stamp_ms: the log time of that entry (see `Entry`).
         configuration: the configuration as of that entry.

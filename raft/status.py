@@ -13,18 +13,20 @@ class FollowerStatus:
         leader: the leader; read once, not kept.
 
     Attributes:
-        id: the member.
+        id: the member's id.
         state: "probe", "replicate" or "snapshot" (see `progress.py`).
         match_index: the highest index at which the member's durable log is known to match the leader's.
         stuck: whether the member is lagging and making no progress (contract R8).
-        heard: whether it has acknowledged a recent heartbeat round: one sent within an election timeout, or within two
-            pauses of a quiescent leader.
-        silent_ms: the age of the last heartbeat round that it acknowledged; the time since the election if there is
-            none.
-        no_room: whether it has refused entries because its disk is full (contract D2).
-        has_lost: whether it has lost entries that it had acknowledged in this term (contract D6).
-        feature_level: the highest level that it supports, as last reported; 0 before its first report in this term.
-        restoring: (bytes consumed, total bytes) while its state machine is being restored from a snapshot, else None.
+        heard: whether the member has acknowledged a recent heartbeat round: one sent within an election timeout, or
+            within two pauses of a quiescent leader.
+        silent_ms: the age of the last heartbeat round that the member acknowledged; the time since the election if
+            there is none.
+        no_room: whether the member has refused entries because its disk is full (contract D2).
+        has_lost: whether the member has lost entries that it had acknowledged in this term (contract D6).
+        feature_level: the highest feature level that the member supports, as last reported; 0 before its first report
+            in this term.
+        restoring: (bytes consumed, total bytes) while the member's state machine is being restored from a snapshot,
+            else None.
     """
 
     __slots__ = (
@@ -70,7 +72,7 @@ class Status:
         node: the node; read once, not kept.
 
     Attributes:
-        id: the node.
+        id: the node's id.
         role: "follower", "pre-candidate", "candidate" or "leader".
         term: the current term.
         leader: the leader of this term, or None if unknown.
@@ -88,8 +90,8 @@ class Status:
             or if the node does not lead.
         removed: whether the node has learned that it was removed from the cluster (contract M13).
         disk_full: whether the node's disk is full, so that it accepts no commands (contract D2).
-        feature_level: the level in force, as far as the node knows (contract M10).
-        supported_level: the highest level that it supports, or that its `Config` allows.
+        feature_level: the active feature level, as far as the node knows (contract M10).
+        supported_level: the highest feature level that the node supports, or that its `Config` allows.
         upgrade_waits_for: the members that block an upgrade to the leader's supported level, because they support a
             lower level or are unreachable, sorted; empty unless the node is the leader.
         transfer: the member that the node is transferring leadership to, or None.

@@ -240,7 +240,7 @@ class BackupCutOff(NoEffect):
     """The node failed before it had sent the whole backup. No file was written; a stream may hold a part.
 
     Attributes:
-        node: its id.
+        node: the id of the node that failed.
     """
 
     def __init__(self, node: str, problem: object) -> None:
@@ -259,7 +259,7 @@ class NotConnected(NodeStopped):
     """A node cannot be reached, so the request was not sent.
 
     Attributes:
-        node: its id, or its endpoint while the id is unknown.
+        node: the node's id, or its endpoint while the id is unknown.
         state: "not reached", followed by the reason.
     """
 

@@ -38,13 +38,13 @@ class LocalNode:
 
     Attributes:
         id: the node's id.
-        witness: whether it votes without a state machine (contract M8).
+        witness: whether the node votes without a state machine (contract M8).
         configuration: the bootstrap configuration; None if the node joins later, or its storage was erased.
         storage: the node's storage, which survives its crashes.
         config: per-node settings; None to use the cluster's settings.
-        machine: the state machine from its last run; None for a witness.
+        machine: the state machine from the node's last run; None for a witness.
         supervisor: starts and stops the node.
-        has_run: whether this cluster has started it before.
+        has_run: whether this cluster has started the node before.
     """
 
     def __init__(self, id: str, witness: bool, configuration: Configuration | None, storage: Storage) -> None:

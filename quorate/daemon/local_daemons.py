@@ -33,7 +33,7 @@ class DaemonProcess:
     """A cluster member run as a daemon subprocess. Its data directory persists across restarts.
 
     Args:
-        folder: where its data directory and log go.
+        folder: the parent directory of the member's data directory and log file.
         ports: the peer, client and HTTP ports.
         peers, http_peers: the values of the options `--peers` and `--http-peers`.
     """

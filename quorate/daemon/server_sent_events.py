@@ -125,7 +125,7 @@ class _Stream:
     Attributes:
         number: the number of the last event sent.
         lasting: the last status that was sent, without its volatile fields.
-        woken: set when there is something to send, or the page has disconnected.
+        woken: an event that is set when there is something to send, or the page has disconnected.
         gone: whether the page has disconnected. A page that sends more data counts as gone, too.
     """
 

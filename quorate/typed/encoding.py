@@ -88,7 +88,7 @@ class Encoding:
     """The options and state used while serializing or deserializing a value.
 
     Attributes:
-        max_depth: the maximum `depth`.
+        max_depth: the maximum nesting depth.
         is_first: whether to use version 1 of the serialization format.
         is_request: whether the value comes from a client, in which case unknown fields are rejected.
         has_zones: whether a datetime keeps its zone and fold, not just its offset.
@@ -96,7 +96,7 @@ class Encoding:
         version: if nonzero, the bytes depend only on the value and this machine version, not on field order, the
             spelling of annotations or the Python version.
         rows, objects: the shared objects of the snapshot being written or read, respectively.
-        removed: handles snapshot fields that the class lacks.
+        removed: checks snapshot fields that the class no longer has.
         choices: the alternatives chosen so far by recursive unions within one value.
         depth: the current nesting depth, counted only in types that allow unbounded nesting.
     """

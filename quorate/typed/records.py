@@ -28,7 +28,7 @@ class Field(NamedTuple):
     Attributes:
         default: the default factory, or None.
         since: the version that added the field. The field may be omitted while it equals its default.
-        is_marked_directly: whether `Since` is outermost in its annotation; encoding 1 ignores a nested `Since`.
+        is_marked_directly: whether `Since` is outermost in the field's annotation; encoding 1 ignores a nested `Since`.
         is_optional: whether a request may omit the field. A default factory such as `uuid4` would give each member a
             different value.
     """

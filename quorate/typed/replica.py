@@ -34,7 +34,7 @@ class Replica:
 
     Attributes:
         version: the active machine version.
-        made_by: the version that produced the state; None until one is known.
+        made_by: the machine version that produced the state; None until one is known.
         is_first: whether the feature level still selects encoding 1, under which exceptions are not caught.
         now_ms: the log time.
     """

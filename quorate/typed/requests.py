@@ -65,7 +65,7 @@ class Declared:
         InvalidMachine: the method cannot be called remotely.
 
     Attributes:
-        place: `Class.method`, for messages.
+        place: the name `Class.method`, for error messages.
         stable_place: like `place`, but with the machine's `name`, which is the same in all its versions.
         call: calls the method on a machine, with all arguments positional.
     """
@@ -259,7 +259,7 @@ class Shape:
     """A cached plan for decoding requests with a given list of argument names.
 
     Attributes:
-        declared: the command or query.
+        declared: the command or query that is called.
         since: the lowest version that the request and its arguments need.
         types: per argument, the types that need no conversion.
         is_usual: whether the request has all arguments, in declared order.

@@ -34,7 +34,7 @@ class Specification:
         InvalidMachine: the class is not a valid machine.
 
     Attributes:
-        alarms: the alarms, as an extra snapshot field.
+        alarms: the extra snapshot field that stores pending alarms.
         records: the kinds of the record classes that the state may hold.
         has_composite_keys: whether dict keys in the state may be non-scalar.
         has_links: whether one of the records is mutable and recursive.

@@ -46,7 +46,8 @@ class SpaceLeft:
     """Message from the storage: how many bytes of entries it guarantees to accept (contract D2).
 
     Args:
-        limit_bytes: the total size of entries (see `Entry.size_bytes`) that it can accept, counted from startup.
+        limit_bytes: the total size of entries (see `Entry.size_bytes`) that the storage can accept, counted from
+            startup.
         is_full: whether the disk is full, so that the limit will not rise soon.
     """
 
@@ -73,7 +74,7 @@ class ChunkRead:
         request: the `ChunkRequest`.
         fingerprint: the fingerprint of the whole snapshot, see `Storage.receive_chunk`.
         data: the chunk, or None if the snapshot has been deleted.
-        last: whether it is the last chunk.
+        last: whether this is the snapshot's last chunk.
     """
 
     __slots__ = ("data", "fingerprint", "last", "request")

@@ -24,7 +24,7 @@ class LogTimer:
     Args:
         node: the node; commands are proposed only while it is the leader.
         machine: the state machine, which has `due` or `amendment` (see `ports.StateMachine`).
-        duties: objects with `deadline` and `settle` methods, which this timer calls from its own.
+        duties: objects with `deadline` and `settle` methods, which this timer's methods of the same names call.
     """
 
     def __init__(self, node: "Node", machine, duties=()) -> None:

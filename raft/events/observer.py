@@ -50,7 +50,7 @@ class RoleChanged(Event):
     """The node's role or term has changed, or it has learned who the leader is.
 
     Attributes:
-        term: its current term.
+        term: the node's current term.
         role: "follower", "pre-candidate", "candidate" or "leader".
         leader: id of the leader, or None if the node knows of none.
     """
@@ -65,7 +65,7 @@ class ConfigurationChanged(Event):
     """A new configuration has taken effect at the node, whether or not it is committed (contract M3).
 
     Attributes:
-        index: the index of its entry.
+        index: the log index of the configuration entry.
         configuration: the `Configuration`.
     """
 
@@ -80,7 +80,7 @@ class Refused(Event):
     The node's storage was recreated, or is a copy. It must join under a new id, or be removed and added again.
 
     Attributes:
-        by: the member that reports it.
+        by: the member that rejected this node.
         bound: the incarnation allowed to use the id; 0 if no member has the id and the node's storage is empty.
     """
 
@@ -102,7 +102,7 @@ class Removed(Event):
     """The node was removed from the cluster. It stops campaigning, but keeps listening in case it is re-added (M13).
 
     Attributes:
-        by: the member that reports it.
+        by: the member that reported the removal.
     """
 
     __slots__ = FIELDS = ("node", "by")
@@ -129,7 +129,7 @@ class AcknowledgedLost(Event):
     Attributes:
         node: id of the leader.
         follower: id of the follower.
-        acknowledged: the last entry that it had acknowledged.
+        acknowledged: the last index that the follower had acknowledged.
         kept: the highest index up to which the follower's log may still match the leader's.
         replace: True if the follower's messages no longer count: remove it, and add it again with new storage. False if
             its sync policy permits the loss, in which case it catches up.
@@ -198,8 +198,8 @@ class CampaignWon(Event):
     """The node has been elected leader.
 
     Attributes:
-        term: the term that it leads.
-        voters: the members that voted for it, including itself, sorted.
+        term: the term that the node now leads.
+        voters: the members that voted for the node, including itself, sorted.
     """
 
     __slots__ = FIELDS = ("node", "term", "voters")
@@ -213,7 +213,7 @@ class CampaignLost(Event):
 
     Attributes:
         term: the term that the node campaigned for.
-        reason: a short fixed string.
+        reason: the cause, as a short fixed string.
     """
 
     __slots__ = FIELDS = ("node", "term", "reason")
@@ -226,8 +226,8 @@ class LeadershipLost(Event):
     """The node has stopped leading.
 
     Attributes:
-        term: the term that it led.
-        reason: a short fixed string.
+        term: the term that the node led.
+        reason: the cause, as a short fixed string.
     """
 
     __slots__ = FIELDS = ("node", "term", "reason")
@@ -240,7 +240,7 @@ class TransferBegun(Event):
     """The leader begins a leadership transfer, on request or on its own initiative (contract L3).
 
     Attributes:
-        term: the term that it leads.
+        term: the leader's term.
         target: the intended leader.
     """
 
@@ -271,7 +271,7 @@ class SnapshotTaken(Event):
     """A snapshot of the node's state machine is durable.
 
     Attributes:
-        index: the last entry that it covers.
+        index: the index of the last entry that the snapshot covers.
         term: the term of that entry.
     """
 
@@ -286,7 +286,7 @@ class SnapshotOffered(Event):
 
     Attributes:
         follower: id of the member.
-        index: the last entry that the snapshot covers.
+        index: the index of the last entry that the snapshot covers.
     """
 
     __slots__ = FIELDS = ("node", "follower", "index")
@@ -299,8 +299,8 @@ class DownloadBegun(Event):
     """The node starts or resumes a snapshot download from a leader that has not sent it any chunks yet (contract N2).
 
     Attributes:
-        leader: the leader.
-        index: the last entry that the snapshot covers.
+        leader: id of the leader that sends the snapshot.
+        index: the index of the last entry that the snapshot covers.
         size_bytes: how many bytes the node already has, from another leader or from before a restart.
     """
 
@@ -317,7 +317,7 @@ class DownloadRefused(Event):
     The content did not match its fingerprint, or the disk has no space for it.
 
     Attributes:
-        index: the last entry that the snapshot covers.
+        index: the index of the last entry that the snapshot covers.
     """
 
     __slots__ = FIELDS = ("node", "index")
@@ -329,7 +329,7 @@ class SnapshotInstalled(Event):
     """The leader's snapshot has replaced the node's log and state machine.
 
     Attributes:
-        index: the last entry that it covers.
+        index: the index of the last entry that the snapshot covers.
         term: the term of that entry.
     """
 
@@ -343,7 +343,7 @@ class RestoreProgress(Event):
     """Progress of a background restore of the state machine; reported every 10%, and at the end.
 
     Attributes:
-        index: the last entry that the snapshot covers.
+        index: the index of the last entry that the snapshot covers.
         taken_bytes: how much of the snapshot the state machine has consumed.
         size_bytes: the size of the snapshot.
     """
@@ -399,7 +399,7 @@ class FeatureLevelRaised(Event):
     """The node has learned that the cluster's feature level was raised (contract M10).
 
     Attributes:
-        feature_level: the level.
+        feature_level: the new feature level.
     """
 
     __slots__ = FIELDS = ("node", "feature_level")
@@ -431,8 +431,8 @@ class VoteAnswered(Event):
         candidate: id of the candidate.
         term: the term that the candidate is campaigning for.
         is_pre_vote: whether it was a pre-vote request.
-        granted: the answer.
-        reason: why it was refused, a short fixed string; empty if it was granted.
+        granted: whether the node granted the request.
+        reason: why the request was refused, as a short fixed string; empty if it was granted.
     """
 
     __slots__ = FIELDS = ("node", "candidate", "term", "is_pre_vote", "granted", "reason")
@@ -491,8 +491,8 @@ class WriteBegun(Event):
 
     Attributes:
         number: the write's sequence number.
-        entries: how many entries it carries.
-        ballot: whether it carries a term and vote.
+        entries: the number of entries in the write.
+        ballot: whether the write includes the hard state (term and vote).
     """
 
     __slots__ = FIELDS = ("node", "number", "entries", "ballot")

@@ -150,7 +150,7 @@ class Session:
     """The state of one client's session.
 
     Attributes:
-        used_ms: log time of its last command.
+        used_ms: log time of the session's last command.
         lowest: the lowest sequence number whose reply the client awaits, as last reported.
         replies: the cached replies from `lowest` on, by sequence number.
         reply_bytes: the size of those replies, as counted against the limits.

@@ -39,8 +39,8 @@ class NewerFormat(StorageError):
     """A file has a newer format than this release can read.
 
     Attributes:
-        file: its name, within the data directory.
-        version: the version of its format.
+        file: the file's name, within the data directory.
+        version: the file's format version.
         known: the newest version that this release can read.
     """
 

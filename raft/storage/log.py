@@ -46,9 +46,9 @@ class Segment:
     """Metadata of one log segment file, full or current.
 
     Attributes:
-        number: counts from 1.
-        name: its file name.
-        highest: the highest index of its entries, 0 if it has none.
+        number: the segment's sequence number, from 1.
+        name: the segment's file name.
+        highest: the highest entry index in the segment, 0 if it has none.
     """
 
     __slots__ = ("highest", "name", "number")

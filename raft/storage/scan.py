@@ -52,7 +52,7 @@ class Batch:
     """A batch as read from a segment.
 
     Attributes:
-        offset: where it begins.
+        offset: the batch's offset in the segment.
         records: a list of `Record`.
         synced: the offset up to which the segment was known to be durable when the batch was written.
         chain: the checksum of the previous record.

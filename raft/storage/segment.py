@@ -61,7 +61,7 @@ class SegmentHeader:
     """The header of a segment.
 
     Attributes:
-        number: counts from 1.
+        number: the segment's sequence number, from 1.
         previous_end: the end offset of the previous segment, which is fully synced; 0 for the first segment.
         chain: the checksum of the previous record.
         base: (index, term) of the entry after which the log began when the segment was created.
@@ -108,9 +108,9 @@ def encode_batch(where: int, size: int, count: int, synced: int, chain: int) -> 
     """Return the header of a batch, `BATCH_BYTES` long.
 
     Args:
-        where: see `place`.
-        size: the size of its records, in bytes.
-        count: the number of its records.
+        where: the checksum seed for the batch's position; see `place`.
+        size: the size of the batch's records, in bytes.
+        count: the number of records in the batch.
         synced: the offset up to which the segment is known to be durable.
         chain: the checksum of the previous record.
     """
@@ -153,7 +153,7 @@ class Record:
     """A record as read from a segment.
 
     Attributes:
-        offset: where it begins in the segment.
+        offset: the record's offset in the segment.
         kind: the kind of the entry, or `BASE` or `RESET`.
         index, term, stamp_ms, data: those of the entry; `BASE` and `RESET` have only index and term.
         checksum: covers this record and all previous ones.

@@ -247,7 +247,7 @@ def counted(chunks, told, done: int, of: int) -> "Iterator[bytes]":
     """Yield chunks and report progress; the actual total may differ slightly from the expected total.
 
     Args:
-        told: called as told(bytes done, total bytes) after each chunk.
+        told: progress callback, called as told(bytes done, total bytes) after each chunk.
         done: the number of bytes already processed.
         of: the expected total.
     """
@@ -261,9 +261,9 @@ class SnapshotFile:
     """A stored snapshot.
 
     Attributes:
-        snapshot: its metadata.
-        size: the size of its content, in bytes.
-        fingerprint: its content's fingerprint.
+        snapshot: the snapshot's metadata.
+        size: the size of the snapshot's content, in bytes.
+        fingerprint: the fingerprint of that content.
 
     Raises:
         DamagedStorage: the file's header or trailer is not readable.
@@ -317,7 +317,7 @@ class SnapshotFile:
         """Like `pieces`, and report progress.
 
         Args:
-            told: called as told(bytes done, total bytes) after each piece.
+            told: progress callback, called as told(bytes done, total bytes) after each piece.
             before: the number of bytes already processed.
             times: the total number of passes over the content.
         """

@@ -118,7 +118,7 @@ class Board:
 
     Attributes:
         key: the key that the board shares with this member.
-        unresolved: its host names that do not resolve.
+        unresolved: the board's host names that do not resolve.
     """
 
     def __init__(self, name: str, boards: Boards) -> None:

@@ -39,7 +39,7 @@ class Peer:
         on_refused: called when the peer's host refuses a connection, which suggests that its process has exited.
 
     Attributes:
-        links: by address.
+        links: the `Link` to each of the peer's addresses.
         answers_probes: whether the peer's release answers probes; known once the peer has sent a probe itself.
     """
 

@@ -39,7 +39,7 @@ class NewMember(NamedTuple):
     """A member to create files for.
 
     Attributes:
-        address: where boards reach it: `udp://host:port`, or `espnow://` and a MAC address.
+        address: the address at which boards reach the member: `udp://host:port`, or `espnow://` and a MAC address.
         listens: a board's listen address: `address` with a wildcard host, or `espnow:` and a channel.
     """
 

@@ -212,7 +212,7 @@ class ClientPort:
         """Send requests to a node from now on; opens the port like `listen`.
 
         Args:
-            machine: its state machine, whose `encode_result` encodes results; None for a witness.
+            machine: the node's state machine, whose `encode_result` encodes results; None for a witness.
         """
         self.listen()
         self._actor = actor

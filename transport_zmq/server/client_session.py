@@ -24,9 +24,9 @@ class Pending:
     Attributes:
         numbers: the request numbers, in order.
         is_read: whether the requests are read-only.
-        size: their size in bytes, for admission control.
+        size: the requests' size in bytes, for admission control.
         until_s: the client's deadline, on the monotonic clock.
-        left: how many are still unanswered.
+        left: the number of requests that are still unanswered.
     """
 
     __slots__ = ("caller", "encode", "is_read", "left", "numbers", "size", "until_s")
@@ -47,14 +47,14 @@ class Caller:
     """The server-side state of one client with pending requests or queued responses.
 
     Args:
-        connection: its ZeroMQ routing id.
+        connection: the client's ZeroMQ routing id.
         answer_bytes: once this many bytes are queued, the client gets errors instead of results.
-        descriptor: its connection's file descriptor; -1 if unknown.
+        descriptor: the client connection's file descriptor; -1 if unknown.
 
     Attributes:
-        pending: its pending requests, by number; maintained by `admission.AdmissionControl`.
-        pending_bytes: their total size, maintained likewise.
-        queued_bytes: size of the frames that it has not read.
+        pending: the client's pending requests, by number; maintained by `admission.AdmissionControl`.
+        pending_bytes: the total size of those requests, maintained likewise.
+        queued_bytes: size of the frames that the client has not read.
         stuck_since_s: monotonic time of the client's last read, while frames are queued.
     """
 

@@ -33,7 +33,7 @@ class Route(NamedTuple):
     """One way to connect to a peer: a resolved endpoint and the expected server key.
 
     Attributes:
-        address: as configured.
+        address: the peer's address, as configured.
         endpoint: the ZeroMQ endpoint, with an IP address.
         server_key: the public key that the peer must have; None without CURVE.
     """

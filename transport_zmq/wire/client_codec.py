@@ -100,7 +100,7 @@ class Request(NamedTuple):
             release.
         number: identifies the answer; unique among the pending requests of a connection.
         grace_ms: the client's timeout, from 1 ms to a day.
-        argument: depends on the kind.
+        argument: the request's payload, whose format depends on the kind.
     """
 
     kind: int
@@ -119,8 +119,8 @@ class Answer(NamedTuple):
 
     Attributes:
         number: the request's number; 0 for an answer to the connection as a whole.
-        code: the outcome.
-        value: depends on the code and the request.
+        code: the status code.
+        value: the response's payload, whose format depends on the code and the request.
     """
 
     number: int

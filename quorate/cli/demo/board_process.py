@@ -32,7 +32,7 @@ class BoardProcess:
     """A board, run as a MicroPython process on this host. Its files persist across restarts.
 
     Args:
-        folder: its directory, with `board.json`.
+        folder: the board's directory, which contains `board.json`.
         interpreter: the path of MicroPython.
 
     Attributes:

@@ -32,7 +32,7 @@ def run(console: Console, interpreter: str, *, pace_s: float = 1.2) -> dict[str,
 
     Args:
         interpreter: the path of MicroPython, see `micropython.find`.
-        pace_s: seconds to pause between the steps, so that people can read; 0 or more.
+        pace_s: seconds to pause between the steps, so that the viewer can follow; 0 or more.
 
     Returns:
         The results as a JSON object; "passed" says whether all checks succeeded. Failures are shown, not raised.

@@ -28,7 +28,7 @@ def run(console: Console, *, machine: Callable[[], KeyValue] = KeyValue, pace_s:
 
     Args:
         machine: the state machine factory.
-        pace_s: seconds to pause after each of the eight steps, so that people can read; 0 or more.
+        pace_s: seconds to pause after each of the eight steps, so that the viewer can follow; 0 or more.
 
     Returns:
         Whether every check passed. Failures are printed, not raised.

@@ -32,7 +32,7 @@ def run(console: Console, *, pace_s: float = 1.2) -> dict[str, Any]:
     """Demonstrate three daemons: elect a leader, write, SIGKILL the leader, restart it, and shut down cleanly.
 
     Args:
-        pace_s: seconds to pause between the steps, so that people can read; 0 or more.
+        pace_s: seconds to pause between the steps, so that the viewer can follow; 0 or more.
 
     Returns:
         The results as a JSON object; "passed" says whether all checks succeeded. Failures are shown, not raised.
