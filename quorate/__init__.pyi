@@ -24,7 +24,9 @@ from quorate.client.kv_types import Lease as Lease
 from quorate.client.kv_types import LeaseInfo as LeaseInfo
 from quorate.client.kv_types import Page as Page
 from quorate.client.kv_types import StoreUsage as StoreUsage
+from quorate.client.mirrors import Mirror as Mirror
 from quorate.client.pipeline import Pipeline as Pipeline
+from quorate.client.scans import Scan as Scan
 from quorate.client.transactions import Batch as Batch
 from quorate.client.transactions import Outcome as Outcome
 from quorate.client.transactions import Transaction as Transaction

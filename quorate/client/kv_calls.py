@@ -26,6 +26,8 @@ from . import kv_operations
 from .dispatch import Core, DispatchedWaiter, Dispatcher
 from .kv_results import checked, granted, ttl_in_ms
 from .kv_types import AsyncLease, BaseLease, Item, Lease, LeaseInfo, Page, StoreUsage, lease_id
+from .mirrors import AsyncMirror, Mirror
+from .scans import AsyncScan, Pager, Scan
 from .transactions import AsyncBatch, AsyncTransaction, Batch, Transaction
 from .watches import AsyncWatch, BaseWatch, RestoreDetector, Watch
 
@@ -183,15 +185,8 @@ class KeyValueCalls:
     ) -> Page:
         """Return a page of the keys from `start` (inclusive) to `end` (exclusive; unbounded by default).
 
-        A page has at most `limit` items, 1 to 1000, and ends early once it reaches 1 MiB. To read all pages:
-
-            start = b""
-            while start is not None:
-                page = client.range(start)
-                print(page.items)
-                start = page.next_key
-
-        `consistency` and the errors are as for `get`.
+        A page has at most `limit` items, 1 to 1000, and ends early once it reaches 1 MiB. The next page starts at
+        `page.next_key`; `scan` reads all pages. `consistency` and the errors are as for `get`.
         """
         return run(self._async.range(start, end, limit=limit, timeout=timeout, consistency=consistency))
 
@@ -203,10 +198,10 @@ class KeyValueCalls:
         timeout: float = 5.0,
         consistency: str = LINEARIZABLE,
     ) -> Page:
-        """Return a page of the keys that start with `prefix`. Limits and errors are as for `range`.
+        """Return the first page of the keys that start with `prefix`; `scan` reads all pages.
 
-        For the next page, call `range(page.next_key, after_prefix(prefix))`, with `after_prefix` from
-        `raft.machines.kv_ranges`.
+        Limits and errors are as for `range`. The next page is `range(page.next_key, after_prefix(prefix))`, with
+        `after_prefix` from `raft.machines.kv_ranges`.
         """
         return run(self._async.prefix(prefix, limit=limit, timeout=timeout, consistency=consistency))
 
@@ -218,6 +213,27 @@ class KeyValueCalls:
             CommandRefused: the member runs version 0.1.
         """
         return run(self._async.usage(timeout))
+
+    def scan(
+        self,
+        prefix: bytes | str | None = None,
+        *,
+        start: bytes | str | None = None,
+        end: bytes | str | None = None,
+        page_size: int = kv_ranges.MAX_LIMIT,
+        timeout: float = 5.0,
+        consistency: str = LINEARIZABLE,
+    ) -> Scan:
+        """Return an iterator over all keys with a prefix, or from `start` (inclusive) to `end` (exclusive).
+
+            for item in client.scan("jobs/"):
+                print(item.key, item.value)
+
+        The first page is read now and the others as needed, so a scan is not a snapshot: later pages may reflect later
+        writes. `mirror` provides a snapshot. `timeout` applies to each page. `consistency` and the errors are as for
+        `get`.
+        """
+        return run(Scan(Pager(self._async, prefix, start, end, page_size, consistency), timeout)._fill())
 
     # Leases and watches
 
@@ -288,6 +304,27 @@ class KeyValueCalls:
             Unavailable, OutcomeUnknown: the cluster did not respond in time.
         """
         return run(self._async._watch(Watch, key, prefix, from_revision, timeout))
+
+    def mirror(self, prefix: bytes | str, *, page_size: int = kv_ranges.MAX_LIMIT, timeout: float = 5.0) -> Mirror:
+        """Return a local copy of the keys with a prefix, which yields those keys and then every change to them.
+
+            with client.mirror("config/") as mirror:
+                for event in mirror:
+                    if mirror.synced:
+                        reconfigure(mirror.data)
+
+        The copy is complete when this call returns. Unlike a watch, the mirror then recovers from compaction by itself.
+
+        Args:
+            prefix: may be empty, to mirror all keys.
+            page_size: the number of keys to read per request, 1 to 1000.
+            timeout: limits each request of the initial listing, not the mirror itself.
+
+        Raises:
+            Unavailable, OutcomeUnknown: the cluster did not respond in time.
+            Compacted: in five attempts, the store changed by more than its history between two pages.
+        """
+        return run(Mirror(self._async, prefix, page_size)._open(lambda: timeout))
 
     # Any state machine
 
@@ -499,6 +536,24 @@ class AsyncKeyValueCalls:
         """Return the size of the store and its quota."""
         return await kv_operations.usage(self, timeout)
 
+    async def scan(
+        self,
+        prefix: bytes | str | None = None,
+        *,
+        start: bytes | str | None = None,
+        end: bytes | str | None = None,
+        page_size: int = kv_ranges.MAX_LIMIT,
+        timeout: float = 5.0,
+        consistency: str = LINEARIZABLE,
+    ) -> AsyncScan:
+        """Return an async iterator over all keys with a prefix, or from `start` (inclusive) to `end` (exclusive).
+
+        Example:
+            async for item in await client.scan("jobs/"):
+                print(item.key, item.value)
+        """
+        return await AsyncScan(Pager(self, prefix, start, end, page_size, consistency), timeout)._fill()
+
     # Leases and watches
 
     async def grant(self, ttl: float, timeout: float = 5.0) -> AsyncLease:
@@ -543,6 +598,18 @@ class AsyncKeyValueCalls:
         The timeout limits setting up the watch, not the watch itself.
         """
         return await self._watch(AsyncWatch, key, prefix, from_revision, timeout)
+
+    async def mirror(
+        self, prefix: bytes | str, *, page_size: int = kv_ranges.MAX_LIMIT, timeout: float = 5.0
+    ) -> AsyncMirror:
+        """Return a local copy of the keys with a prefix, which yields those keys and then every change to them.
+
+        Example:
+            async with await client.mirror("config/") as mirror:
+                async for event in mirror:
+                    print(event.key, event.value)
+        """
+        return await AsyncMirror(self, prefix, page_size)._open(lambda: timeout)
 
     # Any state machine
 
