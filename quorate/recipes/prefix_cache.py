@@ -1,16 +1,19 @@
-"""A local copy of a recipe's keys, kept up to date by a watch."""
+"""A local copy of a recipe's keys, kept up to date by a mirror."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import Self
 
 from actors.client.deadline import Deadline
-from actors.errors import Compacted, Unavailable
+from actors.errors import Unavailable
 from quorate.client.kv_calls import AsyncKeyValueCalls
 from quorate.client.kv_types import Item
-from raft.machines.kv_ranges import after_prefix
+from quorate.client.mirrors import AsyncMirror
+from quorate.client.scans import Pager
+from quorate.client.watches import Event
 
 CALL_S = 5.0  # the timeout of a single call when the caller waits without a limit
 
@@ -31,40 +34,28 @@ class PrefixCache:
         self._prefix = prefix
         self._is_own = is_own
         self._unconfirmed: set[bytes] = set()
+        self._listed: dict[tuple[bytes, int], bool] = {}  # by key and revision: whether the item is the recipe's
+        self._mirror = AsyncMirror(calls, prefix, on_item=self._classify)
 
     async def open(self, deadline: Deadline | None) -> Self:
         """Read all keys and start watching them. Without a deadline, each request may take `CALL_S`."""
-        items, revision = await items_under(self._calls, self._prefix, deadline)
-        own = [item for item in items if self._fits(item.key) and self._is_own(item)]
-        self.revisions = {item.key: item.revision for item in own}
-        self.values = {item.key: item.value for item in own}
-        self._unconfirmed.clear()
-        self._watch = await self._calls.watch(
-            prefix=self._prefix, from_revision=revision + 1, timeout=seconds_of(deadline)
-        )
+        await self._mirror._open(partial(seconds_of, deadline))
+        if not self._mirror.synced:
+            await self.next(deadline)
         return self
 
     async def next(self, deadline: Deadline | None) -> bool:
         """Wait for the next change and apply it; return False if none came in time.
 
-        If the cluster has already compacted the next change, all keys are read again. That may take
-        longer than the deadline.
+        If the mirror had to list the keys again, all differences are applied at once, because the states in between
+        never existed in the store.
         """
-        try:
-            event = await self._watch.next(None if deadline is None else deadline.left_s)
-        except Compacted:
-            self.close()
-            await self.open(None)
-            return True
-        if event is None:
-            return False
-        if event.value is None:
-            self._forget(event.key)
-        elif self._fits(event.key):
-            self.revisions[event.key] = event.revision
-            self.values[event.key] = event.value
-            self._unconfirmed.add(event.key)
-        return True
+        while (event := await self._mirror.next(None if deadline is None else deadline.left_s)) is not None:
+            self._apply(event)
+            if self._mirror.synced:
+                self._listed.clear()
+                return True
+        return False
 
     async def confirm(self, deadline: Deadline | None) -> None:
         """Drop the keys that do not belong to the recipe. A key that was already deleted is assumed to belong to it.
@@ -84,7 +75,19 @@ class PrefixCache:
             self._unconfirmed.clear()
 
     def close(self) -> None:
-        self._watch.close()
+        self._mirror.close()
+
+    def _classify(self, item: Item) -> None:
+        self._listed[item.key, item.revision] = self._is_own(item)
+
+    def _apply(self, event: Event) -> None:
+        is_own = self._listed.get((event.key, event.revision))
+        self._forget(event.key)
+        if event.value is not None and self._fits(event.key) and is_own is not False:
+            self.revisions[event.key] = event.revision
+            self.values[event.key] = event.value
+            if is_own is None:
+                self._unconfirmed.add(event.key)
 
     def _fits(self, key: bytes) -> bool:
         return _NAME.fullmatch(key, len(self._prefix)) is not None
@@ -103,12 +106,11 @@ class PrefixCache:
 
 async def items_under(calls: AsyncKeyValueCalls, prefix: bytes, deadline: Deadline | None) -> tuple[list[Item], int]:
     """Return all keys with a prefix, and a revision; a watch from the next revision on reports every later change."""
-    page = await calls.prefix(prefix, timeout=seconds_of(deadline))
-    items, revision = page.items, page.revision
-    while page.next_key is not None:
-        page = await calls.range(page.next_key, after_prefix(prefix), timeout=seconds_of(deadline))
-        items += page.items
-    return items, revision
+    pager = Pager(calls, prefix)
+    items: list[Item] = []
+    while not pager.done:
+        items += (await pager.read(seconds_of(deadline))).items
+    return items, pager.revision
 
 
 def seconds_of(deadline: Deadline | None) -> float:
