@@ -146,16 +146,37 @@ def test_binary_keys_are_supported(shell):
     assert shell.json("get", typed)["key_base64"] == base64.b64encode(b"\xffk").decode()
 
 
+def after_first_page(monkeypatch, action):
+    """Make scans read one key per page, and call `action(client)` before they read a second page."""
+
+    def scan(client, *arguments, **options):
+        items = original(client, *arguments, **options, page_size=1)
+        read = items._pager.read
+        items._pager.read = lambda timeout: (action(client), read(timeout))[1]
+        return items
+
+    original = Client.scan
+    monkeypatch.setattr(Client, "scan", scan)
+
+
+@pytest.mark.contract("C8")
+def test_paged_listing_names_the_revision_of_its_first_page(shell, nodes, monkeypatch):
+    with Client(endpoints_of(nodes)) as client:
+        revision = client.txn().put("a", "1").put("b", "1").commit(20).revision
+    after_first_page(monkeypatch, lambda client: client.put("a", "2", 20))
+
+    listing = shell.json("get", "--prefix", "")
+    assert ([item["value"] for item in listing["items"]], listing["revision"]) == (["1", "1"], revision)
+
+
 def test_large_key_listing_is_streamed(shell, monkeypatch):
-    with_pages = Client.prefix
-    monkeypatch.setattr(Client, "prefix", lambda *some, **more: with_pages(*some, **more, limit=1))
     for key in ("a", "b"):
         shell("put", key, "1")
 
-    def cut_off(*some, **more):
+    def cut_off(client):
         raise Unavailable("no node served the read", 1, {})
 
-    monkeypatch.setattr(Client, "range", cut_off)
+    after_first_page(monkeypatch, cut_off)
     result = shell.run("get", "--prefix", "")
     assert (result.stdout, result.exit_code) == ("a 1\n", 3)
     assert "no node served the read" in result.stderr

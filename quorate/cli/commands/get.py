@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 from typing import Any
 
 import click
@@ -11,9 +10,7 @@ import click
 from actors.text import lines
 from quorate.cli.path_type import PathType
 from quorate.client.client import Client
-from quorate.client.kv_types import Page
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.machines.kv_ranges import after_prefix
 
 from .asking import NO, USAGE, as_key, as_line, as_value, asks, complain, tell, with_key
 
@@ -61,7 +58,7 @@ def command(
 
     With --prefix, each key is a line "KEY VALUE", in key order, with unprintable characters escaped. Results are read
     in pages of at most 1,000 keys or 1 MiB, and printed as they arrive. --json prints one object at the end; its
-    "revision" is that of the last read.
+    "revision" is that of the first page, so a watch from the next revision misses no change.
 
     \b
       quorate get color
@@ -117,29 +114,22 @@ def _write(output: str, value: bytes) -> None:
 def _print_all(client: Client, timeout: float, as_json: bool, prefix: bytes, consistency: str) -> None:
     if consistency == STALE:
         raise click.UsageError("--prefix cannot read stale values; use --consistency linearizable or lease")
+    scan = client.scan(prefix, timeout=timeout, consistency=consistency)
     found: list[dict[str, Any]] = []
-    revision = count = 0
-    for page in _pages(client, timeout, prefix, consistency):
-        revision = page.revision
-        count += len(page.items)
+    is_empty = True
+    out = click.open_file(STDOUT, "w")  # `click.echo` would flush every line
+    for item in scan:
+        is_empty = False
         if as_json:
-            found += [
+            found.append(
                 {**as_key(item.key), **as_value(item.value), "revision": item.revision, "lease": item.lease or None}
-                for item in page.items
-            ]
-        elif page.items:
-            click.echo("\n".join(f"{as_line(item.key)} {as_line(item.value)}" for item in page.items))
+            )
+        else:
+            out.write(f"{as_line(item.key)} {as_line(item.value)}\n")
+    out.flush()
     if as_json:
-        tell(as_json, {**as_key(prefix, "prefix"), "revision": revision, "items": found}, "")
-    elif not count:
+        tell(as_json, {**as_key(prefix, "prefix"), "revision": scan.revision, "items": found}, "")
+    elif is_empty:
         complain(f"no key begins with {as_line(prefix)}")
-    if not count:
+    if is_empty:
         sys.exit(NO)
-
-
-def _pages(client: Client, timeout: float, prefix: bytes, consistency: str) -> Iterator[Page]:
-    page = client.prefix(prefix, timeout=timeout, consistency=consistency)
-    yield page
-    while page.next_key is not None:
-        page = client.range(page.next_key, after_prefix(prefix), timeout=timeout, consistency=consistency)
-        yield page
