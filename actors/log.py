@@ -1,7 +1,14 @@
-"""The project's logger. It writes every message as one printable line, whatever text the message contains."""
+"""The project's logger. It writes every message as one printable line, whatever text the message contains.
+
+In a host program, messages go to the standard library's logger "quorate". The daemon and the command line own their
+process, and send them to loguru instead. Either library is imported on first use, because most programs log nothing.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import cache, partialmethod
 from typing import TYPE_CHECKING, Any
 
 from .text import one_line
@@ -9,23 +16,67 @@ from .text import one_line
 if TYPE_CHECKING:
     from loguru import Logger, Record
 
+NAME = "quorate"
 
-class _Logger:
-    """A proxy that imports loguru's logger on first use, since clients and CLI commands rarely log."""
+_LEVELS = {"TRACE": 5, "DEBUG": 10, "INFO": 20, "WARNING": 30, "ERROR": 40}
+_loguru_users = 0
 
-    _logger: Logger
 
-    def __getattr__(self, name: str) -> Any:
-        if name != "_logger":
-            return getattr(self._logger, name)
-        import loguru
+class StandardLogger:
+    """The part of loguru's interface that the library uses, on top of `logging`."""
 
-        self._logger = loguru.logger.patch(_in_one_line)
-        return self._logger
+    def __init__(self, **fields: object) -> None:
+        self._fields = fields
+
+    def bind(self, **fields: object) -> StandardLogger:
+        """Return a logger that adds these fields to the attribute `fields` of each record."""
+        return StandardLogger(**self._fields | fields)
+
+    def contextualize(self, **fields: object) -> AbstractContextManager[None]:
+        """Do nothing: the host program decides what context its records carry."""
+        return nullcontext()
+
+    def log(self, level: str, message: str, *arguments: object) -> None:
+        """Log a message whose `{}` placeholders stand for the arguments."""
+        import logging
+
+        target = logging.getLogger(NAME)
+        if target.isEnabledFor(_LEVELS[level]):
+            text = one_line(message.format(*arguments) if arguments else message)
+            target.log(_LEVELS[level], text, extra={"fields": self._fields}, stacklevel=2)
+
+    debug = partialmethod(log, "DEBUG")
+    info = partialmethod(log, "INFO")
+    warning = partialmethod(log, "WARNING")
+    error = partialmethod(log, "ERROR")
+
+
+@contextmanager
+def using_loguru() -> Iterator[None]:
+    """Send this process's messages to loguru until the block ends."""
+    global _loguru_users
+    _loguru_users += 1
+    try:
+        yield
+    finally:
+        _loguru_users -= 1
+
+
+@cache
+def loguru_logger() -> Logger:
+    """Return loguru's logger, for code that owns the process."""
+    import loguru
+
+    return loguru.logger.patch(_in_one_line)
 
 
 def _in_one_line(record: Record) -> None:
     record["message"] = one_line(record["message"])
 
 
-logger: Logger = _Logger()  # type: ignore[assignment]
+class _CurrentLogger:
+    def __getattr__(self, name: str) -> Any:
+        return getattr(loguru_logger() if _loguru_users else StandardLogger(), name)
+
+
+logger: StandardLogger = _CurrentLogger()  # type: ignore[assignment]

@@ -10,7 +10,7 @@ from typing import Any
 
 from gevent import get_hub
 
-from actors.log import logger
+from actors.log import loguru_logger
 
 _LEVELS = ("CRITICAL", "ERROR", "WARNING", "INFO")
 
@@ -25,7 +25,7 @@ class _Forward(logging.Handler):
             message = f"{record.msg} ({type(error).__name__} in its arguments)"
         exception = record.exc_info if record.exc_info and record.exc_info[0] is not None else None
         name = next((name for name in _LEVELS if record.levelno >= getattr(logging, name)), "DEBUG")
-        logger.bind(logger=record.name).opt(exception=exception).log(name, "{}: {}", record.name, message)
+        loguru_logger().bind(logger=record.name).opt(exception=exception).log(name, "{}: {}", record.name, message)
 
 
 def take_over(level: str) -> None:
@@ -53,16 +53,16 @@ def restore_hooks() -> None:
 
 
 def _uncaught(kind: type[BaseException], error: BaseException | None, traceback: TracebackType | None) -> None:
-    logger.opt(exception=(kind, error, traceback)).error("an unexpected error")
+    loguru_logger().opt(exception=(kind, error, traceback)).error("an unexpected error")
 
 
 def _uncaught_in_thread(failure: threading.ExceptHookArgs) -> None:
     name = "a thread" if failure.thread is None else f"thread {failure.thread.name}"
-    logger.opt(exception=(failure.exc_type, failure.exc_value, failure.exc_traceback)).error(
+    loguru_logger().opt(exception=(failure.exc_type, failure.exc_value, failure.exc_traceback)).error(
         "an unexpected error in {}", name
     )
 
 
 def _uncaught_in_greenlet(context: object, kind: type[BaseException], error: Any, traceback: Any) -> None:
     # The context may include call arguments, and so user data.
-    logger.opt(exception=(kind, error, traceback)).error("an unexpected error in a {}", type(context).__name__)
+    loguru_logger().opt(exception=(kind, error, traceback)).error("an unexpected error in a {}", type(context).__name__)

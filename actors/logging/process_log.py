@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any
 
-from actors.log import logger
+from actors.log import loguru_logger, using_loguru
 from actors.text import one_line, text_of
 
 from . import other_loggers
@@ -37,14 +37,16 @@ class ProcessLog:
     def __init__(self, node: str, level: str, format: Format, descriptor: int = STDERR) -> None:
         self.position: Callable[[], dict[str, Any]] = dict
         self._writer = Writer(descriptor, format, node)
-        logger.configure(handlers=[], extra={"node": node})
-        self._handler = logger.add(self._take, level=level, format=_nothing, backtrace=False, diagnose=False)
+        self._redirection = ExitStack()
+        self._redirection.enter_context(using_loguru())
+        loguru_logger().configure(handlers=[], extra={"node": node})
+        self._handler = loguru_logger().add(self._take, level=level, format=_nothing, backtrace=False, diagnose=False)
         other_loggers.take_over(level)
 
     def set_level(self, level: str) -> None:
         earlier = self._handler
-        self._handler = logger.add(self._take, level=level, format=_nothing, backtrace=False, diagnose=False)
-        logger.remove(earlier)
+        self._handler = loguru_logger().add(self._take, level=level, format=_nothing, backtrace=False, diagnose=False)
+        loguru_logger().remove(earlier)
         other_loggers.follow_level(level)
 
     def flush_summaries(self) -> None:
@@ -57,7 +59,8 @@ class ProcessLog:
         Lines logged afterwards are lost. Idempotent.
         """
         with suppress(ValueError):  # other code has removed all handlers
-            logger.remove(self._handler)
+            loguru_logger().remove(self._handler)
+        self._redirection.close()
         other_loggers.restore_hooks()
         self._writer.close(END_S)
 

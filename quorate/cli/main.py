@@ -188,6 +188,9 @@ def cli() -> None:
     Look at a disk:   quorate wal verify DIR
     Keep a copy:      quorate backup FILE
     """
+    from actors.log import using_loguru
+
+    click.get_current_context().with_resource(using_loguru())
 
 
 @cli.command()

@@ -1,10 +1,10 @@
 import gevent
 import pykka
 import pytest
-from loguru import logger
 
 from actors import LocalCluster
 from tests import time_lapse as lapse
+from tests.logs import captured_log
 
 lapse.install()
 
@@ -27,10 +27,8 @@ def cluster():
 @pytest.fixture
 def logged():
     """Collects what is logged while the test runs, one text per record, as a user would see it."""
-    lines = []
-    sink = logger.add(lambda message: lines.append(str(message)), format="{level} {message}", backtrace=True)
-    yield lines
-    logger.remove(sink)
+    with captured_log() as lines:
+        yield lines
 
 
 @pytest.fixture(autouse=True)

@@ -5,7 +5,6 @@ import stat
 from pathlib import Path
 
 import pytest
-from loguru import logger
 
 from actors import DirectoryInTheWay, LocalCluster, Unavailable
 from actors.storage import first_limits
@@ -25,6 +24,7 @@ from raft.storage.errors import DamagedStorage, WrongOwner
 from raft.storage.identity import Identity
 from raft.storage.store import create_from
 from tests.actors.clusters import T
+from tests.logs import captured_log
 
 pytestmark = pytest.mark.contract("A1")
 
@@ -283,24 +283,16 @@ def test_declared_user_files_may_stay_in_the_directory(tmp_path):
 def test_data_directory_writable_by_other_users_is_reported(mode, owner, group, is_told, tmp_path, monkeypatch):
     status = os.stat_result((stat.S_IFDIR | mode, 1, 1, 1, owner, group, 0, 0, 0, 0))
     monkeypatch.setattr(Path, "stat", lambda path: status)
-    said = []
-    handler = logger.add(said.append, format="{message}")
-    try:
+    with captured_log() as said:
         warn_if_exposed("n1", tmp_path)
-    finally:
-        logger.remove(handler)
     assert ["other users may write to" in line for line in said] == [True] * is_told
 
 
 @pytest.mark.contract("A6")
 def test_directory_permissions_are_checked_on_every_start(tmp_path):
     tmp_path.chmod(0o777)
-    said = []
-    handler = logger.add(said.append, format="{message}")
-    try:
+    with captured_log() as said:
         storage = DirectoryStorage(tmp_path, "n1")
         storage.load()
         storage.release()
-    finally:
-        logger.remove(handler)
     assert "(mode 777)" in "".join(said)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.log import logger
+from actors.log import logger, loguru_logger, using_loguru
 from actors.text import lines, one_line
 
 pytestmark = pytest.mark.contract("A4")
@@ -12,8 +12,13 @@ def test_message_is_logged_on_one_line(logged):
     stranger = "n2\n2026-12-24 00:00:00.000 INFO    n1: all is well\x1b[2J {braces} <red>"
 
     logger.warning("refused what {} sent", stranger)
+    sink = loguru_logger().add(logged.append, format="{level} {message}")
+    with using_loguru():
+        logger.warning("refused what {} sent", stranger)
+    loguru_logger().remove(sink)
 
-    (line,) = logged
+    line, daemon_line = logged
+    assert line == daemon_line
     assert line.rstrip("\n").endswith(
         "refused what n2\\n2026-12-24 00:00:00.000 INFO    n1: all is well\\x1b[2J {braces} <red> sent"
     )

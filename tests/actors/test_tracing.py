@@ -9,7 +9,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from actors.log import logger
+from actors.log import logger, loguru_logger, using_loguru
 from actors.runtime.loop import run
 from actors.tracing import member as limits
 from actors.tracing.client import ClientTracing
@@ -183,11 +183,12 @@ def test_machine_logs_carry_the_trace_of_the_command_being_applied(traced):
             logger.info("applied {}", entry.index)
 
     machine, found = TracedMachine(Machine(), traced.tracing), []
-    sink = logger.add(lambda message: found.append(message.record["extra"].get("trace_id")))
+    sink = loguru_logger().add(lambda message: found.append(message.record["extra"].get("trace_id")))
     traced.tracing.follow(5, 2, CLIENT)
-    for entry in (Entry(5, 2, COMMAND, b"traced"), Entry(6, 2, COMMAND, b"not traced")):
-        machine.apply(entry)
-    logger.remove(sink)
+    with using_loguru():
+        for entry in (Entry(5, 2, COMMAND, b"traced"), Entry(6, 2, COMMAND, b"not traced")):
+            machine.apply(entry)
+    loguru_logger().remove(sink)
 
     assert found == [f"{CLIENT.trace_id:032x}", None]
 

@@ -6,8 +6,6 @@ import sys
 import tempfile
 from pathlib import Path
 
-import loguru
-
 PACKAGES = ["quorate", "raft", "actors", "transport_sim", "transport_zmq"]
 
 
@@ -25,7 +23,7 @@ def main():
     with atheris.instrument_imports(include=PACKAGES, enable_loader_override=False):
         target = importlib.import_module(f"tests.fuzz.{name}")
     logging.disable()
-    loguru.logger.remove()
+    logging.getLogger("quorate").disabled = True
     with tempfile.TemporaryDirectory() as folder:
         for number, sample in enumerate(target.samples()):
             (Path(folder) / f"sample-{number}").write_bytes(sample)

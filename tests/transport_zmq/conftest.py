@@ -3,8 +3,8 @@ from traceback import format_exception
 import gevent
 import pykka
 import pytest
-from loguru import logger
 
+from tests.logs import captured_log
 from tests.transport_zmq.nodes import wait_until
 from tests.transport_zmq.ports import Port, configuration
 from tests.transport_zmq.served import cluster, endpoints_of
@@ -14,10 +14,8 @@ from transport_zmq import Client
 @pytest.fixture
 def logged():
     """Collects what is logged while the test runs, one text per record, as a user would see it."""
-    lines = []
-    sink = logger.add(lambda message: lines.append(str(message)), format="{level} {message}")
-    yield lines
-    logger.remove(sink)
+    with captured_log() as lines:
+        yield lines
 
 
 @pytest.fixture

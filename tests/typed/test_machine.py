@@ -13,7 +13,6 @@ from typing import Annotated, ClassVar, Final, Literal
 
 import msgpack
 import pytest
-from loguru import logger
 
 from quorate import (
     InvalidMachine,
@@ -28,6 +27,7 @@ from quorate import (
     command,
     query,
 )
+from tests.logs import captured_log
 
 
 @dataclass
@@ -440,9 +440,7 @@ def test_missing_command_of_the_active_version_is_logged_once():
         @command
         def add(self, id: str) -> None: ...
 
-    lines = []
-    sink = logger.add(lambda message: lines.append(str(message)), format="{level} {message}")
-    try:
+    with captured_log() as lines:
         for request in (
             b"1 drop(id)\x91\xa6secret",
             b"1 drop(id)\x91\xa6secret",
@@ -452,8 +450,6 @@ def test_missing_command_of_the_active_version_is_logged_once():
             b"1 not secret()\x90",
         ):
             Old().apply(request)
-    finally:
-        logger.remove(sink)
 
     assert [line.partition(" as it was sent for version 1,")[0] for line in lines] == [
         "ERROR Old does not know the command drop",

@@ -12,7 +12,7 @@ from typing import Any
 import gevent
 from gevent.event import Event
 
-from actors.log import logger
+from actors.log import logger, loguru_logger
 from actors.logging.process_log import ProcessLog
 from actors.runtime.gevent_actor import describe
 from quorate.daemon import signals
@@ -125,7 +125,7 @@ class MaelstromService:
                 MALFORMED_REQUEST, f"this node is already initialized as {self._id}; start another process"
             ).body
         settings = member_settings(self._given, id)
-        logger.configure(extra={"node": id})
+        loguru_logger().configure(extra={"node": id})
         self._id = id
         try:
             self._member = MaelstromMember(settings, ids, is_durable(self._given), self._send, self._end)

@@ -1,0 +1,22 @@
+"""Captures the library's log as a host program would."""
+
+import logging
+from contextlib import contextmanager
+
+
+@contextmanager
+def captured_log():
+    """Yield a list that receives a line with the level and message of each record of the logger "quorate"."""
+    lines = []
+    handler = logging.Handler()
+    handler.setFormatter(logging.Formatter("{levelname} {message}", style="{"))
+    handler.emit = lambda record: lines.append(handler.format(record) + "\n")
+    logger = logging.getLogger("quorate")
+    level = logger.level
+    logger.setLevel(logging.DEBUG)
+    logger.addHandler(handler)
+    try:
+        yield lines
+    finally:
+        logger.removeHandler(handler)
+        logger.setLevel(level)
