@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import atexit
 import os
+import sys
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -23,6 +24,7 @@ from gevent.event import Event
 
 from raft.errors import PortableError
 
+from .guarded_loop import may_switch
 from .loop import Stop, TimedOut
 from .native_threads import MAX_WAIT_S, new_lock, start_thread
 
@@ -47,16 +49,18 @@ def call(function: Callable[[], T], timeout: float | None = None) -> T:
     """Run a function in the background thread, and return its result or raise its error.
 
     The function runs in its own greenlet and may make gevent calls that block. If the caller's thread uses gevent, its
-    other greenlets run in the meantime. If the caller is interrupted, for example by Ctrl-C, the function is killed at
-    its next wait. In the background thread itself, this simply calls the function.
+    other greenlets run in the meantime, unless `may_switch` forbids it. If the caller is interrupted, for example by
+    Ctrl-C, the function is killed at its next wait. In the background thread itself, this simply calls the function.
 
     Raises:
         Late: there was no result within `timeout` seconds. The function is killed at its next wait.
     """
+    if sys.is_finalizing():  # no other thread can run any more
+        raise Late(timeout, has_begun=False)
     thread = _running()
     if thread.is_here():
         return function()
-    work = _Work(function, _GeventAlarm() if waits_by_gevent() else _BlockingAlarm())
+    work = _Work(function, _GeventAlarm() if waits_by_gevent() and may_switch() else _BlockingAlarm())
     try:
         thread.do(work.start)
         if not work.alarm.wait(timeout):
@@ -87,7 +91,7 @@ def spawn(function: Callable[[], object]) -> Stop:
 
 def is_here() -> bool:
     """Whether the caller runs in the background thread."""
-    return _thread is not None and _thread.is_here()
+    return bool(_current) and _current[0].is_here()
 
 
 def waits_by_gevent() -> bool:
@@ -238,36 +242,41 @@ class _Thread:
             self._orders.popleft()()
 
 
-_thread: _Thread | None = None
-_starting = new_lock()
-_abandoned: list[_Thread | None] = []  # inherited from parent processes; their greenlets must not be collected
+_current: list[_Thread] = []  # the first is this process's thread
+_abandoned: list[_Thread] = []  # inherited from parent processes; their greenlets must not be collected
 
 
 def _running() -> _Thread:
-    global _thread
-    if _thread is None:
-        _starting.acquire()
-        try:
-            if _thread is None:
-                _thread = _Thread()
-        finally:
-            _starting.release()
-    return _thread
+    if not _current:
+        # No lock: a signal handler that interrupted its holder would deadlock. The loser of a race stops its thread.
+        new = _Thread()
+        _current.append(new)
+        if _current[0] is not new:
+            _current.remove(new)
+            new.end()
+    return _current[0]
 
 
 def _begin_in_child() -> None:
-    global _thread, _starting
-    _abandoned.append(_thread)
-    _thread, _starting = None, new_lock()
+    _abandoned.extend(_current)
+    _current.clear()
 
 
-def _end() -> None:
-    # A thread that is still running greenlets at interpreter shutdown could crash the process.
-    global _thread
-    thread, _thread = _thread, None  # later exit handlers get a new thread instead of hanging
-    if thread is not None:
-        thread.end()
+class _Shutdown:
+    """Stops the thread, which could crash the process if it still ran greenlets during interpreter shutdown.
+
+    Exit handlers may need the thread, and those registered before this module was imported run after its own. So the
+    handler does nothing: `atexit` releases all handlers once the last has returned, and that runs the finalizer.
+    """
+
+    def __call__(self) -> None:
+        pass
+
+    def __del__(self) -> None:
+        if _current:
+            _current[0].end()
+            _current.clear()
 
 
 os.register_at_fork(after_in_child=_begin_in_child)
-atexit.register(_end)
+atexit.register(_Shutdown())

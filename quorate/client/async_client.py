@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
-from typing import Any, Self, cast
+from typing import Any, NoReturn, Self, cast
 
 from actors.runtime import background
 from actors.tracing.client import ClientTracing
 from raft.machines.kv import KeyValue
 from transport_zmq.errors import ClientClosed
-from transport_zmq.security.keys import KeyPair
 from transport_zmq.sockets.address import look_up
 
 from .admin import AsyncClusterAdmin
@@ -21,6 +20,7 @@ from .deprecated import AsyncDeprecatedAdmin
 from .dispatch import Dispatcher, Runner
 from .kv_calls import AsyncKeyValueCalls
 from .member_list import Discovery
+from .settings import Keys, settings_from
 
 
 class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
@@ -40,21 +40,27 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
 
     def __init__(
         self,
-        endpoints: str | Sequence[str],
+        endpoints: str | Sequence[str] | None = None,
         *,
         machine: Callable[[], Any] | None = KeyValue,
-        keys: KeyPair | None = None,
+        keys: Keys | None = None,
         server_keys: str | Sequence[str] = (),
         tracing: ClientTracing | None = None,
         discover: bool = True,
     ) -> None:
         loop = AsyncioLoop()
+        settings = settings_from(endpoints, machine, keys, server_keys, tracing)
         discovery = Discovery.of(discover)
-        self._core = ClientCore(endpoints, machine, keys, server_keys, tracing, loop, look_up, discovery)
+        self._core = ClientCore(settings, loop, look_up, discovery)
         super().__init__(_LoopDispatcher(self._core, loop), loop)
         self._admin = AsyncClusterAdmin(self._dispatcher, loop)
         self._connect_blocking = partial(
-            Client, endpoints, machine=machine, keys=keys, server_keys=server_keys, discover=cast(bool, discovery)
+            Client,
+            settings.endpoints,
+            machine=machine,
+            keys=settings.keys,
+            server_keys=settings.server_keys,
+            discover=cast(bool, discovery),
         )
         self._blocking: Client | None = None  # created and closed only in the background thread, so it needs no lock
         self._uses_background = False
@@ -73,6 +79,9 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
 
     def __repr__(self) -> str:
         return f"AsyncClient({self._core})"
+
+    def __getstate__(self) -> NoReturn:
+        raise TypeError("cannot pickle an AsyncClient, which is bound to its event loop; create one in each process")
 
     async def close(self) -> None:
         """Close all connections. Writes in flight raise `OutcomeUnknown`. Calling it again does nothing."""

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import cached_property, partial
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Self
 
-from actors.runtime.default_loop import GEVENT
 from actors.runtime.loop import Loop, run
 from actors.tracing.client import ClientTracing
 from raft.machines.kv import KeyValue
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.sockets.address import Resolve, resolve
+from transport_zmq.sockets.address import Resolve
 
 from .admin import ClusterAdmin
 from .client_core import ClientCore, EndpointStatus
@@ -19,6 +17,7 @@ from .deprecated import DeprecatedAdmin
 from .dispatch import Dispatcher
 from .kv_calls import KeyValueCalls
 from .member_list import Discovery
+from .settings import Keys, settings_from
 
 if TYPE_CHECKING:
     from .pipeline import Pipeline
@@ -37,14 +36,17 @@ class Client(KeyValueCalls, DeprecatedAdmin):
     `ClientClosed`.
 
     Threads and greenlets can share a client. The thread that created it has its own connections, which are the fastest;
-    all other threads share a second set. After a fork, the child opens new connections.
+    all other threads share a second set. After a fork, the child opens new connections, and so does a client that was
+    pickled, for example for a `multiprocessing` worker. Signal handlers and `atexit` handlers may make calls.
 
     Args:
         endpoints: the members' client addresses, each "host:port", as a list or separated by commas. One is enough,
             since the client discovers the others; with all of them, the client can start while some are down.
+            If omitted, the client is configured like the command line: by `QUORATE_ENDPOINTS` (127.0.0.1:7201 if
+            unset) and, unless you pass keys, by `QUORATE_CLIENT_KEY_FILE` and `QUORATE_SERVER_KEY`.
         machine: the cluster's state machine class, whose `decode_result` decodes results. None accepts any machine
             whose results `raft.machines.result_codec` can encode.
-        keys: the client's key pair, for a cluster with keys.
+        keys: the client's key pair or the path of its key file, for a cluster with keys.
         server_keys: the members' public keys: one for each endpoint, in order, or one for all.
         tracing: traces commands with OpenTelemetry.
         discover: keep track of the members, and connect to them when the endpoints cannot serve a call. If False, the
@@ -52,27 +54,23 @@ class Client(KeyValueCalls, DeprecatedAdmin):
 
     Raises:
         InvalidAddress: an endpoint is malformed.
+        KeyFileError: the key file cannot be read, or other users can read it.
         InvalidConfig: another argument is invalid.
     """
 
     def __init__(
         self,
-        endpoints: str | Sequence[str],
+        endpoints: str | Sequence[str] | None = None,
         *,
         machine: Callable[[], Any] | None = KeyValue,
-        keys: KeyPair | None = None,
+        keys: Keys | None = None,
         server_keys: str | Sequence[str] = (),
         tracing: ClientTracing | None = None,
         discover: bool = True,
     ) -> None:
-        discovery = Discovery.of(discover)
-
-        def new_core(loop: Loop, resolve: Resolve) -> ClientCore:
-            return ClientCore(endpoints, machine, keys, server_keys, tracing, loop, resolve, discovery)
-
-        self._dispatcher = self._connect(new_core)
-        super().__init__(self._dispatcher)
-        self._admin = ClusterAdmin(self._dispatcher)
+        self._settings = settings_from(endpoints, machine, keys, server_keys, tracing)
+        self._discovery = Discovery.of(discover)
+        self._attach(self._connect(self._new_core()))
 
     @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
     def cluster(self) -> ClusterAdmin:
@@ -88,6 +86,17 @@ class Client(KeyValueCalls, DeprecatedAdmin):
 
     def __repr__(self) -> str:
         return f"Client({self._dispatcher.core})"
+
+    def __getstate__(self) -> dict[str, Any]:
+        self._dispatcher.core.check_open()
+        connected = ("_dispatcher", "_async", "_admin")
+        return {name: value for name, value in vars(self).items() if name not in connected and value is not self._admin}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        from .thread_dispatch import SelfClosingDispatcher
+
+        vars(self).update(state)
+        self._attach(SelfClosingDispatcher(self._new_core()))
 
     def close(self) -> None:
         """Close all connections. Writes in flight raise `OutcomeUnknown`.
@@ -134,8 +143,17 @@ class Client(KeyValueCalls, DeprecatedAdmin):
     def _core(self) -> ClientCore:
         return self._dispatcher.here().core
 
+    def _new_core(self) -> Callable[[Loop, Resolve], ClientCore]:
+        settings, discovery = self._settings, self._discovery  # a reference to the client would keep it alive
+        return lambda loop, resolve: ClientCore(settings, loop, resolve, discovery)
+
+    def _attach(self, dispatcher: Dispatcher[ClientCore]) -> None:
+        self._dispatcher = dispatcher
+        KeyValueCalls.__init__(self, dispatcher)
+        self._admin = ClusterAdmin(dispatcher)
+
     def _connect(self, new_core: Callable[[Loop, Resolve], ClientCore]) -> Dispatcher[ClientCore]:
         """Create the dispatcher. The command line overrides this to avoid importing gevent."""
         from .thread_dispatch import ThreadDispatcher
 
-        return ThreadDispatcher(partial(new_core, GEVENT, resolve))
+        return ThreadDispatcher(new_core)

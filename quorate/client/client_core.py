@@ -16,19 +16,16 @@ from actors.client.requester import Requester, attempt_timeout_s
 from actors.client.session_client import SessionClient, Startable
 from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped, NotKeyValue, ResultNotKept, UnknownNode
-from actors.lists import parts
 from actors.machine import declared_name
 from actors.runtime.loop import Loop, TimedOut
-from actors.tracing.client import ClientTracing
 from raft.changes import Change
 from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
-from raft.errors import InvalidCommand, InvalidConfig, RaftError, ReadFailed, TransferRefused
+from raft.errors import InvalidCommand, RaftError, ReadFailed, TransferRefused
 from raft.machines import result_codec, session_commands
 from raft.machines.kv import KeyValue
 from raft.machines.session_table import UNSUPPORTED, Reply, SessionLimits
 from transport_zmq.errors import ClientClosed, WrongMachine, doubt_when_closed, in_doubt_when_closed
 from transport_zmq.security.allow_list import AllowList
-from transport_zmq.security.keys import KeyPair, is_key
 from transport_zmq.sockets.address import Address, Resolve
 from transport_zmq.sockets.network import Network
 from transport_zmq.sockets.security import Security
@@ -37,6 +34,7 @@ from transport_zmq.wire.client_codec import DUMP, LOG_LEVEL, STATUS
 from .cluster_connections import ClusterConnections
 from .dispatch import DaemonRequest
 from .member_list import Discovery
+from .settings import Settings
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
@@ -75,26 +73,16 @@ class EndpointStatus:
 
 
 class ClientCore:
-    """Implements `dispatch.Core` over the network. The first arguments are those of `Client`.
+    """Implements `dispatch.Core` over the network.
 
     Attributes:
         links: the connections to the members.
         decode: decodes a state machine result from bytes.
     """
 
-    def __init__(
-        self,
-        endpoints: str | Sequence[str],
-        machine: Callable[[], Any] | None,
-        keys: KeyPair | None,
-        server_keys: str | Sequence[str],
-        tracing: ClientTracing | None,
-        loop: Loop,
-        resolve: Resolve,
-        discovery: Discovery,
-    ) -> None:
-        addresses = _addresses(endpoints)
-        ways = list(zip(addresses, _keys_for(addresses, keys, server_keys), strict=True))
+    def __init__(self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> None:
+        endpoints, machine, keys, server_keys, tracing = settings
+        ways = [(Address.parse(each), server_keys[index : index + 1]) for index, each in enumerate(endpoints)]
         self.keys = keys
         self.closed = False
         self._loop = loop
@@ -350,27 +338,3 @@ class ClientCore:
 def _in_doubt(error: Exception) -> Exception:
     """Report a command that was in flight when the client closed as having an unknown outcome (contract C2)."""
     return doubt_when_closed() if isinstance(error, ClientClosed) else error
-
-
-def _addresses(endpoints: str | Sequence[str]) -> list[Address]:
-    texts = (parts(endpoints) or [""]) if isinstance(endpoints, str) else list(endpoints)
-    addresses = [Address.parse(text.strip()) for text in texts]
-    if not addresses:
-        raise InvalidConfig("endpoints", endpoints, "at least one host:port")
-    return addresses
-
-
-def _keys_for(addresses: list[Address], keys: KeyPair | None, server_keys: str | Sequence[str]) -> list[list[str]]:
-    given = [server_keys] if isinstance(server_keys, str) else list(server_keys)
-    if keys is None and not given:
-        return [[] for _ in addresses]
-    if keys is None or len(given) not in (1, len(addresses)):
-        raise InvalidConfig(
-            "server_keys",
-            given,
-            f"one public key for each of {len(addresses)} endpoints or one for all, given together with `keys`",
-        )
-    for key in given:
-        if not is_key(key):
-            raise InvalidConfig("server_keys", key, "the nodes' public keys, 40 Z85 characters each")
-    return [[key] for key in (given * len(addresses) if len(given) == 1 else given)]

@@ -404,7 +404,8 @@ class KeyValueCalls:
         except BaseException:
             coroutine.close()  # avoids the warning "never awaited"
             raise
-        return run(runner.call(coroutine))
+        # A direct runner guards each request, and would take a request nested in this call for a signal handler's.
+        return run(coroutine if runner.is_direct else runner.call(coroutine))
 
     def in_background(self) -> Callable[[], KeyValueCalls] | None:
         """Return a factory for the background thread's client; None if this client is not thread-safe."""

@@ -54,7 +54,6 @@ class Pipeline:
 
     def __init__(self, client: Client, dispatcher: Dispatcher[ClientCore]) -> None:
         self._client = client
-        self._dispatcher = dispatcher
         self._runner = dispatcher.here()
         self._core = self._runner.core
         self._process = this_process()
@@ -175,7 +174,7 @@ class Pipeline:
         """
         if self._process is not this_process():
             raise WrongThread(None, "pipeline")
-        return self._runner.is_direct and self._dispatcher.here() is self._runner
+        return get_hub_if_exists() is self._hub
 
     def _spawn_for_others(self, run: Callable[[], None]) -> None:
         if self._shared_pool is None:

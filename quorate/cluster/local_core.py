@@ -28,6 +28,7 @@ from actors.errors import (
 from actors.metrics.metrics import Metrics
 from actors.runtime import sigint
 from actors.runtime.affinity import Affinity
+from actors.runtime.guarded_loop import may_switch
 from actors.storage.backup_file import BackupFile, check_is_free, write_backup
 from actors.storage.worker import Worker
 from actors.supervision.supervisor import Request, hand_over, leads_alone
@@ -42,6 +43,7 @@ from raft.errors import (
     ProposalRefused,
     SilentVoters,
     TransferRefused,
+    UsageError,
 )
 from raft.machines import result_codec, session_commands
 from raft.machines.kv import KeyValue
@@ -128,6 +130,7 @@ class LocalCore:
         """Commit a command and return its result."""
         if type(command) is not bytes:
             raise InvalidCommand(command)
+        _check_may_wait()
         if session:
             return await self.session.ask(command, deadline)
         reply: Reply = await self.requester.ask(partial(Propose, session_commands.plain(command)), deadline)
@@ -136,6 +139,7 @@ class LocalCore:
 
     async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
         """Serve a read at the given consistency."""
+        _check_may_wait()
         machine = self.nodes.machine
         if not callable(getattr(machine, "read", None)):
             raise NotReadable(type(machine).__name__)
@@ -280,3 +284,11 @@ class LocalCore:
 
     def _decode_result(self, data: bytes) -> Any:
         return getattr(self.nodes.machine, "decode_result", result_codec.decode)(data)
+
+
+def _check_may_wait() -> None:
+    if not may_switch():
+        raise UsageError(
+            "a signal handler cannot call a LocalCluster that runs in the interrupted thread; "
+            "create the cluster with background=True"
+        )

@@ -11,6 +11,7 @@ from actors.runtime.loop import run
 from quorate.client.kv_calls import KeyValueCalls
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import InvalidConfig
+from raft.machines.kv import KeyValue, Result
 
 from .errors import UnknownCommand
 
@@ -89,6 +90,9 @@ class _Calls:
         method = vars(self)[name] = kind(declared, self._client, self._options)
         return method
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self._machine, self._client, self._is_own, self._options)
+
     def __dir__(self) -> list[str]:
         return [*super().__dir__(), *self._machine._typed.calls]
 
@@ -129,10 +133,17 @@ class _RealMethod(_Method):
         """Send a call. If the members are too old to accept time zones, resend it with UTC offsets."""
         declared = self._declared
         try:
-            return declared.answer_or_none(await send(declared.encode(args, kwargs), timeout))
+            return self._decode(await send(declared.encode(args, kwargs), timeout))
         except UnknownCommand as error:
             request = declared.without_zones(args, kwargs, error)
-        return declared.answer_or_none(await send(request, timeout))
+        return self._decode(await send(request, timeout))
+
+    def _decode(self, result: Any) -> Any:
+        if isinstance(result, Result):  # the key-value store has rejected the request as malformed
+            from transport_zmq.errors import WrongMachine
+
+            raise WrongMachine(KeyValue.__name__, self._declared.machine_name)
+        return self._declared.answer_or_none(result)
 
     def _reader(self, consistency: str | None) -> Send:
         consistency = self._consistency(consistency)

@@ -138,7 +138,7 @@ class Machine:
     # For clients
 
     @classmethod
-    def client(cls, endpoints: str | Sequence[str], **options: Any) -> Self:
+    def client(cls, endpoints: str | Sequence[str] | None = None, **options: Any) -> Self:
         """Connect to a cluster and return a client whose methods are this machine's commands and queries.
 
             with Counters.client("db1:7201,db2:7201") as counters:
@@ -155,7 +155,7 @@ class Machine:
         return cast("Self", Calls(cls, Client(endpoints, machine=cls, **options), is_own=True))
 
     @classmethod
-    def async_client(cls, endpoints: str | Sequence[str], **options: Any) -> AsyncCalls:
+    def async_client(cls, endpoints: str | Sequence[str] | None = None, **options: Any) -> AsyncCalls:
         """Like `client`, for asyncio: each command and query is a coroutine. Takes the arguments of `AsyncClient`."""
         from quorate.client.async_client import AsyncClient
 

@@ -73,6 +73,7 @@ class Declared:
     def __init__(self, machine: Any, function: Any, mark: Mark, kinds: Kinds) -> None:
         self.name: str = function.__name__
         self.mark = mark
+        self.machine_name = machine.__name__
         self.place = place = f"{machine.__name__}.{self.name}"
         self.stable_place = f"{machine.name}.{self.name}"
         self._machine = machine

@@ -5,7 +5,7 @@ import pytest
 
 from actors import LocalCluster, Metrics
 from actors.metrics.commands import MAX_NAMES, OTHER
-from quorate import CommandFailed, InvalidConfig, Machine, command
+from quorate import CommandFailed, InvalidConfig, Machine, WrongMachine, command
 from tests.actors.clusters import T, wait_until
 from tests.actors.test_metrics import parsed, value
 from tests.typed.machines import Reservation, SoldOut, Stock
@@ -28,6 +28,15 @@ def test_proxy_calls_mirror_the_machines_methods():
         assert {"reserve", "free"} <= set(dir(stock))
         stock.close()
         assert stock.free(timeout=T) == 7, "whoever made the cluster closes it"
+
+
+def test_proxy_on_a_key_value_cluster_raises_wrong_machine():
+    class Tickets(Machine):
+        @command
+        def take(self) -> None: ...
+
+    with LocalCluster(1) as cluster, pytest.raises(WrongMachine, match=r"replicates KeyValue, .* for Tickets"):
+        Tickets.on(cluster).take(timeout=T)
 
 
 def test_timers_fire_without_commands():

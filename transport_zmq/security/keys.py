@@ -23,12 +23,14 @@ class KeyPair:
 
     Attributes:
         public: the public key in Z85.
+        path: the file that the key was loaded from; None if it was not loaded.
     """
 
-    __slots__ = ("_secret", "public")
+    __slots__ = ("_secret", "path", "public")
 
     def __init__(self, secret: bytes) -> None:
         self._secret = secret
+        self.path: Path | None = None
         self.public = zmq.curve_public(secret).decode()
 
     @classmethod
@@ -47,7 +49,9 @@ class KeyPair:
         secret = _key_in(read_secret(path, MAX_FILE_BYTES))
         if secret is None:
             raise KeyFileError(path, "the file contains no secret key (40 Z85 characters); create a new key")
-        return cls(secret.encode())
+        pair = cls(secret.encode())
+        pair.path = Path(path).absolute()
+        return pair
 
     def save(self, path: Path) -> None:
         """Write the secret key to a new file that only its owner can read.

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import zmq
 
 from actors.log import logger
@@ -12,6 +14,26 @@ from transport_zmq.statistics import Statistics
 
 from .address import Address, Resolve, resolve
 from .security import Authenticator, Security
+
+
+class _Context(zmq.Context["zmq.Socket[bytes]"]):
+    """A context that can be garbage-collected with open sockets.
+
+    pyzmq tracks sockets by weak references, which the collector clears before it runs finalizers. The context's
+    finalizer would then find no socket to close, and wait forever for them to be closed.
+    """
+
+    _open: list[zmq.Socket[bytes]] = []  # noqa: RUF012 (pyzmq takes undeclared attributes for socket options)
+
+    def socket(self, *arguments: Any, **options: Any) -> zmq.Socket[bytes]:
+        socket = super().socket(*arguments, **options)
+        self._open = [*(each for each in self._open if not each.closed), socket]
+        return socket
+
+    def destroy(self, linger: int | None = None) -> None:
+        for socket in self._open:
+            socket.close(linger)
+        super().destroy(linger)
 
 
 class Network:
@@ -34,7 +56,7 @@ class Network:
         self.resolve = resolve
         self.loop = loop
         self.statistics = Statistics()
-        self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+        self.context: zmq.Context[zmq.Socket[bytes]] = _Context()
         self._insecure_bind = insecure_bind
         self._authenticator: Authenticator | None = None
         if security is not None:

@@ -15,12 +15,14 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import click
+from click.core import ParameterSource
 
 from actors.errors import Unavailable
 from actors.runtime.loop import Loop
 from actors.runtime.poll_loop import PollLoop
 from actors.text import one_line
 from quorate.cli.path_type import PathType
+from quorate.client import environment
 from quorate.client.client import Client
 from quorate.client.client_core import ClientCore
 from quorate.client.dispatch import Dispatcher, Runner
@@ -38,7 +40,6 @@ UNKNOWN = 4  # the request may have taken effect, or may still do so
 REFUSED = 5  # the request was refused, and a retry would be refused too
 
 PREFIX = "QUORATE_"
-VARIABLES = ("QUORATE_ENDPOINTS", "QUORATE_CLIENT_KEY_FILE", "QUORATE_SERVER_KEY")
 MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
 
@@ -69,7 +70,7 @@ def connected(
     """Yield a client built from a command's options; on an error, print it and exit with the matching code."""
     if bool(key_file) != bool(server_key):
         raise click.UsageError("--key-file (the client's key) and --server-key (the nodes' keys) must be used together")
-    for problem in misspelt(VARIABLES):
+    for problem in misspelt(environment.VARIABLES):
         complain(problem)
     kind = Client if "gevent" in sys.modules else _PlainClient
     try:
@@ -78,6 +79,12 @@ def connected(
             yield client
     except (RaftError, TransportError, OutOfBounds) as error:
         fail(error, as_json)
+
+
+def uses_default_endpoints() -> bool:
+    """Whether neither the command line nor the environment names any endpoint."""
+    source = click.get_current_context().get_parameter_source("endpoints")
+    return source is ParameterSource.DEFAULT and not environment.names_endpoints()
 
 
 def misspelt(known: Iterable[str]) -> Iterator[str]:
@@ -195,22 +202,21 @@ def _exit_code(error: Exception) -> int:
 _OPTIONS = (
     click.option(
         "--endpoints",
-        envvar="QUORATE_ENDPOINTS",
-        default="127.0.0.1:7201",
-        show_default=True,
+        default=environment.endpoints,
         metavar="HOST:PORT,...",
-        help="Client addresses of one or more members; the rest are discovered.  [QUORATE_ENDPOINTS]",
+        help="Client addresses of one or more members; the rest are discovered.  [QUORATE_ENDPOINTS]"
+        f"  [default: {environment.DEFAULT_ENDPOINTS}]",
     ),
     click.option(
         "--key-file",
-        envvar="QUORATE_CLIENT_KEY_FILE",
+        default=environment.key_file,
         type=PathType(),
         metavar="FILE",
         help="The client's secret key; without it nothing is encrypted.  [QUORATE_CLIENT_KEY_FILE]",
     ),
     click.option(
         "--server-key",
-        envvar="QUORATE_SERVER_KEY",
+        default=environment.server_keys,
         multiple=True,
         metavar="KEY",
         help="The public key of the nodes: one for all nodes, or one for each endpoint, in the same order."

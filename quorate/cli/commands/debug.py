@@ -6,14 +6,13 @@ import json
 import sys
 
 import click
-from click.core import ParameterSource
 
 from actors.text import one_line
 from quorate.client.client import Client
 from quorate.client.client_core import EndpointAnswer
 from quorate.daemon.options import LOG_LEVELS
 
-from .asking import NO, asks, complain
+from .asking import NO, asks, complain, uses_default_endpoints
 
 _cluster = click.option(
     "--cluster", is_flag=True, help="Ask all members, not only --endpoints.  [default without --endpoints]"
@@ -77,8 +76,7 @@ def log_level(client: Client, timeout: float, as_json: bool, level: str | None, 
 
 
 def _asks_all(cluster: bool) -> bool:
-    source = click.get_current_context().get_parameter_source("endpoints")
-    return cluster or source is ParameterSource.DEFAULT
+    return cluster or uses_default_endpoints()
 
 
 def _is_complete(found: list[EndpointAnswer]) -> bool:

@@ -11,11 +11,12 @@ import click
 from click.shell_completion import CompletionItem
 
 from actors.text import one_line
+from quorate.client.environment import VARIABLES
 from quorate.daemon.errors import WRONG_SETTINGS, SettingsError, variable
 from quorate.daemon.options import LOG_FORMATS, LOG_LEVELS, OPTIONS, Option, flag
 from quorate.daemon.settings import Given, gather
 
-from .asking import VARIABLES, misspelt
+from .asking import misspelt
 
 _PATHS = {"DIR": "dir", "FILE": "file"}
 _WORDS = {"log-level": LOG_LEVELS, "log-format": LOG_FORMATS, "sync": ("always", "interval(", "never")}

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from typing import Any
 
 import click
-from click.core import ParameterSource
 from rich.box import SIMPLE
 from rich.console import Group
 from rich.live import Live
@@ -22,7 +21,7 @@ from transport_zmq.errors import NotConnected
 from transport_zmq.sockets.address import is_board
 
 from . import tables
-from .asking import NO, asks, pause
+from .asking import NO, asks, pause, uses_default_endpoints
 
 EVERY_S = 1.0
 SESSION_WARNING_RATIO = 0.9  # warn when this fraction of the session limit is in use
@@ -58,8 +57,7 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
       1  a queried node did not answer, or none is the leader
       2  usage error
     """
-    source = click.get_current_context().get_parameter_source("endpoints")
-    cluster = cluster or source is ParameterSource.DEFAULT
+    cluster = cluster or uses_default_endpoints()
     if as_json:
         while True:
             found = _ask(client, EVERY_S if watch else timeout, cluster)

@@ -1,0 +1,106 @@
+"""A client's constructor arguments: completed from the environment, validated, and safe to pickle."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from actors.lists import parts
+from actors.paths import with_home
+from actors.tracing.client import ClientTracing
+from raft.errors import InvalidConfig
+from transport_zmq.errors import KeyFileError
+from transport_zmq.security.keys import KeyPair, is_key
+from transport_zmq.sockets.address import Address
+
+from . import environment
+
+Keys = KeyPair | str | os.PathLike[str]
+
+
+class Settings(NamedTuple):
+    """The validated arguments of `Client`. `server_keys` has one key for each endpoint, or is empty."""
+
+    endpoints: list[str]
+    machine: Callable[[], Any] | None
+    keys: KeyPair | None
+    server_keys: list[str]
+    tracing: ClientTracing | None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the key file's path instead of the secret, and omit the tracer, which belongs to this process."""
+        key_file = None if self.keys is None else _file_of(self.keys)
+        return settings_from, (self.endpoints, self.machine, key_file, self.server_keys, None)
+
+
+def settings_from(
+    endpoints: str | Sequence[str] | None,
+    machine: Callable[[], Any] | None,
+    keys: Keys | None,
+    server_keys: str | Sequence[str],
+    tracing: ClientTracing | None,
+) -> Settings:
+    """Validate the arguments of `Client`, which documents them."""
+    # The variables describe one cluster. A program that names its endpoints may mean another, with other keys or none.
+    if endpoints is None:
+        endpoints = environment.endpoints()
+        keys = environment.key_file() if keys is None else keys
+        server_keys = server_keys or environment.server_keys()
+    if machine is not None and not callable(machine):
+        raise InvalidConfig("machine", type(machine), "the state machine's class, not an instance of it")
+    if tracing is not None and not hasattr(tracing, "follow"):
+        raise InvalidConfig("tracing", tracing, "a ClientTracing or None")
+    addresses = _endpoints(endpoints)
+    pair = _key_pair(keys)
+    return Settings(addresses, machine, pair, _server_keys(server_keys, len(addresses), pair), tracing)
+
+
+def _endpoints(endpoints: str | Sequence[str]) -> list[str]:
+    given = (parts(endpoints) or [""]) if isinstance(endpoints, str) else endpoints
+    texts = list(given) if isinstance(given, Iterable) else []
+    if not texts or not all(isinstance(text, str) for text in texts):
+        raise InvalidConfig("endpoints", endpoints, "at least one host:port")
+    return [str(Address.parse(text.strip())) for text in texts]
+
+
+def _key_pair(keys: object) -> KeyPair | None:
+    if keys is None or isinstance(keys, KeyPair):
+        return keys
+    # These errors name only the type, because the value may be a secret key.
+    if not isinstance(keys, (str, os.PathLike)):
+        raise InvalidConfig("keys", type(keys), "a KeyPair or the path of a key file")
+    path = with_home(os.fspath(keys))
+    if is_key(path.strip()) and not os.path.exists(path):
+        raise InvalidConfig("keys", type(keys), "a KeyPair or the path of an existing key file, not the key itself")
+    return KeyPair.load(Path(path))
+
+
+def _server_keys(server_keys: str | Sequence[str], endpoints: int, keys: KeyPair | None) -> list[str]:
+    if not isinstance(server_keys, Iterable):
+        raise InvalidConfig("server_keys", server_keys, "a public key or a list of public keys")
+    given = (server_keys.split() or [""]) if isinstance(server_keys, str) else list(server_keys)
+    if keys is None and not given:
+        return []
+    if keys is None or len(given) not in (1, endpoints):
+        raise InvalidConfig(
+            "server_keys",
+            given,
+            f"one public key for each of {endpoints} endpoints or one for all, given together with `keys`",
+        )
+    for key in given:
+        if not isinstance(key, str) or not is_key(key):
+            raise InvalidConfig("server_keys", key, "public keys of nodes, each with 40 characters of Z85")
+    return given * endpoints if len(given) == 1 else given
+
+
+def _file_of(keys: KeyPair) -> Path:
+    # Check the file now: a `multiprocessing` pool hangs if a worker fails to unpickle its task.
+    with suppress(KeyFileError):
+        if keys.path is not None and KeyPair.load(keys.path).public == keys.public:
+            return keys.path
+    raise TypeError(
+        "cannot pickle a client whose secret key is not in a file; call KeyPair.save and pass the path as `keys`"
+    )
