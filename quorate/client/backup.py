@@ -11,14 +11,13 @@ from actors.errors import NodeStopped, Unavailable
 from actors.runtime.loop import Lock, Loop
 from actors.runtime.native_threads import MAX_WAIT_S
 from actors.storage.backup_file import BackupFile, BackupWriter, StreamWriter, backup_writer, check_is_free
-from raft.driver.requests import Backup
 from raft.errors import ReadFailed
 from raft.membership import Configuration
 from raft.snapshot import Snapshot
 from transport_zmq.errors import BackupCutOff, NotUnderstood, PortOverloaded
 
 from .cluster_connections import ClusterConnections
-from .node_connection import ReadPiece, Reply
+from .node_connection import NodeConnection, ReadPiece, Reply, TakeCopy
 
 
 async def back_up(
@@ -41,41 +40,49 @@ async def back_up(
         pass
     try:
         deadline = Deadline(deadline.timeout_s)  # the wait for earlier backups does not count
-        member, snapshot = await _take_copy(deadline, requester, links)
+        node, snapshot = await _take_copy(deadline, requester, links)
         with backup_writer(file, snapshot, force=force) as writer:
-            await _download(member, writer, links, loop)
+            await _download(node, writer, loop)
             return await loop.in_thread(writer.finish)
     finally:
         lock.release()
 
 
-async def _take_copy(deadline: Deadline, requester: Requester, links: ClusterConnections) -> tuple[str, Snapshot]:
-    """Have an up-to-date member copy its state; return the member's id and the copy's metadata."""
+async def _take_copy(
+    deadline: Deadline, requester: Requester, links: ClusterConnections
+) -> tuple[NodeConnection, Snapshot]:
+    """Have an up-to-date member copy its state; return the connection to it, and the copy's metadata."""
     await links.about(deadline)
     request = _BackupRequest(links)
     try:
         # The leader is the busiest member, so it is asked last.
-        member, index, term, stamp_ms, configuration = await requester.read(request, deadline, leader_last=True)
+        node, (_, index, term, stamp_ms, configuration) = await requester.read(request, deadline, leader_last=True)
     except Unavailable as error:
         if not request.found_busy_member:
             raise
         advice = "wait for other backups to finish, or allow a longer timeout"
         raise Unavailable("no member was free to send a backup", error.timeout_s, error.attempts, advice) from None
-    return member, Snapshot(index, term, stamp_ms, Configuration.decode(configuration))
+    return node, Snapshot(index, term, stamp_ms, Configuration.decode(configuration))
 
 
-async def _download(member: str, writer: BackupWriter | StreamWriter, links: ClusterConnections, loop: Loop) -> None:
-    """Fetch a member's copy. There is no retry: another copy would not continue the bytes already written."""
-    await loop.in_thread(writer.begin)
-    end = None
-    while end is None:
-        try:
-            data, end = await loop.outcome(links.submit(member, ReadPiece), None)
-        except (ReadFailed, NodeStopped) as error:
-            raise BackupCutOff(member, error) from None
-        await loop.in_thread(writer.add, data)
+async def _download(node: NodeConnection, writer: BackupWriter | StreamWriter, loop: Loop) -> None:
+    """Fetch a connection's copy. There is no retry: another copy would not continue the bytes already written."""
+    node.carries_backup = True
+    try:
+        await loop.in_thread(writer.begin)
+        end = None
+        while end is None:
+            piece = loop.future()
+            node.ask(ReadPiece(piece.answer))
+            try:
+                data, end = await loop.outcome(piece, None)
+            except (ReadFailed, NodeStopped) as error:
+                raise BackupCutOff(node.name, error) from None
+            await loop.in_thread(writer.add, data)
+    finally:
+        node.carries_backup = False
     if end != writer.fingerprint:
-        raise BackupCutOff(member, "the received data does not match the sender's fingerprint; try again")
+        raise BackupCutOff(node.name, "the received data does not match the sender's fingerprint; try again")
 
 
 class _BackupRequest:
@@ -86,8 +93,9 @@ class _BackupRequest:
         self._links = links
         self._older: set[str] = set()  # refusals from members that run an older version
 
-    def __call__(self, reply: Reply) -> Backup:
-        return Backup(lambda error, result: reply(self._classify(error), result))
+    def __call__(self, reply: Reply) -> TakeCopy:
+        request: TakeCopy = TakeCopy(lambda error, result: reply(self._classify(error), (request.connection, result)))
+        return request
 
     def _classify(self, error: Exception | None) -> Exception | None:
         if isinstance(error, NotUnderstood):

@@ -106,6 +106,12 @@ class About:
     commit_index: int = 0
 
 
+class TakeCopy(Backup):
+    """Starts a backup. Only the connection that sends this request can fetch the copy, so it sets `connection`."""
+
+    connection: NodeConnection | None = None
+
+
 class ReadPiece:
     """Requests the next chunk of this connection's backup; `reply(error, result)` is called once."""
 
@@ -142,6 +148,7 @@ class NodeConnection:
         cluster: the cluster id in the node's last accepted frame; 0 if it has none.
         refusal: the error if the node refuses this client; None otherwise, or if that is not known.
         is_elsewhere: whether the node has reported, on the current connection, that it belongs to another cluster.
+        carries_backup: whether a backup is being downloaded, even if no chunk is requested at the moment.
     """
 
     def __init__(
@@ -162,6 +169,7 @@ class NodeConnection:
         self.member: str | None = None
         self.refusal: NotAdmitted | None = None
         self.is_elsewhere = False
+        self.carries_backup = False
         self._network = network
         self._cluster = cluster
         self._on_change = on_change
@@ -213,8 +221,8 @@ class NodeConnection:
 
     @property
     def is_busy(self) -> bool:
-        """Whether a request other than a hello is pending."""
-        return any(kind != HELLO for kind, _, _ in self._pending.values())
+        """Whether a request other than a hello is pending, or a backup is in progress."""
+        return self.carries_backup or any(kind != HELLO for kind, _, _ in self._pending.values())
 
     def accepts_any(self, keys: list[str]) -> bool:
         """Whether the node may have one of these public keys; always true without CURVE."""
@@ -228,6 +236,8 @@ class NodeConnection:
         if isinstance(message, StopWaiting):
             self._stop_waiting(message)
         elif self._can_be_asked:
+            if isinstance(message, TakeCopy):
+                message.connection = self
             self._request([message])
             self._flush_later()
         else:

@@ -10,6 +10,7 @@ from actors.errors import TakesNoSnapshots, Unavailable
 from actors.machine import with_sessions
 from actors.storage.backup_file import DamagedBackup, FileIsThere, opened_backup
 from quorate import AsyncClient, verify_backup
+from quorate.client import cluster_connections
 from raft.machines import kv_commands, kv_ranges
 from raft.machines.kv import KeyValue
 from raft.machines.session_table import SessionLimits
@@ -153,6 +154,22 @@ def test_stream_is_cut_off_rather_than_continued_by_another_member(tmp_path, clo
     assert stream.tell() > backups.PIECE_BYTES
     with pytest.raises(DamagedBackup, match="it is truncated"):
         verify_backup(io.BytesIO(stream.getvalue()))
+
+
+def test_download_stays_on_its_connection_when_another_one_becomes_preferable(tmp_path, closing, monkeypatch):
+    node = one_node(tmp_path, closing, machine=Large)
+    client = closing(Client([node.port.address, node.port.address.replace("127.0.0.1", "localhost")], machine=Large))
+    wait_until(lambda: all(each.node for each in client.status(30)))
+    read = backups.Backups.read
+
+    def prefer_the_idle_connection(copies, connection, reply):
+        busy = [each for each in client._dispatcher.core.links._nodes if each.is_busy]
+        monkeypatch.setattr(cluster_connections, "_rank", lambda each: each not in busy)
+        read(copies, connection, reply)
+
+    monkeypatch.setattr(backups.Backups, "read", prefer_the_idle_connection)
+
+    assert content_of(client.cluster.backup(tmp_path / "backup", 30).file).endswith(Large.content)
 
 
 def test_backup_beyond_the_limit_blames_the_other_backups(tmp_path, closing, monkeypatch):
