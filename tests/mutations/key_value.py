@@ -70,6 +70,28 @@ KEY_VALUE = (
         "            return Result(COMPACTED, history.first)\n",
         "            self._at = history.first\n",
     ),
+    _in_store("lease of a TTL outlives its key", "kv_leases", "self.vacated.append(id)", "pass"),
+    _in_store(
+        "granted lease ends with its last key", "kv_leases", "lease.is_implicit and not lease.keys", "not lease.keys"
+    ),
+    _in_store(
+        "restore makes the lease of a TTL permanent",
+        "kv_snapshot",
+        'reader.take(1) != b"\\x00"))',
+        'reader.take(1) == b""))',
+    ),
+    _in_store(
+        "restore forgets the quota", "kv", "self._quota_bytes = quota_bytes or UNSET", "self._quota_bytes = UNSET"
+    ),
+    _in_store("full store refuses writes that do not grow it", "kv", "if growth_bytes > 0 and 0 <", "if 0 <"),
+    _in_store("quota ignores the lease of a TTL", "kv", "growth_bytes += LEASE_OVERHEAD_BYTES", "pass"),
+    _in_store(
+        "range deletion exceeds its limit", "kv", "keys.pop() if len(keys) > limit", "keys[-1] if len(keys) > limit"
+    ),
+    _in_store(
+        "TTLs work below feature level 5", "kv", "decode(command, self._level >= COUNTING_LEVEL)", "decode(command)"
+    ),
+    _in_store("watch after a read at revision 0 loses changes", "kv", "self._has_uncounted_changes = True", "pass"),
     in_core(
         "key-value: watch is not woken by a change",
         "driver/actor",

@@ -50,6 +50,7 @@ class SessionModel:
             self._machine.use_version(self._machine.oldest)
         self.applied = self._machine.commands
         self._limits = limits
+        self._level = 0
         self._is_agreed = False  # whether a log entry has set the limits, which enables the feature level 2 rules
         self._clients: dict[int, _Client] = {}
 
@@ -65,6 +66,9 @@ class SessionModel:
         self._clients = {id: client for id, client in self._clients.items() if client.used_ms >= latest_ms}
         if self._machine.typed is not None:
             self._machine.typed.use_level(feature_level)
+        elif feature_level != self._level and hasattr(self._machine, "__quorate_level__"):
+            self._machine.__quorate_level__(feature_level)
+        self._level = feature_level
         pass_time = getattr(self._machine, "pass_time", None)
         if pass_time is not None:
             pass_time(entry.stamp_ms)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
@@ -11,7 +12,7 @@ from types import ModuleType
 from typing import Any
 
 import raft.machines
-from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
+from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import COMPACTED, DONE, KeyValue, Result
 from raft.machines.snapshot_reader import Reader
 from transport_sim.world.checker_state import InvariantError
@@ -35,7 +36,12 @@ CONDITIONS = {
     "absent": kv_transactions.ABSENT,
     "present": kv_transactions.PRESENT,
 }
-OPERATIONS = {"put": kv_commands.PUT, "get": kv_commands.GET, "delete": kv_commands.DELETE}
+OPERATIONS = {
+    "put": kv_commands.PUT,
+    "put-ttl": kv_commands.PUT_WITH_TTL,
+    "get": kv_commands.GET,
+    "delete": kv_commands.DELETE,
+}
 
 
 @cache
@@ -69,6 +75,10 @@ _ENCODERS: dict[str, Callable[..., bytes]] = {
     "grant": kv_leases.grant,
     "keep-alive": kv_leases.keep_alive,
     "revoke": kv_leases.revoke,
+    "delete-range": kv_ranges.delete_between,
+    "set-quota": kv_quota.set_quota,
+    "usage": kv_commands.usage,
+    "leases": kv_leases.listing,
     "malformed": lambda command: _encode(command)[:-1],
     "range": kv_ranges.between,
     "changes": kv_history.changes,
@@ -86,6 +96,8 @@ class Oracle:
         states: the states by number; 0 is the empty store.
         scan_share: share of the commands after which a replica reads all its keys, which also forces it to sort its
             keys.
+        level_5_from_ms: the log time at which the store switches to feature level 5, unless the log does so earlier.
+            Under faults, a cluster seldom hears from all members and raises its level in time.
         meanings: maps encoded bytes to the model's command or query.
     """
 
@@ -94,6 +106,7 @@ class Oracle:
         self.module = _small_store() if rng.happens(SMALL_SHARE) else kv
         self.states = [State(self.module.kv_history.MAX_CHANGES, self.module.kv_history._LEFT_CHANGES)]
         self.scan_share = rng.pick((0.0, 0.1, 0.5))
+        self.level_5_from_ms = rng.fork(" level").pick((0, 0, 1500, 3000, math.inf))
         self.meanings: dict[bytes, Command] = {}
         self._steps: dict[tuple[int, Command, int], tuple[int, Answer | None]] = {}
 
@@ -108,12 +121,14 @@ class Oracle:
         return encoded
 
     def step(self, number: int, step: Command, now_ms: int) -> tuple[int, Answer | None]:
-        """Return the state after a command, ("expire",) or ("skip", count, floor), and the command's result."""
+        """Return the state after a command, ("expire",), ("level 5",) or ("skip", count, floor), and any result."""
         key = number, step, now_ms
         if key not in self._steps:
             state, answer = self.states[number], None
             if step[0] == "expire":
                 state = state.expire(now_ms)
+            elif step[0] == "level 5":
+                state = state.at_level_5()
             elif step[0] == "skip":
                 state = state.skip(*step[1:])
             else:
@@ -137,6 +152,7 @@ class CheckedStore:
         self._expected = oracle.states[0]
         self._oracle = oracle
         self._number = 0
+        self._knows_level = False
         self._now_ms = 0
         self._store: KeyValue = oracle.module.KeyValue()
         self._slow_snapshot: Iterator[bytes] | None = None
@@ -147,6 +163,14 @@ class CheckedStore:
         """Check that this member supports the active machine version."""
         assert version <= self.version, "a version that the members cannot follow is in force"
 
+    def __quorate_level__(self, level: int) -> None:
+        """Pass on the feature level of the next entry."""
+        self._store.__quorate_level__(level)
+        self._knows_level = True
+        if level >= 5 and not self._expected.is_level_5:
+            self._number, _ = self._oracle.step(self._number, ("level 5",), 0)  # a restored replica has no log time
+            self._expected = self._oracle.states[self._number]
+
     def apply(self, command: bytes) -> Result:
         """Apply a command and check its result."""
         meaning = self._oracle.meanings[command]
@@ -156,11 +180,14 @@ class CheckedStore:
         _compare(meaning, result, expected)
         if self._number == known:  # check once per new state; replicas compare encoded results anyway
             _compare(meaning, self.decode_result(self.encode_result(result)), expected)
+        self._check_usage()
         self._probe()
         return result
 
     def pass_time(self, now_ms: int) -> None:
         """Advance log time, and check that the store deletes as many keys as the model."""
+        if now_ms >= self._oracle.level_5_from_ms and not self._expected.is_level_5:
+            self.__quorate_level__(5)
         self._now_ms = now_ms
         self._store.pass_time(now_ms)
         due_ms = self._expected.due_ms
@@ -169,6 +196,16 @@ class CheckedStore:
         if self._store.revision != self._expected.revision:
             found = f"{self._store.revision} instead of {self._expected.revision}"
             raise InvariantError("C6", f"at log time {now_ms} ms the store has revision {found}")
+        self._check_usage()
+
+    def _check_usage(self) -> None:
+        """Check that no lease has outlived its TTL or, if a put created it, its keys; and that the size is right."""
+        store, expected = self._store, self._expected
+        if store.lease_count != len(expected.leases):
+            found = f"{store.lease_count} leases instead of {len(expected.leases)}"
+            raise InvariantError("C6", f"at log time {self._now_ms} ms the store has {found}")
+        if store.used_bytes != expected.used_bytes:
+            raise InvariantError("C6", f"the store counts {store.used_bytes} bytes instead of {expected.used_bytes}")
 
     def due_ms(self) -> int | None:
         """Return and check the log time at which the next lease expires."""
@@ -192,12 +229,15 @@ class CheckedStore:
         """Answer a query and check the answer."""
         meaning = self._oracle.meanings[query]
         result = self._store.read(query)
-        _compare(meaning, result, self._expected.read(meaning))
+        _compare(meaning, result, self._expected.read(meaning, self._now_ms))
         return result
 
     def watcher(self, query: bytes) -> Callable[[], Result | None]:
         """Return the store's watcher, wrapped to check each result, including the decision to keep waiting."""
         poll = self._store.watcher(query)
+        is_from_the_start = self._knows_level and self._oracle.meanings[query][3] <= 1
+        if is_from_the_start and _is_refused(self._expected, self._store.watcher(query)):
+            return poll
 
         def checked() -> Result | None:
             result = poll()
@@ -257,6 +297,16 @@ def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: s
         if not rest.startswith(section) or (name == "keys" and rest != section):
             raise InvariantError("N4", f"a snapshot {which} has the wrong {name}, at revision {state.revision}")
         rest = rest[len(section) :]
+
+
+def _is_refused(state: State, poll: Callable[[], Result | None]) -> bool:
+    """Whether a watch after a read at revision 0 is refused. It must be if a key was written before counting began."""
+    result = poll()
+    if result is not None and result.outcome == COMPACTED:
+        return True
+    if any(item.revision <= 1 for item in state.items.values()):
+        raise InvariantError("C7", "a watch from revision 1 silently omits changes that have no revision")
+    return False
 
 
 def _check_changes(state: State, query: Command, result: Result | None) -> None:

@@ -1,4 +1,4 @@
-"""Client processes that exercise the store's other features: transactions, leases, ranges and watches.
+"""Client processes that exercise the store's other features: transactions, leases, ranges, the quota and watches.
 
 `CheckedStore` checks every result on the member that computes it, so these processes only generate varied load.
 """
@@ -24,7 +24,10 @@ SHARE = 0.5  # share of runs with these processes, whose traffic makes a run abo
 MAX_OPERATIONS = 150  # per process
 KEYS = (b"a", b"a/", b"a/1", b"a/2", b"a/3", b"a/\xff", b"a0", b"b/1", b"b/2", b"b/3", b"z", b"\xff")
 PREFIXES = (b"", b"", b"a", b"a/", b"b/")
+DELETED_RANGES = ((b"a", b"a/2"), (b"a/", b"a0"), (b"a", b"b0"), (b"z", None))  # none has keys of other workloads
 TTLS_MS = (100, 100, 300, 1000)
+QUOTA_SHARE = 0.3  # share of the runs with these processes in which they set quotas
+QUOTAS = (1, 1000, 2000, 4000, None, None)  # in bytes
 
 Steps = Generator[Request, Any, Any]
 
@@ -50,6 +53,7 @@ class StoreClients:
         self._leases = [1]  # the most recently granted leases; some have ended
         self._seen: dict[bytes, Item] = {}  # the latest range results, used to build conditions that hold
         self._values = 0
+        self._sets_quotas = rng.fork(" quota").happens(QUOTA_SHARE)
 
     def _writer(self, client: SimClient) -> Steps:
         rng = client.rng
@@ -57,6 +61,13 @@ class StoreClients:
             with suppress(Unavailable, OutcomeUnknown, ResultNotKept):
                 if rng.happens(0.2):
                     yield from self._read_range(client)
+                elif rng.happens(0.05):
+                    query = rng.pick(
+                        (("usage",), ("leases", 0, 2**62, b""), ("leases", *[self._leases[-1]] * 2, b"a/"))
+                    )
+                    yield client.read(self._oracle.encode(query), rng.pick((LINEARIZABLE, STALE)), 1.0)
+                elif self._sets_quotas and rng.happens(0.05):
+                    yield self._call(client, ("set-quota", rng.pick(QUOTAS), rng.happens(0.2)))
                 elif client.now < self.counting_from_s:
                     yield self._call(client, self._plain_command(rng))
                 elif rng.happens(0.2):
@@ -72,12 +83,16 @@ class StoreClients:
         rng = client.rng
         query = ("range", rng.pick((*PREFIXES, *KEYS[::3])), rng.pick((None, rng.pick(KEYS))), rng.pick((1, 3, 1000)))
         answer = yield client.read(self._oracle.encode(query), rng.pick((LINEARIZABLE, LEASE, STALE)), 1.0)
-        _, items, _ = (answer.value if isinstance(answer, StaleRead) else answer).value
+        revision, items, _ = (answer.value if isinstance(answer, StaleRead) else answer).value
         self._seen.update((item[0], Item(*item)) for item in items)
+        self._leases = [*self._leases, *(item[3] for item in items if item[3])][-3:]  # including those of TTLs
+        return revision
 
     def _grant(self, client: SimClient) -> Steps:
         rng = client.rng
         granted = yield self._call(client, ("grant", rng.pick(TTLS_MS)))
+        if granted.outcome != DONE:
+            return
         lease, _ = granted.value
         self._leases = [*self._leases[-2:], lease]
         puts = tuple(("put", rng.pick(self._keys), self._value(rng), lease) for _ in range(rng.between(1, 4)))
@@ -93,6 +108,8 @@ class StoreClients:
         kind = rng.unit()
         if kind < 0.2:
             return self._plain_command(rng)
+        if kind < 0.25:
+            return "delete-range", *rng.pick(DELETED_RANGES), rng.pick((1, 2, 1000))
         if kind < 0.45:
             return rng.pick(("keep-alive", "keep-alive", "revoke")), rng.pick(self._leases)
         conditions = tuple(self._condition(rng) for _ in range(rng.between(0, 2)))
@@ -112,6 +129,8 @@ class StoreClients:
         key = rng.pick(self._keys)
         if rng.happens(0.5):
             return rng.pick(("get", "delete")), key, None, 0
+        if rng.happens(0.25):
+            return "put-ttl", key, self._value(rng), rng.pick(TTLS_MS)
         return "put", key, self._value(rng), rng.pick(self._leases) if rng.happens(0.3) else 0
 
     def _value(self, rng: RandomSource) -> bytes:
@@ -119,12 +138,15 @@ class StoreClients:
         return b"" if rng.happens(0.1) else b"%d" % self._values
 
     def _watcher(self, client: SimClient) -> Steps:
-        """Watch one key or prefix after another, sometimes so slowly that changes are compacted."""
+        """Watch one key or prefix after another, sometimes after a read, or so slowly that changes are compacted."""
         rng = client.rng
-        revision = 2  # the revision of the first change
+        revision = 1
         while True:
             is_prefix = rng.happens(0.7)
             key = rng.pick(PREFIXES if is_prefix else self._keys)
+            if rng.happens(0.3):
+                with suppress(Unavailable):
+                    revision = (yield from self._read_range(client)) + 1
             for _ in range(rng.between(1, 20)):
                 query = ("changes", key, is_prefix, revision)
                 result = None

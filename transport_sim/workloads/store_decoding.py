@@ -19,6 +19,12 @@ def meaning_of(request: bytes) -> Command:
         return _LEASE_COMMANDS[code], kv_leases.decode(request)
     if code == kv_commands.RANGE:
         return "range", *kv_ranges.decode(request)
+    if code == kv_commands.DELETE_RANGE:
+        return "delete-range", *kv_ranges.decode(request)
+    if code == kv_commands.LEASES:
+        return "leases", *kv_leases.decode_listing(request)
+    if code == kv_commands.USAGE:
+        return ("usage",)
     if code == kv_commands.CHANGES:
         return "changes", *kv_history.decode(request)
     if code == kv_commands.TRANSACTION:

@@ -5,11 +5,14 @@ States are immutable: a command returns a new state. Commands and queries are tu
     ("put", key, value)  ("get", key)  ("delete", key)  ("cas", key, expected, value)
     ("transaction", conditions, then, otherwise)
     ("grant", ttl_ms)  ("keep-alive", lease)  ("revoke", lease)
+    ("delete-range", start, end, limit)  ("set-quota", quota, is_default)
     ("malformed", command)
+    ("usage",)  ("leases", first, last, first_key)
     ("range", start, end, limit)  ("changes", key, is_prefix, revision)
 
 A condition is ("value", key, value), ("revision", key, revision), ("absent", key, None) or ("present", key, None). An
-operation of a transaction is ("put", key, value, lease), ("get", key, None, 0) or ("delete", key, None, 0).
+operation of a transaction is ("put", key, value, lease), ("put-ttl", key, value, ttl_ms), ("get", key, None, 0) or
+("delete", key, None, 0).
 """
 
 from __future__ import annotations
@@ -17,8 +20,10 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, reduce
 from typing import Any, NamedTuple
+
+NO_QUOTA = 2**63 - 1
 
 Command = tuple[Any, ...]
 Answer = tuple[str, Any]
@@ -37,10 +42,11 @@ class Item(NamedTuple):
 
 
 class Lease(NamedTuple):
-    """A time to live, and the last millisecond of log time at which the lease exists."""
+    """A time to live, the last millisecond of log time at which the lease exists, and whether a put created it."""
 
     ttl_ms: int
     until_ms: int
+    is_implicit: bool
 
 
 @dataclass(frozen=True)
@@ -50,7 +56,9 @@ class State:
     Attributes:
         max_kept: the maximum number of changes kept for watches.
         left_kept: the number of changes left after a compaction.
-        revision: 0 until the first transaction or lease command.
+        is_level_5: whether an entry of feature level 5 or above has been applied.
+        quota: in bytes; 0 until one is set, and `NO_QUOTA` once it is removed.
+        revision: 0 until then, or until the first transaction or lease command.
         changes: every change since then, compacted or not.
         first_kept: the oldest revision that is not compacted.
     """
@@ -63,10 +71,33 @@ class State:
     revision: int = 0
     changes: tuple[Change, ...] = ()
     first_kept: int = 2
+    is_level_5: bool = False
+    quota: int = 0
 
     def apply(self, command: Command, now_ms: int) -> tuple[State, Answer]:
         """Return the state after a command at this log time, and its result."""
+        if not self.is_level_5 and _needs_level_5(command):
+            return self, ("invalid", None)
+        state, answer = self._apply(command, now_ms)
+        in_use = {item.lease for item in state.items.values()}
+        leases = {id: lease for id, lease in state.leases.items() if id in in_use or not lease.is_implicit}
+        state = replace(state, leases=leases)
+        if self.quota and state.used_bytes > max(self.quota, self.used_bytes):
+            return self, ("invalid", None)
+        return state, answer
+
+    def at_level_5(self) -> State:
+        """Return the state in which the first entry of feature level 5 is applied."""
+        state = replace(self._counting(), is_level_5=True)
+        return replace(state, revision=2, first_kept=3) if self.items and not self.revision else state
+
+    def _apply(self, command: Command, now_ms: int) -> tuple[State, Answer]:
         match command:
+            case ("delete-range", start, end, limit):
+                _, items, next_key = self.read(("range", start, end, limit))[1]
+                return reduce(State._delete, [item.key for item in items], self), ("done", (len(items), next_key))
+            case ("set-quota", quota, is_default):
+                return self if is_default and self.quota else replace(self, quota=quota or NO_QUOTA), ("done", None)
             case ("put", key, value):
                 return self._put(key, value), ("done", None)
             case ("get", _):
@@ -85,11 +116,12 @@ class State:
         match command:
             case ("transaction", conditions, then, otherwise):
                 holds = all(self._holds(*condition) for condition in conditions)
-                return self._transact(holds, then if holds else otherwise)
+                return self._transact(holds, then if holds else otherwise, now_ms)
             case ("grant", ttl_ms):
-                return replace(self, last_lease=self.last_lease + 1)._renew(self.last_lease + 1, ttl_ms, now_ms)
+                return self._grant(ttl_ms, now_ms, False), ("done", (self.last_lease + 1, ttl_ms))
             case ("keep-alive", lease) if lease in self.leases:
-                return self._renew(lease, self.leases[lease].ttl_ms, now_ms)
+                renewed = self.leases[lease]._replace(until_ms=now_ms + self.leases[lease].ttl_ms)
+                return replace(self, leases={**self.leases, lease: renewed}), ("done", (lease, renewed.ttl_ms))
             case ("keep-alive", lease):
                 return self, ("no lease", lease)
             case ("revoke", lease):
@@ -115,8 +147,26 @@ class State:
         """The first log time at which a lease is gone; None without leases."""
         return min((lease.until_ms + 1 for lease in self.leases.values()), default=None)
 
-    def read(self, query: Command) -> Answer:
-        """Answer a get or a range query."""
+    @cached_property
+    def used_bytes(self) -> int:
+        """The size that counts against the quota."""
+        return sum(160 + len(item.key) + len(item.value) for item in self.items.values()) + 512 * len(self.leases)
+
+    def read(self, query: Command, now_ms: int = 0) -> Answer:
+        """Answer any query but one for changes. A listing of leases must fit into one response."""
+        if query[0] == "usage":
+            quota = None if self.quota in (0, NO_QUOTA) else self.quota
+            return "done", (self.used_bytes, len(self.items), len(self.leases), quota)
+        if query[0] == "leases":
+            _, first, last, first_key = query
+            attached = sorted((item.lease, key) for key, item in self.items.items())
+            attached = attached[bisect_left(attached, (first, first_key)) :]
+            listed = [
+                (id, ttl_ms, min(ttl_ms, until_ms - now_ms), [key for lease, key in attached if lease == id])
+                for id, (ttl_ms, until_ms, _) in sorted(self.leases.items())
+                if first <= id <= last
+            ]
+            return "done", (listed, None)
         if query[0] == "get":
             return "done", self._value(query[1])
         _, start, end, limit = query
@@ -134,14 +184,19 @@ class State:
         items = sorted(self.items.values())
         if not self.revision:
             return {"keys": b"".join(_sized(item.key, 2) + _sized(item.value, 4) for item in items)}
-        leases = [_numbers(lease, *each) for lease, each in sorted(self.leases.items())]
+        head = b"\0\0\2" + _numbers(self.quota) if self.is_level_5 else b"\0\0\1"
+        leases = [
+            _numbers(id, ttl_ms, until_ms) + (bytes([is_implicit]) if self.is_level_5 else b"")
+            for id, (ttl_ms, until_ms, is_implicit) in sorted(self.leases.items())
+        ]
         changes = [
             _sized(key, 2) + (b"\0" if value is None else b"\1" + _sized(value, 4))
             for _, key, value in self.changes[bisect_left(self.changes, (self.first_kept,)) :]
         ]
         keys = [_sized(key, 2) + _sized(value, 4) + _numbers(revision, lease) for key, value, revision, lease in items]
         return {
-            "leases": b"\0\0\1" + _numbers(self.last_lease, len(leases)) + b"".join(leases),
+            "format or quota": head,
+            "leases": _numbers(self.last_lease, len(leases)) + b"".join(leases),
             "changes": _numbers(self.first_kept, len(changes)) + b"".join(changes),
             "keys": _numbers(len(keys)) + b"".join(keys),
         }
@@ -160,9 +215,9 @@ class State:
             return kind == "absent" or (kind == "revision" and operand == 0)
         return kind == "present" or (kind, operand) in (("value", item.value), ("revision", item.revision))
 
-    def _transact(self, holds: bool, operations: Sequence[Command]) -> tuple[State, Answer]:
-        for *_, lease in operations:
-            if lease and lease not in self.leases:
+    def _transact(self, holds: bool, operations: Sequence[Command], now_ms: int) -> tuple[State, Answer]:
+        for kind, _, _, lease in operations:
+            if kind == "put" and lease and lease not in self.leases:
                 return self, ("no lease", lease)
         state = self
         results: list[object] = []
@@ -172,13 +227,17 @@ class State:
             elif kind == "delete":
                 results.append(key in state.items)
                 state = state._delete(key)
+            elif kind == "put-ttl":
+                state = state._grant(lease, now_ms, True)._put(key, value, state.last_lease + 1)
+                results.append([state.revision, state.last_lease])
             else:
                 state = state._put(key, value, lease)
                 results.append(state.revision)
         return state, ("done", (holds, state.revision, results))
 
-    def _renew(self, lease: int, ttl_ms: int, now_ms: int) -> tuple[State, Answer]:
-        return replace(self, leases={**self.leases, lease: Lease(ttl_ms, now_ms + ttl_ms)}), ("done", (lease, ttl_ms))
+    def _grant(self, ttl_ms: int, now_ms: int, is_implicit: bool) -> State:
+        id = self.last_lease + 1
+        return replace(self, last_lease=id, leases={**self.leases, id: Lease(ttl_ms, now_ms + ttl_ms, is_implicit)})
 
     def _end(self, lease: int) -> State:
         state = replace(self, leases={other: each for other, each in self.leases.items() if other != lease})
@@ -204,6 +263,12 @@ class State:
         first_kept = revision + 1 - self.left_kept if is_full else self.first_kept
         changes = (*self.changes, (revision, key, value))
         return replace(self, items=items, revision=revision, changes=changes, first_kept=first_kept)
+
+
+def _needs_level_5(command: Command) -> bool:
+    if command[0] == "transaction":
+        return any(operation[0] == "put-ttl" for operation in (*command[2], *command[3]))
+    return command[0] in ("delete-range", "set-quota")
 
 
 def _sized(data: bytes, width: int) -> bytes:

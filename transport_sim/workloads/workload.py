@@ -9,7 +9,7 @@ from actors.client.stale_read import StaleRead
 from actors.errors import ResultNotKept, Unavailable
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import OutcomeUnknown
-from raft.machines.kv import DONE, Result
+from raft.machines.kv import DONE, INVALID, Result
 from transport_sim.histories.operation import CAS, DELETE, GET, PUT
 from transport_sim.histories.recorder import Pending, Recorder
 from transport_sim.histories.validation import REGISTER
@@ -135,7 +135,10 @@ class Workload:
         except (OutcomeUnknown, ResultNotKept):
             pass  # with no end time, the operation may take effect at any later time, or never
         else:
-            operation.end(_outcome(op, result, in_transaction))
+            if result.outcome == INVALID:  # the store is full
+                operation.discard()
+            else:
+                operation.end(_outcome(op, result, in_transaction))
 
 
 def _text(result: Result) -> str | None:

@@ -142,12 +142,19 @@ class Machine:
             self.skip_numbers: Callable[..., None] = inner.skip_numbers
         if callable(getattr(inner, "watcher", None)):
             self.watcher = self._watcher
+        if hasattr(inner, "__quorate_level__"):
+            self.__quorate_level__ = self._use_level
 
     def has_versions(self, name: str, oldest: int, newest: int, versions: MachineVersions | None) -> None:
         """Enable versioning: set the machine's name and versions, and check the active version at each command."""
         self.name, self.oldest, self.version = name, oldest, newest
         self._versions = versions
         self.use_version = self._use_version
+
+    def _use_level(self, level: int) -> None:
+        self.inner.__quorate_level__(level)
+        if self._journal is not None:
+            self._journal.add("__quorate_level__", level, self._position + 1)  # part of the next entry's step
 
     def _use_version(self, version: int) -> None:
         self.in_force = version
