@@ -42,9 +42,10 @@ MOVED = {
         "actors.commands",
         "quorate.cli.commands",
     ): "backup common=offline founding=offline opened=offline recover restore snapshot wal",
+    ("actors.recipes", "quorate.client"): "keeper=lease_keepalive lease_keepalive",
     ("actors.recipes", "quorate.recipes"): (
-        "barrier clients counter election errors front_waiter holders keeper=lease_keepalive lease_keepalive "
-        "line=wait_queue lock prefix_cache turn=holders view=prefix_cache wait_queue=holders"
+        "barrier clients counter election errors front_waiter holders line=wait_queue lock prefix_cache turn=holders "
+        "view=prefix_cache wait_queue=holders"
     ),
     ("actors.runtime", "actors.runtime"): "home=affinity",
     ("actors.storage", "actors.storage"): (

@@ -28,6 +28,8 @@ DaemonRequest = Literal["status", "log_level", "dump"]
 class Core(Protocol):
     """The primitive requests that every call is built on. These coroutines must run in the core's own thread."""
 
+    closed: bool
+
     def check_open(self) -> None:
         """Raise an error if the core is closed."""
 

@@ -7,7 +7,7 @@ docs.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from actors.arguments import as_bytes
 from actors.client.blocking_query import Waiter
@@ -25,11 +25,14 @@ from raft.machines.kv_commands import OutOfBounds
 from . import kv_operations
 from .dispatch import Core, DispatchedWaiter, Dispatcher
 from .kv_results import checked, granted, ttl_in_ms
-from .kv_types import AsyncLease, BaseLease, Item, Lease, LeaseInfo, Page, StoreUsage, lease_id
+from .kv_types import AsyncLease, BaseLease, Item, Lease, LeaseInfo, Page, StoreUsage, lease_id, stop_renewing
 from .mirrors import AsyncMirror, Mirror
 from .scans import AsyncScan, Pager, Scan
 from .transactions import AsyncBatch, AsyncTransaction, Batch, Transaction
 from .watches import AsyncWatch, BaseWatch, RestoreDetector, Watch
+
+if TYPE_CHECKING:
+    from .lease_keepalive import LeaseKeepalive
 
 T = TypeVar("T")
 W = TypeVar("W", bound=BaseWatch)
@@ -237,15 +240,22 @@ class KeyValueCalls:
 
     # Leases and watches
 
-    def grant(self, ttl: float, timeout: float = 5.0) -> Lease:
+    def grant(self, ttl: float, timeout: float = 5.0, *, keep_alive: bool = False) -> Lease:
         """Create a lease that expires after `ttl` seconds, 0.1 to 31,536,000 (a year), unless it is renewed.
 
-            lease = client.grant(ttl=10)
-            client.put("workers/1", "ready", lease=lease)
-            lease.keep_alive()  # repeat this, for instance every 3 seconds
+            with client.grant(10, keep_alive=True) as lease:
+                client.put("workers/1", "ready", lease=lease)
+                while not lease.lost:
+                    work()
+
+        With `keep_alive=True`, the lease is renewed in the background until it is revoked or `lost`, or the client is
+        closed. Otherwise call its `keep_alive` yourself, for instance after each third of the ttl.
 
         Fails in the same ways as `put`, and with `TooManyLeases` if 100,000 granted leases exist.
         """
+        if keep_alive:
+            keepalive = self.run_here(self._async._keepalive_for(ttl, timeout))
+            return Lease(self, keepalive.lease.id, keepalive.lease.ttl, keepalive)._warn_if_dropped()
         lease = run(self._async.grant(ttl, timeout))
         return Lease(self, lease.id, lease.ttl)
 
@@ -557,8 +567,11 @@ class AsyncKeyValueCalls:
 
     # Leases and watches
 
-    async def grant(self, ttl: float, timeout: float = 5.0) -> AsyncLease:
-        """Create a lease that expires after `ttl` seconds unless it is renewed."""
+    async def grant(self, ttl: float, timeout: float = 5.0, *, keep_alive: bool = False) -> AsyncLease:
+        """Create a lease that expires after `ttl` seconds unless it is renewed; `keep_alive=True` renews it for you."""
+        if keep_alive:
+            keepalive = await self._keepalive_for(ttl, timeout)
+            return AsyncLease(self, keepalive.lease.id, keepalive.lease.ttl, keepalive)._warn_if_dropped()
         ttl_ms = ttl_in_ms(ttl)
         id = granted(await self._command(kv_leases.grant(ttl_ms), timeout))
         return AsyncLease(self, id, ttl_ms / 1000)
@@ -571,6 +584,7 @@ class AsyncKeyValueCalls:
 
     async def revoke(self, lease: int | BaseLease, timeout: float = 5.0) -> bool:
         """Revoke a lease and delete its keys. Return whether it still existed."""
+        stop_renewing(lease)
         existed: bool = (await self._command(kv_leases.revoke(lease_id(lease)), timeout)).value
         return existed
 
@@ -662,6 +676,11 @@ class AsyncKeyValueCalls:
         runner.core.check_key_value()
         deadline = Deadline(timeout)
         return checked(await runner.call(runner.core.read(query, deadline, consistency, None), deadline, True))
+
+    async def _keepalive_for(self, ttl: float, timeout: float) -> LeaseKeepalive:
+        from .lease_keepalive import LeaseKeepalive  # imports gevent
+
+        return await LeaseKeepalive.begin(self, ttl, timeout)
 
     def _check_key_value(self) -> None:
         self._dispatcher.here().core.check_key_value()

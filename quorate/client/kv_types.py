@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self
+
+from actors.runtime.loop import run
+from raft.errors import InvalidConfig, RaftError
 
 if TYPE_CHECKING:
     from .kv_calls import AsyncKeyValueCalls, KeyValueCalls
+    from .lease_keepalive import LeaseKeepalive
 
 
 @dataclass(frozen=True)
@@ -74,12 +79,36 @@ class StoreUsage:
 class BaseLease:
     """The id of a lease, and its time to live in seconds."""
 
-    def __init__(self, id: int, ttl: float) -> None:
+    def __init__(self, id: int, ttl: float, keepalive: LeaseKeepalive | None = None) -> None:
         self.id = id
         self.ttl = ttl
+        self._keepalive = keepalive
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.id}, {self.ttl:g} s)"
+
+    @property
+    def lost(self) -> bool:
+        """Whether a lease that was granted with `keep_alive=True` may have ended. Once true, this stays true."""
+        return self._renewer().lost
+
+    def _renewer(self) -> LeaseKeepalive:
+        if self._keepalive is None:
+            raise InvalidConfig("keep_alive", False, "True in the call to `grant`, to use `lost` and `wait_lost`")
+        return self._keepalive
+
+    def _warn_if_dropped(self) -> Self:
+        if self._keepalive is not None:
+            message = f"{self!r} was garbage-collected without revoke(); it is renewed until its client is closed"
+            self._keepalive.warn_if_dropped(self, message)
+        return self
+
+    async def _exit(self, calls: AsyncKeyValueCalls) -> None:
+        if self._keepalive is not None:
+            await self._keepalive.stop(5.0)
+            return
+        with suppress(RaftError):
+            await calls.revoke(self)
 
 
 class Lease(BaseLease):
@@ -88,14 +117,26 @@ class Lease(BaseLease):
     A lease lives at least `ttl` seconds from the moment you requested or last renewed it, so read your clock before
     that call. It may live longer: log time never runs faster than real time, and stops while there is no leader.
 
+    Leaving a `with` block revokes the lease. If the cluster does not respond, the lease expires instead.
+
     Attributes:
         id: identifies the lease in calls and in `Item.lease`.
         ttl: the time to live, in seconds.
     """
 
-    def __init__(self, calls: KeyValueCalls, id: int, ttl: float) -> None:
-        super().__init__(id, ttl)
+    def __init__(self, calls: KeyValueCalls, id: int, ttl: float, keepalive: LeaseKeepalive | None = None) -> None:
+        super().__init__(id, ttl, keepalive)
         self._calls = calls
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        run(self._exit(self._calls._async))
+
+    def wait_lost(self, timeout: float | None = None) -> bool:
+        """Wait until `lost` becomes true; return False on timeout."""
+        return self._calls.run_here(self._renewer().wait_lost(timeout))
 
     def keep_alive(self, timeout: float = 5.0) -> None:
         """Renew the lease for its full time to live. Raises `LeaseExpired` if it has already expired."""
@@ -103,15 +144,25 @@ class Lease(BaseLease):
 
     def revoke(self, timeout: float = 5.0) -> bool:
         """Revoke the lease and delete its keys. Return whether it still existed."""
-        return self._calls.revoke(self.id, timeout)
+        return self._calls.revoke(self, timeout)
 
 
 class AsyncLease(BaseLease):
     """A `Lease` for asyncio, as returned by `AsyncClient.grant`."""
 
-    def __init__(self, calls: AsyncKeyValueCalls, id: int, ttl: float) -> None:
-        super().__init__(id, ttl)
+    def __init__(self, calls: AsyncKeyValueCalls, id: int, ttl: float, keepalive: LeaseKeepalive | None = None) -> None:
+        super().__init__(id, ttl, keepalive)
         self._calls = calls
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._exit(self._calls)
+
+    async def wait_lost(self, timeout: float | None = None) -> bool:
+        """Wait until `lost` becomes true; return False on timeout."""
+        return await self._renewer().wait_lost(timeout)
 
     async def keep_alive(self, timeout: float = 5.0) -> None:
         """Renew the lease for its full time to live. Raises `LeaseExpired` if it has already expired."""
@@ -119,7 +170,13 @@ class AsyncLease(BaseLease):
 
     async def revoke(self, timeout: float = 5.0) -> bool:
         """Revoke the lease and delete its keys. Return whether it still existed."""
-        return await self._calls.revoke(self.id, timeout)
+        return await self._calls.revoke(self, timeout)
+
+
+def stop_renewing(lease: int | BaseLease) -> None:
+    """Stop the background renewal of a lease, if it has one."""
+    if isinstance(lease, BaseLease) and lease._keepalive is not None:
+        lease._keepalive.end()
 
 
 def lease_id(lease: int | BaseLease) -> int:

@@ -8,12 +8,13 @@ from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.client.kv_types import Item
+from quorate.client.lease_keepalive import LeaseKeepalive
 from raft.errors import InvalidConfig
 
 from .clients import awaitable, coroutines_of
 from .errors import AlreadyHeld, NotHeld, PlaceLost
-from .lease_keepalive import LeaseKeepalive
 from .prefix_cache import PrefixCache, seconds_of
+from .timeouts import deadlines
 from .wait_queue import TTL_S
 
 MAX_PARTIES = 1000
@@ -26,6 +27,8 @@ class Barrier:
         barrier.enter()  # waits for the other two
         compute()
         barrier.leave()  # waits until the other two are done
+
+    Each object is one party, so each thread needs its own.
 
     Args:
         client: a `Client` or a `LocalCluster`.
@@ -41,12 +44,17 @@ class Barrier:
     def __repr__(self) -> str:
         return repr(self._barrier).removeprefix("Async")
 
+    @property
+    def lost(self) -> bool:
+        """Whether this party has entered, but the others may count it as having left, like a lock that is `lost`."""
+        return self._barrier.lost
+
     def enter(self, timeout: float | None = None) -> bool:
         """Enter and wait for all parties. On timeout, leave again and return False.
 
         Raises:
             AlreadyHeld: this party has already entered.
-            PlaceLost: its lease expired while it waited, so it has left.
+            PlaceLost: its key was deleted or its lease expired while it waited, so it has left.
             Unavailable, OutcomeUnknown: the cluster did not respond in time. The party leaves within its ttl.
         """
         return self._client.run_here(self._barrier.enter(timeout))
@@ -85,45 +93,70 @@ class AsyncBarrier:
     def __repr__(self) -> str:
         return f"AsyncBarrier({self._name!r}, {self._parties})"
 
+    @property
+    def lost(self) -> bool:
+        """Whether this party has entered, but the others may count it as having left."""
+        keepalive = self._keepalive
+        return keepalive is not None and keepalive.lost
+
     async def enter(self, timeout: float | None = None) -> bool:
         """Enter and wait for all parties. On timeout, leave again and return False."""
         if self._taken:
             raise AlreadyHeld(self._name)
-        deadline = None if timeout is None else Deadline(timeout)
+        waiting, requests = deadlines(timeout)
         self._taken = True
         entered = False
         try:
-            keepalive = self._keepalive = await LeaseKeepalive.begin(self._client, self._ttl, seconds_of(deadline))
-            async with await PrefixCache(self._client, self._prefix, _is_party).open(deadline) as cache:
-                await self._client.txn().put(self._key, b"", lease=keepalive.lease).commit(seconds_of(deadline))
-                while not await self._have_all_arrived(cache, deadline):
-                    if not await cache.next(deadline):
-                        return False
-                    if keepalive.lost:
-                        raise PlaceLost(self._name)
-                entered = True
-                return True
+            keepalive = self._keepalive = await LeaseKeepalive.begin(self._client, self._ttl, seconds_of(requests))
+            entered = await self._arrive(keepalive, waiting, requests)
+            if not entered:
+                await self._end(seconds_of(requests))
+                return False
         finally:
             if not entered:
                 self._taken = False
                 await self._end(0.0)
+        keepalive.watch_key()
+        keepalive.warn_if_dropped(
+            self, f"{self._name!r} was garbage-collected after enter(); it blocks the others until its client is closed"
+        )
+        return True
 
     async def leave(self, timeout: float | None = None) -> bool:
         """Leave the barrier, then wait until every party that entered has left. Return False on timeout."""
         if self._keepalive is None:
             raise NotHeld(self._name)
-        deadline = None if timeout is None else Deadline(timeout)
+        waiting, requests = deadlines(timeout)
+        keepalive, self._keepalive = self._keepalive, None
         try:
-            left = (await self._client.txn().delete(self._key).commit(seconds_of(deadline))).revision
+            left = (await self._client.txn().delete(self._key).commit(seconds_of(requests))).revision
         finally:
             self._taken = False
-            await self._end(seconds_of(deadline))
-        async with await PrefixCache(self._client, self._prefix, _is_party).open(deadline) as cache:
+            await keepalive.stop(seconds_of(requests))
+        async with await PrefixCache(self._client, self._prefix, _is_party).open(requests) as cache:
             # A party re-enters only after all parties have left, so its new key has a higher revision than this
             # departure.
             while any(revision < left for revision in cache.revisions.values()):
-                if not await cache.next(deadline):
+                if not await cache.next(waiting):
                     return False
+        return True
+
+    async def _arrive(self, keepalive: LeaseKeepalive, waiting: Deadline | None, requests: Deadline | None) -> bool:
+        """Write this party's key and wait for all others; return False on timeout."""
+        async with await PrefixCache(self._client, self._prefix, _is_party).open(requests) as cache:
+            arriving = self._client.txn().put(self._key, b"", lease=keepalive.lease)
+            revision = (await arriving.commit(seconds_of(requests))).revision
+            keepalive.require_key(self._key, revision)
+            has_seen_own_key = False
+            with keepalive.on_loss(cache.close):
+                while not await self._have_all_arrived(cache, requests):
+                    has_changed = await cache.next(waiting if has_seen_own_key else requests)
+                    is_present = cache.revisions.get(self._key) == revision
+                    if keepalive.lost or (has_seen_own_key and not is_present):
+                        raise PlaceLost(self._name)
+                    if not has_changed:
+                        return False
+                    has_seen_own_key = is_present
         return True
 
     async def _have_all_arrived(self, cache: PrefixCache, deadline: Deadline | None) -> bool:

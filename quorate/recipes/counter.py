@@ -19,6 +19,8 @@ class Counter:
         visits = Counter(client, "visits")
         visits.add()  # 1
 
+    A key that has a lease or a time to live keeps it.
+
     Each addition takes effect exactly once, even across leader changes. Concurrent additions conflict and are retried,
     so for thousands per second write your own state machine instead.
     """
@@ -70,7 +72,7 @@ class AsyncCounter:
             assert found is None or isinstance(found, Item), found
             number = amount + (0 if found is None else self._number(found.value))
             change = self._client.txn().if_revision(self._key, 0 if found is None else found.revision)
-            change.put(self._key, b"%d" % number).otherwise().get(self._key)
+            change.put(self._key, b"%d" % number, lease=0 if found is None else found.lease).otherwise().get(self._key)
             outcome = await change.commit(deadline.left_s)
             if outcome.succeeded:
                 return number

@@ -10,8 +10,10 @@ from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
 
+from .callers import this_task, this_thread
 from .holders import AsyncQueueHolder, QueueHolder
 from .prefix_cache import PrefixCache, items_under
+from .timeouts import deadlines
 from .wait_queue import TTL_S, is_place
 
 
@@ -54,7 +56,7 @@ class Election(QueueHolder):
 
         Observers see `value`, which might be the candidate's address. The timeout and errors are as for `Lock.acquire`.
         """
-        return self._client.run_here(self._queue.wait(as_bytes("value", value), timeout))
+        return self._client.run_here(self._queue.wait(as_bytes("value", value), timeout, this_thread()))
 
     def resign(self, timeout: float = 5.0) -> None:
         """Give up leadership, or raise `NotHeld`.
@@ -99,7 +101,7 @@ class AsyncElection(AsyncQueueHolder):
 
     async def campaign(self, value: bytes | str = b"", timeout: float | None = None) -> bool:
         """Wait until this candidate is elected. On timeout, withdraw and return False."""
-        return await self._queue.wait(as_bytes("value", value), timeout)
+        return await self._queue.wait(as_bytes("value", value), timeout, this_task())
 
     async def resign(self, timeout: float = 5.0) -> None:
         """Give up leadership, or raise `NotHeld`."""
@@ -129,19 +131,19 @@ async def _leader(calls: AsyncKeyValueCalls, prefix: bytes, timeout: float) -> L
 async def _leaders(
     calls: AsyncKeyValueCalls, prefix: bytes, timeout: float | None
 ) -> AsyncGenerator[Leader | None, None]:
-    deadline = None if timeout is None else Deadline(timeout)
+    waiting, requests = deadlines(timeout)
     reported: Leader | str | None = "nothing"
-    async with await PrefixCache(calls, prefix, partial(is_place, prefix)).open(deadline) as cache:
+    async with await PrefixCache(calls, prefix, partial(is_place, prefix)).open(requests) as cache:
         while True:
             leader = _first(cache)
             if leader != reported:
-                await cache.confirm(deadline)
+                await cache.confirm(requests)
                 leader = _first(cache)
             if leader != reported:
                 reported = leader
                 yield leader
-                deadline = None if timeout is None else Deadline(timeout)
-            if not await cache.next(deadline):
+                waiting, requests = deadlines(timeout)
+            if not await cache.next(waiting):
                 return
 
 

@@ -6,7 +6,7 @@ from raft.errors import FatalError, NoEffect, UsageError
 
 
 class PlaceLost(FatalError):
-    """The holder's lease was not renewed in time, so another client may hold the lock.
+    """The holder's key was deleted or its lease was not renewed in time, so another client may hold the lock.
 
     Also raised for a semaphore permit, a leadership and a position in a barrier.
 
@@ -16,8 +16,9 @@ class PlaceLost(FatalError):
 
     def __init__(self, name: bytes) -> None:
         super().__init__(
-            f"{name!r} may have another holder: its lease was not renewed in time, because the cluster did not answer "
-            "or this process stalled; stop, or continue only with work that the fencing token protects"
+            f"{name!r} may have another holder: its key was deleted or overwritten, or its lease was not renewed in "
+            "time because the cluster did not respond or this process stalled; stop, or continue only with work that "
+            "the fencing token protects"
         )
         self.name = name
 
@@ -35,7 +36,7 @@ class NotHeld(UsageError):
 
 
 class AlreadyHeld(UsageError):
-    """This object already holds the lock, or waits for it; nothing was done.
+    """The calling thread or task has already acquired this object, or a barrier was entered twice; nothing was done.
 
     Attributes:
         name: the name of the lock.

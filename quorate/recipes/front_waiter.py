@@ -58,6 +58,11 @@ class FrontWaiter:
             event, None if deadline is None else deadline.left_s
         )
 
+    def wake(self, place: int) -> None:
+        """End a waiter's `become` early, because it has lost its entry."""
+        if place in self._waiting:
+            self._waiting[place].set()
+
     def leave(self, place: int) -> None:
         """Stop waiting, and let the next waiter take over the watch."""
         self._waiting.pop(place, None)

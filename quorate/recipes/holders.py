@@ -20,7 +20,7 @@ class Holder:
 
     @property
     def lost(self) -> bool:
-        """Whether the lease may have expired, so another client may be the holder. If true, stop work and release."""
+        """Whether the holder's key is gone or its lease may have expired. If true, stop work and release."""
         return self._queue.is_lost
 
     @property

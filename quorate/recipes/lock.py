@@ -8,6 +8,7 @@ from actors.arguments import as_bytes
 from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
 from raft.errors import InvalidConfig
 
+from .callers import this_task, this_thread
 from .errors import PlaceLost
 from .holders import AsyncQueueHolder, QueueHolder
 from .wait_queue import TTL_S
@@ -25,16 +26,17 @@ class _Held(QueueHolder):
     def acquire(self, timeout: float | None = None) -> bool:
         """Wait to become the holder. On timeout, leave the queue and return False.
 
-        Without a timeout this waits indefinitely, even while the cluster is unavailable.
+        Without a timeout this waits indefinitely, even while the cluster is unavailable. With a timeout of 0 it does
+        not wait for other holders, and gives the cluster 5 seconds to respond.
 
         Raises:
-            AlreadyHeld: this object is already the holder, or already waiting.
+            AlreadyHeld: this thread has already acquired this object. Other threads wait until it is released.
             Unavailable, OutcomeUnknown: the cluster did not respond in time. This object is not the holder, but may
                 block others until its ttl has passed.
             Overloaded, TooManyReads: every member has too many waiting clients.
             OutOfBounds: the name or the ttl is invalid.
         """
-        return self._client.run_here(self._queue.wait(self._owner, timeout))
+        return self._client.run_here(self._queue.wait(self._owner, timeout, this_thread()))
 
     def release(self, timeout: float = 5.0) -> None:
         """Release, or raise `NotHeld`.
@@ -60,7 +62,7 @@ class _Held(QueueHolder):
 
 
 class Lock(_Held):
-    """A fair distributed lock. It is not reentrant, and each `Lock` object is a separate holder.
+    """A fair distributed lock. It is not reentrant. Threads and greenlets may share a `Lock` object.
 
         with Lock(client, "printer") as lock:
             printer.print(page, fence=lock.token)
@@ -68,9 +70,9 @@ class Lock(_Held):
     A background thread renews the lock's lease, whatever your code is doing. The exception is a `LocalCluster` without
     `background=True`, which is paused while you block: there, let gevent run at least every two thirds of the ttl.
 
-    If the lease is not renewed in time, the lock is `lost` and another client may acquire it. Leaving the `with` block
-    then raises `PlaceLost`. A stalled process may notice this late, so if two holders at once would do harm, have the
-    protected resource check the fencing `token`.
+    If the lease is not renewed in time, or someone deletes the lock's key, the lock is `lost` and another client may
+    acquire it. Leaving the `with` block then raises `PlaceLost`. A stalled process may notice this late, so if two
+    holders at once would do harm, have the protected resource check the fencing `token`.
 
     Args:
         client: a `Client` or a `LocalCluster`.
@@ -91,7 +93,8 @@ class Semaphore(_Held):
         with Semaphore(client, "downloads", 3):
             download()
 
-    `permits` is 1 to 1000, and all clients must pass the same number.
+    `permits` is 1 to 1000, and all clients must pass the same number. Each object holds at most one permit, so threads
+    that share an object take turns.
     """
 
     def __init__(
@@ -111,7 +114,7 @@ class _AsyncHeld(AsyncQueueHolder):
 
     async def acquire(self, timeout: float | None = None) -> bool:
         """Wait to become the holder. On timeout, leave the queue and return False."""
-        return await self._queue.wait(self._owner, timeout)
+        return await self._queue.wait(self._owner, timeout, this_task())
 
     async def release(self, timeout: float = 5.0) -> None:
         """Release, or raise `NotHeld`."""
@@ -139,7 +142,7 @@ class AsyncLock(_AsyncHeld):
         async with AsyncLock(client, "printer") as lock:
             await printer.print(page, fence=lock.token)
 
-    A `Lock` and an `AsyncLock` with the same name exclude each other.
+    A `Lock` and an `AsyncLock` with the same name exclude each other. Tasks may share an `AsyncLock` object.
     """
 
     def __init__(

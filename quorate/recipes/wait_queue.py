@@ -9,17 +9,22 @@ The key is named after its lease, which distinguishes it from users' keys under 
 
 from __future__ import annotations
 
+from functools import partial
+
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from actors.errors import Compacted, LeaseExpired, Unavailable
+from quorate.client.held_keys import is_unchanged
 from quorate.client.kv_calls import AsyncKeyValueCalls
 from quorate.client.kv_types import Item
+from quorate.client.lease_keepalive import LeaseKeepalive, now_s
 from raft.errors import OutcomeUnknown, Overloaded, TooManyReads
 
-from .errors import AlreadyHeld, NotHeld, PlaceLost
+from .callers import Callers
+from .errors import NotHeld, PlaceLost
 from .front_waiter import FrontWaiter, Seen
-from .lease_keepalive import LeaseKeepalive, now_s
 from .prefix_cache import items_under, seconds_of
+from .timeouts import deadlines
 
 TTL_S = 10.0  # the default time to live of a lease
 NEAR = 16  # number of preceding lease ids that `_read_nearby` covers
@@ -39,7 +44,7 @@ class WaitQueue:
         self._keepalive: LeaseKeepalive | None = None
         self._is_holder = False
         self._token = 0
-        self._taken = False  # whether this object is waiting or holding
+        self._callers = Callers(self.name, calls.loop)
         self._begun_s = 0.0  # when this client began waiting
 
     @property
@@ -49,7 +54,7 @@ class WaitQueue:
 
     @property
     def is_lost(self) -> bool:
-        """Whether this client became a holder, but its lease may have expired since."""
+        """Whether this client became a holder, but its key is gone or its lease may have expired."""
         return self._is_holder and self.keepalive.lost
 
     @property
@@ -71,42 +76,54 @@ class WaitQueue:
             raise NotHeld(self.name)
         return self._token
 
-    async def wait(self, value: bytes, timeout: float | None) -> bool:
-        """Join the queue with `value` as the key's value, and wait to become a holder. Implements `Lock.acquire`."""
-        deadline = None if timeout is None else Deadline(timeout)
-        if self._taken:
-            raise AlreadyHeld(self.name)
-        self._taken = True
+    async def wait(self, value: bytes, timeout: float | None, caller: object) -> bool:
+        """Join the queue with `value` as the key's value, and wait to become a holder. Implements `Lock.acquire`.
+
+        `caller` identifies the calling thread or task, see `Callers`.
+        """
+        waiting, requests = deadlines(timeout)
+        if not await self._callers.enter(caller, waiting):
+            return False
         self._begun_s = now_s()
         try:
             while not self._is_holder:
                 try:
                     if self._keepalive is None:
-                        await self._enter(value, deadline)
-                    self._is_holder = await self._become_holder(deadline)
+                        await self._enter(value, requests)
+                    self._is_holder = await self._become_holder(waiting, requests)
                 except (LeaseExpired, PlaceLost):
-                    await self._give_up()  # and rejoin at the back of the queue
+                    await self._give_up(0.0)  # and rejoin at the back of the queue
                 except (Unavailable, OutcomeUnknown):
-                    if deadline is not None and self._keepalive is None:
+                    if waiting is not None and self._keepalive is None:
                         raise  # this client never joined the queue
-                if deadline is not None and not self._is_holder and not deadline.left_s:
+                if waiting is not None and not self._is_holder and not waiting.left_s:
+                    await self._give_up(seconds_of(requests))  # an entry left behind would fail the next try-lock
                     return False
         finally:
             if not self._is_holder:
-                self._taken = False
-                await self._give_up()
+                keepalive, self._keepalive = self._keepalive, None
+                self._callers.leave()
+                if keepalive is not None:
+                    await keepalive.stop(0.0)
+        self.keepalive.watch_key()
+        self.keepalive.warn_if_dropped(
+            self, f"{self.name!r} was garbage-collected while held; it stays held until its client is closed"
+        )
         return True
 
     async def leave(self, timeout: float) -> None:
         """Give up the entry, or raise `NotHeld`. If the cluster does not respond in time, the lease expires instead."""
         if not self._is_holder:
             raise NotHeld(self.name)
+        self._is_holder = False
         keepalive, self._keepalive = self.keepalive, None
-        self._is_holder = self._taken = False
-        await keepalive.stop(timeout)
+        try:
+            await keepalive.stop(timeout)
+        finally:
+            self._callers.leave()
 
     def check(self) -> None:
-        """Raise `NotHeld` unless this client became a holder, and `PlaceLost` if its lease may have expired."""
+        """Raise `NotHeld` unless this client became a holder, and `PlaceLost` if it `is_lost`."""
         if not self._is_holder:
             raise NotHeld(self.name)
         if self.keepalive.lost:
@@ -123,57 +140,67 @@ class WaitQueue:
             raise
         self._keepalive = keepalive
         self._token = entered.revision
+        keepalive.require_key(key, entered.revision)
 
-    async def _give_up(self) -> None:
+    async def _give_up(self, timeout: float) -> None:
         if self._keepalive is not None:
             keepalive, self._keepalive = self._keepalive, None
-            await keepalive.stop(0.0)
+            await keepalive.stop(timeout)
 
-    async def _become_holder(self, deadline: Deadline | None) -> bool:
+    async def _become_holder(self, waiting: Deadline | None, requests: Deadline | None) -> bool:
         """Wait to become a holder; return False on timeout. Raises `PlaceLost` if the entry is gone."""
         front = FrontWaiter.of(self._calls, self.prefix)
         try:
-            came = await front.become(self._token, deadline) and await self._watch_until_holder(front, deadline)
+            with self.keepalive.on_loss(partial(front.wake, self._token)):
+                is_front = await front.become(self._token, waiting)
+            # Even behind another waiter of this client, a try-lock must look: a semaphore may have permits for both.
+            may_look = is_front or seconds_of(requests) > 0
+            came = may_look and not self.keepalive.lost and await self._watch_until_holder(front, waiting, requests)
         finally:
             front.leave(self._token)
-        if came and self.keepalive.lost:
+        if self.keepalive.lost:
             raise PlaceLost(self.name)
         return came
 
-    async def _watch_until_holder(self, front: FrontWaiter, deadline: Deadline | None) -> bool:
+    async def _watch_until_holder(
+        self, front: FrontWaiter, waiting: Deadline | None, requests: Deadline | None
+    ) -> bool:
         seen = front.seen if self._permits == 1 else None
-        while True:
+        while not self.keepalive.lost:
             is_new = seen is None or seen.places.get(self.key) != self._token
             is_whole = True
             if seen is None or is_new:
-                seen = await self._read_nearby(deadline) if self._permits == 1 else None
+                seen = await self._read_nearby(requests) if self._permits == 1 else None
                 is_whole = seen is None
             if seen is None:
-                seen = await self._read_all(deadline)
+                seen = await self._read_all(requests)
                 if seen.places.get(self.key) != self._token:
                     raise PlaceLost(self.name)
             ahead = seen.ahead_of(self._token)
             if len(ahead) < self._permits:
-                if not is_new:
-                    await self._check_place(deadline)
+                if not is_new and not await is_unchanged(self._calls, self.key, self._token, seconds_of(requests)):
+                    raise PlaceLost(self.name)
                 if self._permits == 1:
                     front.seen = seen
                 return True
+            if waiting is not None and not waiting.left_s:
+                return False
             try:
-                gone = await self._wait_for_changes(ahead, seen.revision, deadline)
+                gone = await self._wait_for_changes(ahead, seen.revision, waiting)
             except Compacted:
                 seen = None  # the history was compacted during a long wait: reread the queue
             except (Overloaded, TooManyReads):
                 if now_s() - self._begun_s < NEWCOMER_S:
                     raise
                 await self._calls.loop.sleep(
-                    FALLBACK_POLL_S if deadline is None else min(FALLBACK_POLL_S, deadline.left_s)
+                    FALLBACK_POLL_S if waiting is None else min(FALLBACK_POLL_S, waiting.left_s)
                 )
                 seen = None
             else:
                 if gone is None:
                     return False
                 seen = seen.without(gone) if is_whole and len(ahead) - len(gone) < self._permits else None
+        return False
 
     async def _read_nearby(self, deadline: Deadline | None) -> Seen | None:
         """Read only the entries just before this one; None if there are none.
@@ -189,29 +216,24 @@ class WaitQueue:
         items, revision = await items_under(self._calls, self.prefix, deadline)
         return Seen({item.key: item.revision for item in items if is_place(self.prefix, item)}, revision)
 
-    async def _check_place(self, deadline: Deadline | None) -> None:
-        """Raise `PlaceLost` if the entry is gone."""
-        found = (await self._calls.range(self.key, limit=1, timeout=seconds_of(deadline))).items
-        if [(item.key, item.revision) for item in found] != [(self.key, self._token)]:
-            raise PlaceLost(self.name)
-
     async def _wait_for_changes(
         self, ahead: list[bytes], revision: int, deadline: Deadline | None
     ) -> set[bytes] | None:
         """Wait until enough of the keys ahead, read at `revision`, have changed that a permit may be free.
 
-        Return the keys that were deleted; None on timeout.
+        Return the keys that were deleted; None on timeout, or if this client's own entry is lost.
         """
         wanted = {"key": ahead[-1]} if self._permits == 1 else {"prefix": self.prefix}
         enough = 1 if self._permits == 1 else len(ahead) - self._permits + 1
         changed: dict[bytes, bool] = {}  # for each changed key, whether it was deleted
         async with await self._calls.watch(**wanted, from_revision=revision + 1, timeout=seconds_of(deadline)) as watch:
-            while len(changed) < enough:
-                event = await watch.next(None if deadline is None else deadline.left_s)
-                if event is None:
-                    return None
-                if event.key in ahead:
-                    changed[event.key] = event.value is None
+            with self.keepalive.on_loss(watch.close):
+                while len(changed) < enough:
+                    event = await watch.next(None if deadline is None else deadline.left_s)
+                    if event is None:
+                        return None
+                    if event.key in ahead:
+                        changed[event.key] = event.value is None
         return {key for key, is_gone in changed.items() if is_gone}
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from actors import Compacted, LocalCluster, OutOfBounds, Unavailable
 from actors.runtime.loop import run
+from quorate.client import lease_keepalive
 from quorate.client.kv_calls import AsyncKeyValueCalls
 from quorate.client.watches import AsyncWatch
 from quorate.recipes import (
@@ -34,6 +35,12 @@ TTL = 0.6
 @pytest.fixture(autouse=True)
 def ready(cluster):
     cluster.put("first", "1", T)
+
+
+@pytest.fixture
+def unwatched(monkeypatch):
+    """Keep holders from watching their own keys."""
+    monkeypatch.setattr(lease_keepalive, "WATCH_DELAY_S", 10 * T)
 
 
 def begin(function, *arguments):
@@ -80,7 +87,7 @@ def test_lock_is_granted_in_order_with_increasing_tokens(cluster):
     assert places(cluster, "l") == []
 
 
-def test_release_wakes_only_the_next_waiter(cluster, monkeypatch):
+def test_release_wakes_only_the_next_waiter(cluster, monkeypatch, unwatched):
     monkeypatch.setattr(FrontWaiter, "of", lambda calls, prefix: FrontWaiter(calls.loop))  # as if of many clients
     locks = [Lock(cluster, "l") for _ in range(4)]
     locks[0].acquire()
@@ -266,7 +273,7 @@ def test_uncertain_or_deleted_queue_entry_does_not_grant_the_lock(cluster):
         lock.release()
 
 
-def test_waiter_rereads_the_queue_after_history_is_compacted(cluster, monkeypatch):
+def test_waiter_rereads_the_queue_after_history_is_compacted(cluster, monkeypatch, unwatched):
     first, second = Lock(cluster, "l"), Lock(cluster, "l")
     seen = []
 
@@ -295,7 +302,7 @@ def test_waiter_rereads_the_queue_after_history_is_compacted(cluster, monkeypatc
     observing.kill()
 
 
-def test_lock_release_just_before_the_watch_starts_is_not_missed(cluster, monkeypatch):
+def test_lock_release_just_before_the_watch_starts_is_not_missed(cluster, monkeypatch, unwatched):
     first, second = Lock(cluster, "l"), Lock(cluster, "l")
     first.acquire()
     real = AsyncKeyValueCalls.watch
@@ -348,7 +355,7 @@ def test_lock_times_out_without_a_leader_and_is_acquired_after_recovery(cluster)
 
 
 @pytest.mark.parametrize("permits", [1, 2])
-def test_waiters_on_one_client_share_one_watch(cluster, permits, monkeypatch):
+def test_waiters_on_one_client_share_one_watch(cluster, permits, monkeypatch, unwatched):
     watches = []
     begin_watch, end_watch = AsyncKeyValueCalls.watch, AsyncWatch.close
 

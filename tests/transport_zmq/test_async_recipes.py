@@ -1,6 +1,7 @@
 """The asyncio recipes against a real node, alone and together with blocking clients."""
 
 import asyncio
+import time
 from contextlib import suppress
 
 import gevent
@@ -255,3 +256,51 @@ def test_async_recipes_need_the_key_value_store(nodes, closing):
     front = closing(InAsyncio(endpoints_of(nodes), machine=list))
     with pytest.raises(NotKeyValue):
         front.run(AsyncLock(front.client, "l").acquire())
+
+
+@pytest.mark.contract("C10")
+def test_holder_notices_a_deleted_key_while_its_loop_is_blocked(front, client):
+    lock, blocked = AsyncLock(front.client, "l", ttl=1000), Event()
+    assert front.run(lock.acquire(T))
+
+    async def work():
+        blocked.set()
+        until_s = time.monotonic() + T
+        while not lock.lost and time.monotonic() < until_s:
+            time.sleep(0.01)
+        return lock.lost
+
+    working = gevent.spawn(front.run, work())
+    wait_until(blocked.is_set)
+    client.delete(client.prefix("l/", timeout=T).items[0].key, T)
+    assert working.get(timeout=2 * T)
+    front.run(lock.release())
+
+
+def test_tasks_that_share_a_lock_wait_for_each_other(front):
+    lock, inside = AsyncLock(front.client, "l", ttl=1000), []
+
+    async def use():
+        async with lock:
+            inside.append(lock.token)
+            with pytest.raises(AlreadyHeld):
+                await lock.acquire()
+            assert not await AsyncLock(front.client, "l").acquire(0)
+            assert inside[-1] == lock.token
+
+    async def use_all():
+        await asyncio.gather(use(), use(), use())
+
+    front.run(use_all())
+    assert len(set(inside)) == 3
+
+
+def test_self_renewing_lease_is_revoked_when_its_block_ends(front):
+    async def use():
+        async with await front.client.grant(1000, T, keep_alive=True) as lease:
+            await front.client.put("alive", "yes", T, lease=lease)
+            assert not await lease.wait_lost(0)
+        assert lease.lost
+        assert await front.client.get("alive", T) is None
+
+    front.run(use())

@@ -5,6 +5,7 @@ import sys
 import gevent
 import pytest
 
+from quorate.client import lease_keepalive
 from quorate.recipes import Election, Lock, wait_queue
 from tests.transport_zmq.children import PIPE, Child
 from tests.transport_zmq.nodes import T, wait_until
@@ -59,6 +60,7 @@ def test_waiter_gets_the_lock_after_the_holder_and_the_leader_are_killed(nodes, 
 
 
 def test_watch_limit_rejects_only_new_waiters(tmp_path, closing, monkeypatch):
+    monkeypatch.setattr(lease_keepalive, "WATCH_DELAY_S", 10 * T)  # leaves the only slot to the waiters
     limits = ClientLimits(frame_bytes=2**20, all_watches=1)
     nodes = cluster(closing, tmp_path, ids=("n1",), limits=limits)
     endpoints = endpoints_of(nodes)

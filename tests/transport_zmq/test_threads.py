@@ -12,7 +12,7 @@ from actors.runtime import background
 from actors.runtime.gevent_actor import GeventFuture
 from quorate.client import client as client_module
 from quorate.client.client_core import ClientCore
-from quorate.recipes import Lock
+from quorate.recipes import Barrier, Election, Lock
 from tests.descriptors import no_descriptor_leaked, open_descriptors
 from tests.threads import directly, in_a_thread, in_threads
 from tests.transport_zmq.nodes import wait_until
@@ -50,6 +50,30 @@ def test_lock_can_be_released_from_another_thread(client):
         assert thread(lambda lock=lock: lock.acquire(T)) is True
         assert other(lock.release) is None
         assert client.prefix("lock/").items == []
+
+
+def test_threads_that_share_a_lock_wait_for_each_other(client):
+    lock = Lock(client, "lock", ttl=60)
+
+    def add():
+        with lock:
+            client.put("sum", str(int(client.get("sum", T) or 0) + 1), T)
+
+    adding = [gevent.spawn(thread, add) for thread in (in_a_thread, directly, in_a_thread, in_a_thread)]
+    gevent.joinall(adding, T, raise_error=True)
+    assert client.get("sum", T) == b"4"
+
+
+def test_timeout_of_zero_takes_what_is_free(client):
+    client.put("warm", "up", T)
+    lock, election, barrier = Lock(client, "lock", ttl=60), Election(client, "e", ttl=60), Barrier(client, "b", 1)
+    assert (lock.acquire(0), election.campaign("me", 0), barrier.enter(0)) == (True, True, True)
+    assert (Lock(client, "lock").acquire(0), Election(client, "e").campaign("you", 0)) == (False, False)
+    assert not Barrier(client, "other", 2).enter(0)
+    assert [leader.value for leader in election.observe(0)] == [b"me"]
+    assert barrier.leave(0)
+    election.resign()
+    lock.release()
 
 
 def test_lock_loss_immediately_wakes_a_waiter_in_another_thread(client):

@@ -3,8 +3,9 @@
 from contextlib import ExitStack
 from pathlib import Path
 
+from quorate import Lock
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
-from tests.upgrade.lock_users import GREENLETS, TURNS
+from tests.upgrade.lock_users import GREENLETS, TURNS, T
 from tests.upgrade.programs import PIPES, TODAYS
 from transport_zmq import Client
 
@@ -27,3 +28,20 @@ def test_clients_of_both_versions_never_hold_a_lock_at_the_same_time(released, t
     client = closing(Client(member.client_address))
     assert client.get("sum") == b"%d" % (len(processes) * GREENLETS * TURNS)
     assert client.prefix("shared/").items == client.prefix("permits/").items == []
+
+
+def test_lock_works_against_a_member_of_the_previous_release(previous, tmp_path, closing):
+    ports = free_ports(3)
+    member = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}"))
+    member.start(**previous.place)
+    until(lambda: member.is_ready, "does it lead")
+    client = closing(Client(member.client_address))
+    lock = Lock(client, "printer", ttl=15)
+    assert lock.acquire(T)
+    granted_s = lock._queue.keepalive._until_s
+    assert not Lock(client, "printer").acquire(0)
+    until(lambda: lock._queue.keepalive._until_s > granted_s, "is the lease renewed")
+    assert lock.held
+    client.delete(client.prefix("printer/").items[0].key, T)
+    assert lock.wait_lost(T)
+    lock.release()
