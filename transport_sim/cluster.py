@@ -108,6 +108,7 @@ class Cluster:
         role_changed: a hook, called with (host, role) when a node changes its role.
         overheard: an optional hook, called with (receiver, message) for each delivered message.
         looked_at: a hook, called with a host after each of its batches was checked.
+        turn_checks: further checks, called with a host after each of its batches.
         storage_failed: a hook, called with a host whose node stopped because its disk failed.
         trace: the trace recorder, which registers itself here, or None.
         witness_degraded: how often a leader entered degraded mode, in which a witness gets the whole log.
@@ -129,6 +130,7 @@ class Cluster:
         self.role_changed: Callable[[Host, str], None] = lambda host, role: None
         self.overheard: Callable[[str, Message], None] | None = None
         self.looked_at: Callable[[Host], None] = lambda host: None
+        self.turn_checks: list[Callable[[Host], None]] = []
         self.storage_failed: Callable[[Host], None] = lambda host: None
         self.trace: Recorder | None = None
         self.witness_degraded = 0
@@ -283,6 +285,8 @@ class Cluster:
             self.setting.application.turn_ended(host)
             if self.network.places is not None:
                 self.network.places.turn_ended(host)
+            for check in self.turn_checks:
+                check(host)
         except InvariantError as broken:
             broken.node = host.id
             raise

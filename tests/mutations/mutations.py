@@ -13,6 +13,7 @@ from .connections import CONNECTIONS
 from .histories import HISTORIES
 from .identity import IDENTITY
 from .key_value import KEY_VALUE
+from .locks import LOCKS
 from .members_and_reads import MEMBERS_AND_READS
 from .moving import MOVING
 from .mutation import Mutation, in_actors, in_core
@@ -393,6 +394,7 @@ MUTATIONS = (
     *CONNECTIONS,
     *HISTORIES,
     *KEY_VALUE,
+    *LOCKS,
     *RESTORING,
     *RESTORED,
     *SAVING,

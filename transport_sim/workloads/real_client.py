@@ -16,7 +16,7 @@ from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.client.requester import Requester
 from actors.client.session_client import SessionClient
-from actors.errors import ClusterClosed, ResultNotKept
+from actors.errors import ClusterClosed, ResultNotKept, Unavailable
 from actors.runtime.loop import Loop, Stop
 from quorate.client.dispatch import Core, Dispatcher, Runner
 from quorate.client.kv_calls import AsyncKeyValueCalls
@@ -34,6 +34,8 @@ from .waiting import Waiting
 
 if TYPE_CHECKING:
     from transport_sim.cluster import Cluster
+
+BACK_OFF_US = 500_000  # the longest pause of the client before it retries a read or a watch
 
 
 class RealClient:
@@ -58,6 +60,9 @@ class RealClient:
         self.acknowledged_position = 0
         self.refused: list[bytes] = []
         self._oracle = oracle
+        self._scheduler = cluster.scheduler
+        self._reads = 0  # in flight
+        self._read_failed_us: int | None = None
         self._decode = KeyValue().decode_result
         self._links = links = Links(cluster, cluster.rng.fork(f"{name} links"))
         self._requester = Requester(lambda: links.members, links.submit, cluster.leadership)
@@ -78,6 +83,23 @@ class RealClient:
     @paused.setter
     def paused(self, paused: bool) -> None:
         self._links.paused = paused
+
+    def is_connected(self, revision: int) -> bool:
+        """Whether nothing keeps this client from knowing the store at a revision.
+
+        It waits for no read and no retry, and all its watches are at responsive members that have the revision.
+        """
+        failures_us = [each for each in (self._read_failed_us, self._waiting.failed_us) if each is not None]
+        if self.paused or self._reads or any(self._scheduler.now_us - each <= BACK_OFF_US for each in failures_us):
+            return False
+        return all(
+            host.actor is not None
+            and host.starts == starts
+            and host.actor.last_message is None
+            and not (host.is_witness or host.machine.is_restoring)
+            and host.machine.inner.expected.revision >= revision
+            for host, starts in self._waiting.pending.values()
+        )
 
     def stop(self) -> None:
         """Close the client and cancel its tasks. Idempotent."""
@@ -112,7 +134,14 @@ class RealClient:
     async def read(self, query: bytes, deadline: Deadline, consistency: str, node: str | None) -> Any:
         """Serve a linearizable or lease read."""
         self._announce(query)
-        return await read(self._requester, query, consistency, deadline, node)
+        self._reads += 1
+        try:
+            return await read(self._requester, query, consistency, deadline, node)
+        except Unavailable:
+            self._read_failed_us = self._scheduler.now_us
+            raise
+        finally:
+            self._reads -= 1
 
     async def waiter(self, deadline: Deadline) -> Waiter:
         """Return `new_waiter()`."""

@@ -159,6 +159,16 @@ class CheckedStore:
         self.encode_result = self._store.encode_result
         self.decode_result = self._store.decode_result
 
+    @property
+    def expected(self) -> State:
+        """The model's state, which the store must equal."""
+        return self._expected
+
+    @property
+    def now_ms(self) -> int:
+        """The log time of the last applied entry."""
+        return self._now_ms
+
     def use_version(self, version: int) -> None:
         """Check that this member supports the active machine version."""
         assert version <= self.version, "a version that the members cannot follow is in force"

@@ -31,7 +31,8 @@ class Waiting:
         announce: called with each query before it is sent.
 
     Attributes:
-        pending: the queries that were sent, or are about to be sent, each with its node.
+        pending: the queries that were sent, or are about to be sent, each with its node and the node's start count.
+        failed_us: when a node last refused a query or was down; None if never.
     """
 
     def __init__(
@@ -41,7 +42,8 @@ class Waiting:
         is_paused: Callable[[], bool],
         announce: Callable[[Any], None] = lambda query: None,
     ) -> None:
-        self.pending: dict[WaitFor, Host] = {}
+        self.pending: dict[WaitFor, tuple[Host, int]] = {}
+        self.failed_us: int | None = None
         self._announce = announce
         self._scheduler = cluster.scheduler
         self._loop = cluster.loop
@@ -82,12 +84,13 @@ class Waiting:
         outcome = self._loop.future()
         host = self._hosts[member]
         if host.actor is None:
+            self.failed_us = self._scheduler.now_us
             outcome.answer(NodeStopped(member), None)
             return outcome
         message = request(lambda error, result: None)
         if isinstance(message, WaitFor):
             self._announce(message.query)
-            self.pending[message] = host
+            self.pending[message] = host, host.starts
             message.reply = partial(self._replied, message, message.reply)
             self._scheduler.after(CONNECTION_US, self._watch_for_crash, host, host.starts, message)
         else:
@@ -113,5 +116,7 @@ class Waiting:
     def _replied(self, message: WaitFor, reply: Done, error: Exception | None, result: Any) -> None:
         if isinstance(error, InvariantError):
             raise error  # a violation; the node would otherwise report it as a query error
+        if error is not None:
+            self.failed_us = self._scheduler.now_us
         self.pending.pop(message, None)
         reply(error, result)
