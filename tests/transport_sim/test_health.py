@@ -5,16 +5,17 @@ from types import SimpleNamespace as Object
 import pytest
 
 from raft.events.observer import FollowerHealth
+from raft.membership import Configuration
 from transport_sim.checks.health import Health
 from transport_sim.world.checker_state import InvariantError
 
 NOW_MS = 1000
 
 
-def report_after_an_answer(advanced_ms, followers=("n2",)):
+def report_after_an_answer(advanced_ms, followers=("n2",), is_bound=True):
     """A leader takes an answer of n2 with new entries, and reports followers as stuck, all in one turn."""
     leading = Object(round=0, progress=dict.fromkeys(followers, Object(has_lost=False, advanced_ms=advanced_ms)))
-    configuration = Object(members=("n1", *followers), witnesses=(), incarnations={})
+    configuration = Configuration(("n1", *followers), incarnations={"n2": 7} if is_bound else {"n1": 3}, cluster=1)
     host = Object(id="n1", node=Object(now=NOW_MS, term=1, leading=leading, configuration=configuration))
     health = Health([host], 150, 0)
     health.turn_ended(host)
@@ -30,6 +31,11 @@ def test_checker_accepts_a_response_just_after_a_stuck_follower_report():
 def test_checker_accepts_a_response_just_after_several_stuck_follower_reports():
     # Seed 26200414: the first report took all answers, so the second one seemed wrong.
     report_after_an_answer(advanced_ms=NOW_MS, followers=("n3", "n2"))
+
+
+def test_response_of_an_unbound_follower_is_not_progress():
+    # Seed 58001573: the leader bound the follower because of this response, and had to drop the response itself.
+    report_after_an_answer(advanced_ms=0, is_bound=False)
 
 
 def test_leader_that_ignores_responses_is_detected():

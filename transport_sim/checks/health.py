@@ -44,7 +44,7 @@ class Reign:
         round: the last observed round of heartbeats.
         last_index: the leader's last log index as of that round.
         configuration: the leader's configuration as of its last batch.
-        answers: responses received but not yet handled.
+        answers: responses received but not yet handled, each with whether its sender was bound on arrival.
         answered: the followers whose responses the leader handles in this batch.
     """
 
@@ -54,7 +54,7 @@ class Reign:
         self.last_index = 0
         self.configuration: Configuration | None = None
         self.followers: dict[str, Follower] = {}
-        self.answers: list[AppendAccepted | SnapshotReceived] = []
+        self.answers: list[tuple[AppendAccepted | SnapshotReceived, bool]] = []
         self.answered: set[str] = set()
 
 
@@ -74,7 +74,7 @@ class Health:
     def answers(self, host: Host, message: AppendAccepted | SnapshotReceived) -> None:
         reign = self._reigns.get(host.id)
         if reign is not None and message.term == reign.term:
-            reign.answers.append(message)
+            reign.answers.append((message, host.node.configuration.has(message.sender, message.incarnation)))
 
     def reported(self, host: Host, event: FollowerHealth) -> None:
         """Check a leader's report that a follower is stuck, or no longer stuck."""
@@ -128,7 +128,7 @@ class Health:
         now_ms = host.node.now
         members = host.node.configuration.members
         bound = host.node.configuration.incarnations
-        for answer in reign.answers:
+        for answer, was_bound in reign.answers:
             reign.answered.add(answer.sender)
             if answer.sender not in members or bound.get(answer.sender, answer.incarnation) != answer.incarnation:
                 continue  # may be a late response from a removed member that is later added again
@@ -137,7 +137,9 @@ class Health:
                 follower.advanced_ms = now_ms
             elif answer.match_index > follower.match_index:
                 follower.match_index = answer.match_index
-                follower.advanced_ms = follower.matched_ms = now_ms
+                follower.advanced_ms = now_ms
+                if was_bound:  # otherwise the leader drops the response, unless it binds the sender first (M6)
+                    follower.matched_ms = now_ms
         reign.answers.clear()
 
     def _check(self, host: Host, reign: Reign, id: str) -> None:
