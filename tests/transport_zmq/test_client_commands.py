@@ -74,7 +74,7 @@ def test_put_get_cas_and_delete_work(shell):
 
 
 def test_data_commands_print_json(shell):
-    assert shell.json("put", "k", "1") == {"ok": True, "key": "k"}
+    assert shell.json("put", "k", "1") == {"ok": True, "key": "k", "revision": 2}
     assert shell.json("get", "k") == {"ok": True, "key": "k", "found": True, "value": "1"}
     assert shell.json("get", "none", code=1) == {"ok": True, "key": "none", "found": False, "value": None}
     assert set(shell.json("get", "k", "--consistency", "stale")) == {"ok", "key", "found", "value", "staleness_s"}
@@ -93,12 +93,12 @@ def test_get_with_prefix_lists_matching_keys(shell):
     assert shell("get", "--prefix", "none", code=1) == ""
     assert "cannot read stale values" in shell("get", "--prefix", "job/", "--consistency", "stale", code=2)
     told = shell.json("get", "--prefix", "other")
-    assert told["items"] == [{"key": "other", "value": "value of\nother", "revision": 0, "lease": None}]
+    assert told["items"] == [{"key": "other", "value": "value of\nother", "revision": 4, "lease": None}]
     assert shell.json("get", "--prefix", "none", code=1)["items"] == []
 
 
 def test_key_with_a_ttl_expires(shell):
-    assert shell.json("put", "long", "1", "--ttl", "3600") == {"ok": True, "key": "long", "lease": 1}
+    assert shell.json("put", "long", "1", "--ttl", "3600") == {"ok": True, "key": "long", "revision": 2, "lease": 1}
     assert shell.json("get", "--prefix", "long")["items"][0]["lease"] == 1
     assert shell.json("put", "k", "1", "--ttl", "1")["lease"] == 2
     wait_until(lambda: shell.json("get", "--prefix", "k", code=None)["items"] == [], 20)
@@ -131,7 +131,7 @@ def test_binary_keys_are_supported(shell):
     named = ("--key-base64", base64.b64encode(key).decode())
     known = {"key_base64": named[1]}
 
-    assert shell.json("put", *named, "1") == {"ok": True, **known}
+    assert shell.json("put", *named, "1") == {"ok": True, **known, "revision": 2}
     assert shell("get", *named) == "1\n"
     (item,) = shell.json("get", "--prefix", "")["items"]
     assert item["key_base64"] == named[1]

@@ -17,7 +17,7 @@ from typing import Any, NoReturn
 import click
 from click.core import ParameterSource
 
-from actors.errors import Unavailable
+from actors.errors import StoreFull, Unavailable
 from actors.runtime.loop import Loop
 from actors.runtime.poll_loop import PollLoop
 from actors.text import one_line
@@ -139,6 +139,8 @@ def fail(error: Exception, as_json: bool) -> NoReturn:
     text = str(error)
     if isinstance(error, OSError):
         text = f"{error.filename}: {error.strerror}" if error.filename else str(error.strerror)
+    elif isinstance(error, StoreFull):
+        text += ". Use `quorate delete --prefix KEY` or `quorate quota set SIZE`"
     if as_json:
         click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": text}))
     else:

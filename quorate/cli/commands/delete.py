@@ -1,4 +1,4 @@
-"""`quorate delete`: delete a key."""
+"""`quorate delete`: delete a key, or all keys with a prefix."""
 
 from __future__ import annotations
 
@@ -13,12 +13,18 @@ from .asking import NO, as_key, as_line, asks, tell, with_key
 
 @click.command("delete")
 @with_key
+@click.option("--prefix", is_flag=True, help="Delete all keys that begin with KEY.")
+@click.option("--allow-empty", is_flag=True, help="With --prefix, accept an empty KEY, which deletes every key.")
 @asks
-def command(client: Client, timeout: float, as_json: bool, key: bytes) -> None:
+def command(client: Client, timeout: float, as_json: bool, key: bytes, prefix: bool, allow_empty: bool) -> None:
     """Delete KEY and its value.
+
+    With --prefix, up to 1,000 keys are deleted atomically. More are deleted in batches, each with its own --timeout, so
+    a command that fails may have deleted some of them; it is safe to repeat. --json prints their number as "count".
 
     \b
       quorate delete color
+      quorate delete --prefix jobs/
 
     \b
     Exit codes:
@@ -29,7 +35,17 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes) -> None:
       4  outcome unknown: it may have been deleted, or may still be
       5  refused; a retry would be refused too
     """
-    deleted = client.delete(key, timeout)
-    tell(as_json, {**as_key(key), "deleted": deleted}, "ok" if deleted else f"there was no key {as_line(key)}")
+    if allow_empty and not prefix:
+        raise click.UsageError("--allow-empty needs --prefix")
+    if prefix and not key and not allow_empty:  # typically an unset shell variable
+        raise click.UsageError("the prefix is empty, which matches every key; to delete them all, add --allow-empty")
+    if prefix:
+        count = client.delete_prefix(key, timeout, allow_empty=allow_empty)
+        deleted = count > 0
+        text = f"deleted {count} key{'' if count == 1 else 's'}" if deleted else f"no key begins with {as_line(key)}"
+        tell(as_json, {**as_key(key, "prefix"), "deleted": deleted, "count": count}, text)
+    else:
+        deleted = client.delete(key, timeout)
+        tell(as_json, {**as_key(key), "deleted": deleted}, "ok" if deleted else f"there was no key {as_line(key)}")
     if not deleted:
         sys.exit(NO)

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import click
 
-from actors.client.deadline import Deadline
 from quorate.client.client import Client
-from raft.machines import kv_commands
 
 from .asking import as_key, asks, read_value, tell, with_key
 
@@ -22,7 +20,8 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, value: st
 
     If VALUE is -, it is read from standard input. The write takes effect exactly once, even if it is sent again.
 
-    With --ttl the key has a lease of its own; --json prints its id.
+    With --ttl the key has a lease of its own, which ends when the key is overwritten or deleted. --json prints the
+    revision of the write, and the id of that lease.
 
     \b
       quorate put color blue
@@ -33,15 +32,13 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, value: st
       2  usage error
       3  timed out; nothing was changed
       4  outcome unknown: it may have been stored, or may still be
-      5  refused; a retry would be refused too
+      5  refused, for example by a full store; a retry would be refused too
     """
     data = read_value(value)
-    if ttl is None:
-        client.put(key, data, timeout)
-        tell(as_json, as_key(key), "ok")
-    else:
-        kv_commands.put(key, data)  # validates the key and value before a lease is granted
-        deadline = Deadline(timeout)
-        lease = client.grant(ttl, deadline.left_s)
-        client.put(key, data, deadline.left_s, lease=lease)
-        tell(as_json, {**as_key(key), "lease": lease.id}, "ok")
+    if not as_json:
+        client.put(key, data, timeout, ttl=ttl)
+        click.echo("ok")
+        return
+    item = client.put_item(key, data, timeout, ttl=ttl)
+    lease = {"lease": item.lease} if item.lease else {}
+    tell(as_json, {**as_key(key), "revision": item.revision, **lease}, "")

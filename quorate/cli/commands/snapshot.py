@@ -169,9 +169,9 @@ def import_(file: str, directory: Path, node: str | None, as_json: bool) -> None
     it only what came after the snapshot, so a large state need not travel over the network. If FILE is -, the snapshot
     is read from standard input.
 
-    Nothing is overwritten: DIRECTORY must be empty or not exist. No member of the snapshot may have the same id. To
-    replace a member that has lost its directory, and with it its votes and acknowledgements, remove it first and take a
-    new snapshot. To make a new cluster after a majority is lost, use quorate restore.
+    Nothing is overwritten: DIRECTORY must be empty or not exist. The new member's id must not already be in the
+    snapshot's membership. To replace a member that has lost its directory, and with it its votes and acknowledgements,
+    remove it first and take a new snapshot. To make a new cluster after a majority is lost, use quorate restore.
 
     Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a snapshot, 2 when this member cannot start
     from it, or a file cannot be read or written.

@@ -22,6 +22,7 @@ from transport_zmq.sockets.address import is_board
 
 from . import tables
 from .asking import NO, asks, pause, uses_default_endpoints
+from .sizes import format_size
 
 EVERY_S = 1.0
 SESSION_WARNING_RATIO = 0.9  # warn when this fraction of the session limit is in use
@@ -145,7 +146,7 @@ def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str | Tex
         *(f"{node[number]:,}" for number in ("term", "commit_index", "applied_index")),
         "-" if leading is None or leads else f"{max(0, leading['commit_index'] - node['applied_index']):,}",
         _ago(node.get("staleness_ms")),
-        _bytes(node.get("disk_bytes")),
+        format_size(node.get("disk_bytes")),
     ]
 
 
@@ -230,13 +231,3 @@ def _ago(age_ms: int | None) -> str:
     if age_ms is None:
         return "-"
     return f"{age_ms} ms" if age_ms < 10_000 else f"{age_ms // 1000} s"
-
-
-def _bytes(size: float | None) -> str:
-    if size is None:
-        return "-"
-    for unit in ("B", "KiB", "MiB", "GiB"):
-        if size < 1024:
-            return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
-        size /= 1024
-    return f"{size:.1f} TiB"

@@ -1,0 +1,91 @@
+"""`quorate lease`, `quota`, `delete --prefix` and `cas --keep-lease`, against a real node."""
+
+import re
+
+import pytest
+
+from quorate.cli.commands.sizes import parse_size
+from tests.transport_zmq.served import cluster, endpoints_of
+from tests.transport_zmq.test_client_commands import Shell
+
+
+@pytest.fixture
+def shell(tmp_path, closing):
+    shell = Shell("--endpoints", ",".join(endpoints_of(cluster(closing, tmp_path))), "--timeout", "30")
+    shell("quota", "set", "none")  # waits for the feature level
+    return shell
+
+
+def test_put_with_a_ttl_keeps_one_lease_per_key(shell):
+    first, second = (shell.json("put", "k", value, "--ttl", "3600") for value in "12")
+
+    assert second["revision"] == first["revision"] + 1
+    assert [lease["lease"] for lease in shell.json("lease", "list")["leases"]] == [second["lease"]]
+
+
+def test_cas_keeps_the_lease_only_on_request(shell):
+    lease = shell.json("put", "k", "1", "--ttl", "3600")["lease"]
+
+    assert shell("cas", "k", "1", "2", "--keep-lease") == "ok\n"
+    assert shell("cas", "k", "1", "3", "--keep-lease", code=1).startswith("not stored: k holds another value")
+    assert [(item["value"], item["lease"]) for item in shell.json("get", "--prefix", "k")["items"]] == [("2", lease)]
+    shell("cas", "k", "2", "3")
+    assert shell.json("get", "--prefix", "k")["items"][0]["lease"] is None
+    assert "no lease to keep" in shell("cas", "k", "1", "--absent", "--keep-lease", code=2)
+
+
+def test_delete_with_a_prefix_deletes_everything_only_on_request(shell):
+    for key in ("job/1", "job/2", "job0"):
+        shell("put", key, "1")
+
+    assert "add --allow-empty" in shell("delete", "--prefix", "", code=2)
+    assert "needs --prefix" in shell("delete", "job0", "--allow-empty", code=2)
+    assert shell.json("delete", "--prefix", "job/") == {"ok": True, "prefix": "job/", "deleted": True, "count": 2}
+    assert shell("delete", "--prefix", "job/", code=1) == "no key begins with job/\n"
+    assert shell("delete", "--prefix", "", "--allow-empty") == "deleted 1 key\n"
+
+
+def test_leases_are_listed_shown_and_revoked(shell):
+    assert shell("lease", "list") == ""
+    id = shell.json("put", "a\nb", "1", "--ttl", "3600")["lease"]
+    summary = rf"{id}: \d+\.\d s left of 3600\.0 s, 1 key\n"
+
+    assert re.fullmatch(summary, shell("lease", "list"))
+    assert re.fullmatch(summary + r"  a\\nb\n", shell("lease", "show", str(id)))
+    shown = shell.json("lease", "show", str(id))
+    assert 0 < shown.pop("remaining_s") <= 3600
+    assert shown == {"ok": True, "lease": id, "found": True, "ttl_s": 3600, "keys": [{"key": "a\nb"}]}
+
+    assert shell.json("lease", "revoke", str(id)) == {"ok": True, "lease": id, "revoked": True}
+    shell("get", "a\nb", code=1)
+    assert shell.json("lease", "show", str(id), code=1) == {"ok": True, "lease": id, "found": False}
+    assert shell("lease", "revoke", str(id), code=1).startswith(f"there is no lease {id}")
+    assert "not a valid integer" in shell("lease", "show", "seven", code=2)
+
+
+def test_full_store_refuses_writes_and_names_the_remedy(shell):
+    assert shell("quota", "set", "1KiB") == "the quota is 1.0 KiB\n"
+    shell("put", "k", "x" * 351)
+    assert shell("quota", "show") == "size:   512 B\nquota:  1.0 KiB (50% used)\nkeys:   1\nleases: 0\n"
+
+    large = "x" * 1000
+    for write in (("put", "l", large), ("put", "l", large, "--ttl", "60"), ("cas", "l", large, "--absent")):
+        assert re.search("the store is full.*quorate quota set", shell(*write, code=5))
+        assert shell.json(*write, code=5)["error"] == "StoreFull"
+
+    assert shell.json("quota", "set", "none") == {"ok": True, "quota": None}
+    assert shell.json("quota", "show") == {"ok": True, "bytes": 512, "keys": 1, "leases": 0, "quota": None}
+    shell("put", "l", large)
+
+
+def test_invalid_quota_is_a_usage_error():
+    shell = Shell()
+    assert "'lots' is not a size" in shell("quota", "set", "lots", code=2)
+    assert "add a unit" in shell("quota", "set", "512", code=2)
+    assert "use none for no quota" in shell("quota", "set", "0", code=2)
+
+
+def test_sizes_have_binary_and_decimal_units():
+    sizes = {"4096": 4096, "4096B": 4096, "512MiB": 512 << 20, "1.5Gi": 3 << 29, "1.0 KiB": 1024, "2gb": 2 * 10**9}
+    assert {text: parse_size(text) for text in sizes} == sizes
+    assert {parse_size(text) for text in ("", "MiB", "-1", "1e9", "1,5GiB", "nan", "5iB", "1PiB")} == {None}
