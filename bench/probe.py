@@ -65,3 +65,9 @@ def processor_s(pid: int) -> float:
     """Return the CPU time used so far by all threads of a process; Linux only."""
     threads = Path(f"/proc/{pid}/task").iterdir()
     return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
+
+
+def peak_rss_bytes(pid: int) -> int:
+    """Return the highest RSS that a process has had."""
+    fields = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+    return int(fields["VmHWM"].split()[0]) * 1024

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, Protocol
 import gevent
 from gevent.socket import wait_read
 
-from bench.probe import processor_s
+from bench.probe import peak_rss_bytes, processor_s
 from quorate.cli.bench.histogram import Histogram
 from quorate.cli.bench.load import WARM_UP_PART
 from quorate.cli.bench.run import BenchmarkFailed, Measured
@@ -94,9 +94,7 @@ def measured(load: Load, latencies: Histogram, seconds: float, failed: int) -> M
 
 def growth(answer: dict[str, float], pids: list[int]) -> Growth:
     """Combine a load generator's output with the members' peak memory."""
-    lines = [line.split() for pid in pids for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
-    peaks = [int(words[1]) for words in lines if words[0] == "VmHWM:"]
-    return Growth(**answer, peak_mb=max(peaks) * 1024 / 1e6)
+    return Growth(**answer, peak_mb=max(map(peak_rss_bytes, pids)) / 1e6)
 
 
 def idle_percent(pids: list[int], seconds: float) -> list[float]:
