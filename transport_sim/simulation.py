@@ -26,7 +26,7 @@ from transport_sim.faults.rolling import RollingRestart
 from transport_sim.faults.targeted_faults import TargetedFaults
 from transport_sim.faults.turnover import Turnover
 from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
-from transport_sim.workloads import lock_users
+from transport_sim.workloads import lock_users, mirroring
 from transport_sim.workloads.caller import Caller
 from transport_sim.workloads.processes import ClientProcess, Process, start_processes
 from transport_sim.workloads.product_client import ProductClient
@@ -187,6 +187,8 @@ class Simulation:
         if not user_test and root.fork("locks?").happens(lock_users.SHARE):
             self.lock_users = lock_users.LockUsers(cluster, root.fork("locks"), oracle, "clock-jump" in profile.struck)
             self.real_clients += self.lock_users.clients
+        if not user_test and root.fork("mirror").happens(mirroring.SHARE):
+            self.real_clients.append(mirroring.MirrorClient(cluster, oracle))
         self.processes = start_processes(self.workload.clients if self.workload else user_test.clients, cluster)
         pause_us = rng.pick(pauses_us)
         self.reader = Reader(scheduler, root.fork("reader"), hosts, pause_us, self._acknowledged_commands, record)

@@ -15,6 +15,7 @@ from .identity import IDENTITY
 from .key_value import KEY_VALUE
 from .locks import LOCKS
 from .members_and_reads import MEMBERS_AND_READS
+from .mirrors import MIRRORS
 from .moving import MOVING
 from .mutation import Mutation, in_actors, in_core
 from .progress import PROGRESS
@@ -395,6 +396,7 @@ MUTATIONS = (
     *HISTORIES,
     *KEY_VALUE,
     *LOCKS,
+    *MIRRORS,
     *RESTORING,
     *RESTORED,
     *SAVING,

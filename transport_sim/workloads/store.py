@@ -137,6 +137,18 @@ class Oracle:
             self.states.append(state)
         return self._steps[key]
 
+    def contents_at(self, revision: int, prefix: bytes) -> list[dict[bytes, bytes]]:
+        """Return the keys with a prefix, and their values, at a revision: once for each cluster that has reached it."""
+        found = []
+        for (parent, step, _), (number, _) in self._steps.items():
+            before, after = self.states[parent], self.states[number]
+            if before.revision < revision <= after.revision and step[0] != "skip":
+                values: dict[bytes, bytes | None] = {key: item.value for key, item in before.items.items()}
+                for _, key, value in after.changes_of(prefix, True, before.revision + 1, revision + 1):
+                    values[key] = value
+                found.append({k: v for k, v in values.items() if v is not None and k.startswith(prefix)})
+        return found
+
 
 class CheckedStore:
     """A `KeyValue` that raises `InvariantError` when it diverges from the model.
