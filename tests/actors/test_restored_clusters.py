@@ -70,7 +70,9 @@ def test_restore_invalidates_old_leases_tokens_and_watch_revisions(tmp_path):
 
 
 @pytest.mark.contract("M14")
-def test_restore_applies_the_revision_gap_to_a_store_without_revisions(tmp_path, set_clock):
+def test_restore_applies_the_revision_gap_to_a_store_without_revisions(tmp_path, set_clock, monkeypatch):
+    monkeypatch.delattr(KeyValue, "__quorate_level__")  # like the store of release 0.1
+    monkeypatch.delattr(KeyValue, "__quorate_setup__")
     set_clock(bootstrap.EPOCH_S + 1)
 
     def count(cluster):
@@ -134,7 +136,7 @@ def test_a_clock_that_is_centuries_ahead_is_rejected(tmp_path, set_clock):
 def test_restoring_an_empty_backup_applies_the_revision_gap_only_if_given_a_machine(tmp_path, set_clock):
     set_clock(0)
     file, _, _ = backed_up(tmp_path)
-    for name, machine, revision in (("any", None, 0), ("store", KeyValue, 1 + SKIPPED)):
+    for name, machine, revision in (("any", None, 1), ("store", KeyValue, 1 + SKIPPED)):
         restore(file, tmp_path / name, ONE, machine=machine)
         with LocalCluster(directory=tmp_path / name) as cluster:
             assert cluster.prefix("", timeout=T).revision == revision
@@ -277,9 +279,9 @@ def test_watch_from_a_future_revision_fails_immediately(cluster):
     """The lost cluster had gone further than the gap."""
     cluster.put("a", "1", T)
     with cluster.watch("a", from_revision=5 * SKIPPED, timeout=T) as watch:
-        with pytest.raises(Compacted, match="has not reached revision 500000000, it continues at 2") as caught:
+        with pytest.raises(Compacted, match="has not reached revision 500000000, it continues at 3") as caught:
             watch.next(T)
-        assert caught.value.first == 2
+        assert caught.value.first == 3
     with cluster.watch("a", from_revision=caught.value.first + 1, timeout=T) as soon:  # a little ahead
         assert soon.next(0) is None
         cluster.put("a", "2", T)

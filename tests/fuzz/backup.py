@@ -3,6 +3,7 @@
 from actors.machine import with_sessions
 from raft.entries import COMMAND, Entry
 from raft.errors import ProgramTooOld
+from raft.features import FEATURE_LEVEL
 from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import MalformedCommand, put
 from raft.machines.session_commands import in_session, plain, register
@@ -12,11 +13,13 @@ from raft.storage.errors import StorageError
 from raft.storage.snapshots import SnapshotFile
 from tests.fuzz.memory_disk import MemoryDisk, without_checksums
 from tests.fuzz.snapshot import written
+from tests.fuzz.store_request import FIRST_COMMANDS
 
 
-def content(*commands):
+def content(*commands, level=FEATURE_LEVEL):
     """What a store comes to by these commands."""
     core = with_sessions(KeyValue(), SessionLimits())
+    core.follow_levels(lambda index: level)
     for index, command in enumerate(commands, 1):
         core.apply(Entry(index, 1, COMMAND, command, 1_000 * index))
     return core.snapshot()
@@ -27,7 +30,9 @@ def samples():
         return [
             written(content()),
             written(content(register(), in_session(1, 1, 1, put(b"a", b"1")), in_session(1, 2, 1, put(b"b", b"")))),
-            written(content(plain(put(b"key", b"\x00\xff" * 9)), register())),
+            written(content(plain(put(b"key", b"\x00\xff" * 9)), register(), level=1)),
+            written(content(*map(plain, FIRST_COMMANDS), level=4)),
+            written(content(*map(plain, FIRST_COMMANDS))),
         ]
 
 

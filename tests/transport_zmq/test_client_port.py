@@ -10,9 +10,10 @@ import zmq
 from actors.errors import NodeStopped
 from actors.runtime.gevent_actor import MAX_TURN_S
 from actors.tracing.context import TraceContext
+from quorate import StoreFull
 from raft.changes import VOTER, Change
 from raft.errors import NotLeader
-from raft.machines import kv_commands, kv_history, result_codec
+from raft.machines import kv_commands, kv_history, kv_quota, result_codec
 from raft.machines.session_commands import in_session, plain
 from tests.patience import Stopwatch
 from tests.transport_zmq.keyring import Keyring
@@ -192,6 +193,30 @@ def test_client_role_allows_data_calls_and_admin_role_allows_all(curve_nodes, ri
     root.change(Change("n1", VOTER, priority=7))
     alice.put("k", "2")
     assert root.backup(tmp_path / "roots").file.exists()
+
+
+@pytest.mark.contract("C6")
+def test_only_an_admin_sets_the_quota_and_a_pipeline_reports_a_full_store(curve_nodes, ring, closing):
+    alice, root = (closing(client_of(curve_nodes, ring, label)) for label in ("alice", "root"))
+    root.cluster.set_quota(1, 30)
+
+    command = kv_quota.set_quota(None)
+    with alice.pipeline() as pipeline:
+        full = [pipeline.put("k", "1", 30), pipeline.cas("k", None, "1", 30), pipeline.put("k", "1", 30, ttl=60)]
+    with alice.pipeline() as pipeline:
+        batched = [pipeline.propose(command, 30) for _ in range(2)]
+    for attempt in (
+        lambda: alice.cluster.set_quota(None, 30),
+        lambda: alice.propose(command, 30, session=False),
+        *(future.get for future in batched),
+    ):
+        with pytest.raises(Unauthorized, match="alice's key lacks the admin role"):
+            attempt()
+    for future in full:
+        with pytest.raises(StoreFull):
+            future.get()
+    assert alice.usage(30).quota == 1
+    assert not alice.delete("k", 30)
 
 
 def test_client_without_a_valid_key_is_rejected(curve_nodes, ring, closing):

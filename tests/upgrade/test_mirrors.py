@@ -1,6 +1,7 @@
 """A mirror works against release 0.1, whose store counts no revisions at first."""
 
 from quorate import Client
+from raft.machines import kv_ranges
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
 
 WAIT_S = 30
@@ -13,7 +14,7 @@ def test_mirror_of_an_old_member_without_revisions(previous, tmp_path, closing):
     client = closing(Client(member.client_address))
     for key in ("p/a", "p/b"):
         client.put(key, "1", WAIT_S)
-    assert client.scan("p/", timeout=WAIT_S).revision == 0
+    assert client.read(kv_ranges.between(b"", None, 1), WAIT_S).value[0] == 0
 
     with client.mirror("p/", page_size=1, timeout=WAIT_S) as mirror:
         client.delete("p/a", WAIT_S)

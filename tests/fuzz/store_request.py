@@ -1,0 +1,41 @@
+"""A command or a query for the key-value store at feature level 5."""
+
+from raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
+from raft.machines.kv import INVALID, KeyValue
+from raft.machines.kv_commands import COUNTING_LEVEL, DELETE, GET, PUT, PUT_WITH_TTL
+
+FIRST_COMMANDS = (
+    kv_quota.set_quota(3000),
+    kv_leases.grant(1000),
+    kv_transactions.encode([], [(PUT, b"a", b"1", 1), (PUT_WITH_TTL, b"b", b"2", 1000)], []),
+)
+
+
+def samples():
+    conditions = [(kv_transactions.VALUE, b"a", b"1"), (kv_transactions.REVISION, b"b", 3)]
+    operations = [(DELETE, b"b", None, 0), (PUT, b"c", b"", 2), (PUT_WITH_TTL, b"a", b"3", 100), (GET, b"a", None, 0)]
+    return [
+        *FIRST_COMMANDS,
+        kv_commands.put(b"b", b"value"),
+        kv_commands.cas(b"a", b"1", b"2"),
+        kv_commands.usage(),
+        kv_transactions.encode(conditions, operations, operations[:1]),
+        kv_leases.keep_alive(2),
+        kv_leases.revoke(2),
+        kv_leases.listing(1, 2, b"a"),
+        kv_ranges.between(b"a", b"c", 1),
+        kv_ranges.delete_between(b"a", b"c", 1),
+    ]
+
+
+def parse(data):
+    store, copy = KeyValue(), KeyValue()
+    store.__quorate_level__(COUNTING_LEVEL)
+    for command in FIRST_COMMANDS:
+        store.apply(command)
+    results = store.read(data), store.apply(data)
+    for result in results:
+        assert store.decode_result(store.encode_result(result)) == result
+    copy.restore(store.snapshot())
+    assert copy.read(kv_commands.usage()) == store.read(kv_commands.usage())
+    return any(result.outcome != INVALID for result in results)
