@@ -52,7 +52,7 @@ class Moved(NamedTuple):
 
     Attributes:
         changes: changes that correct the configuration. Request them all at once: members may have swapped addresses.
-        disputes: a list of (member, address, other): `member` reports an address that `other` also claims.
+        disputes: address conflicts, as (member, address, other): `member` reports an address that `other` also claims.
     """
 
     changes: list[Change]
@@ -65,17 +65,17 @@ class AddressBook:
     Args:
         member: the id of this member.
         entries: the addresses in the current settings, by member id.
-        remembered: the entries stored by an earlier run, by member id.
-        founding: the addresses with which the cluster was bootstrapped; used where no entry was stored.
+        remembered: the `entries` that an earlier run persisted, by member id.
+        founding: the addresses with which the cluster was bootstrapped; used for members missing from `remembered`.
         advertise: the address that this member reports, if the settings contain one.
 
     Attributes:
-        entries: the entries to store, by member id.
+        entries: the configured addresses to persist for the next run, by member id.
         listens: the listening address, reported as a last resort.
         incarnation: this member's incarnation; 0 if unknown.
         leader: the leader known to this member.
-        proofs: by member id, the incarnation that has answered at each address that is still connected.
-        passed_on: the latest proven addresses relayed by each other member.
+        proofs: for each member id, a map from each connected address to the incarnation that responded there.
+        passed_on: for each peer, the verified addresses that it most recently shared with this member.
     """
 
     def __init__(
@@ -224,8 +224,8 @@ class AddressBook:
         """Return the members whose current address differs from their address in the configuration.
 
         Args:
-            reached: returns the address at which this member has reached the given member, which may be itself;
-                `NOWHERE` if there is none. An address that does not work must not replace one that does.
+            reached: takes a member id, possibly this member's own, and returns that member's verified address or
+                `NOWHERE`. The check keeps an unreachable address from replacing a working one.
         """
         configuration = self._configuration
         claims = {id: self._claimed(id) for id in configuration.members}

@@ -11,7 +11,7 @@ class NodeStopped(ProposalRefused):
     Attributes:
         node: the node's id.
         state: "down", followed by the cause if there is one.
-        advice: what to do if all nodes are down.
+        advice: the remedy to suggest if all nodes are down.
     """
 
     advice = "restart a majority of them"

@@ -90,7 +90,7 @@ def with_sessions(machine: StateMachine, limits: SessionLimits, wanted: SessionL
 
     Args:
         limits: the session limits that apply until the log sets others.
-        wanted: the limits that this member writes to the log when it leads; `limits` if None.
+        wanted: the limits that this member writes to the log when it leads; defaults to `limits`.
     """
     if takes_snapshots(machine):
         return SnapshotSessionMachine(machine, limits, wanted)

@@ -51,7 +51,7 @@ class Setting:
         configuration: the initial configuration.
         witnesses: the hosts that start as witnesses.
         limits: the session limits, until a log entry changes them.
-        wanted_limits: the limits that some hosts propose when they lead; the rest keep `limits`.
+        wanted_limits: the limits that some hosts propose when they lead; the other hosts keep `limits`.
         policy: when the disks sync entries.
         storage: one of `STORAGES`.
         busy, slow_restores, failing_snapshots, long_snapshots, compare_ms, boards: see `World`.

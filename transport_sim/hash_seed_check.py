@@ -25,7 +25,8 @@ class HashSeedCheck:
 
     Args:
         application: the machine under test; its commands are recorded from now on.
-        make: creates the machine; given several versions, the last is used, since it implements all of them.
+        make: the state machine's factory. Given a list of versions, the check uses the newest, which also implements
+            the earlier versions.
     """
 
     def __init__(self, application: Application, make: Callable[[], Any] | Sequence[Callable[[], Any]]) -> None:

@@ -192,7 +192,7 @@ class Recovery:
 
         Args:
             complaint, promise: the message and contract id to fail with.
-            backlog: the last index that counts as progress; None for no limit.
+            backlog: the highest log index that still counts as progress; None for no limit.
             standstill_timeouts: election timeouts allowed without progress, if few messages are lost.
         """
         cluster = self._cluster
@@ -269,4 +269,4 @@ def _check_outcomes(host: Host, told: list[RecordingClient], at_most_once: list[
                 raise InvariantError("S5", f"{command!r} got {position!r}, the result of another command")
         for command in one.refused:
             if times[command]:
-                raise InvariantError("C2", f"{command!r} was refused, but applied on {host.id}")
+                raise InvariantError("C2", f"{command!r} was reported as refused, but {host.id} applied it")

@@ -100,7 +100,7 @@ class Result(Counters):
             the "simulator" itself. Otherwise the parts are the checks, if a `cost.Meter` measures them.
         digest: digest of all events, 32 hexadecimal digits.
         violation: the violation that ended the run, or None.
-        lost: the committed entries that were lost, as the sync policy of the run allows (contract D6). This stops the
+        lost: the committed entries that were lost because of the run's sync policy (contract D6). Such a loss stops the
             clients, but is not a violation. None if nothing was lost.
         unchecked: why the machine could not be replayed with another hash seed; empty if there was no such problem.
         replay: the command or the Python expression that repeats the run.

@@ -84,8 +84,8 @@ class Scenario:
         nodes: the number of initial members: n1, n2, …
         spares: the number of spare hosts, numbered after the members.
         witnesses: the hosts that start as witnesses.
-        seed: determines everything that the script does not: timeouts and latencies.
-        priorities: priorities of the initial members, for those whose priority is not 0.
+        seed: seeds the timeouts and latencies, which the script does not control.
+        priorities: the election priority of each initial member; the default is 0.
         drifts_ppm: clock drift by host, in parts per million; positive runs fast.
         reserve_bytes: log space that every disk preallocates.
         programs: the feature level of each host's initial release; None to run the current release everywhere.
@@ -94,7 +94,8 @@ class Scenario:
         wanted_limits: the session limits that some hosts propose when they lead.
         may_move: whether hosts may restart at another address, see `move`.
         compare_ms: the interval between state comparisons; 0 to compare by entry count only.
-        machine: creates the state machine, see `Application`; None for a list of commands with several versions.
+        machine: creates the state machine, see `Application`; None for a built-in, versioned machine that only records
+            commands.
         settings: overrides for `Config`.
 
     Attributes:

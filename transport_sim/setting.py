@@ -65,11 +65,12 @@ def draw_setting(
         kinds: the kinds of faults that may happen.
         application: the state machine under test.
         of_users: whether the state machine is a user's.
-        sync: when disks sync entries, see `SyncPolicy`; None to draw it. The default for a user's machine is `always`:
-            the test is about the machine, not about the disks.
-        storage: the storage on the disks, one of `host.STORAGES`; None to draw it. The real storage supports neither
-            disks that never sync nor users' machines, whose commands may be larger than its segments. With the real
-            storage, the policy is `always`, unless `sync` sets another or both storage and policy are drawn.
+        sync: when disks sync entries, see `SyncPolicy`; None for a random policy. A user's machine defaults to `always`
+            instead, because such a run tests the machine and not the disks.
+        storage: the storage on the disks, one of `host.STORAGES`; None for a random choice. The real storage does not
+            support disks that never sync. Nor does it support users' machines, whose commands may be larger than a log
+            segment. With the real storage, the policy is `always`, unless `sync` sets another policy or both `storage`
+            and `sync` are chosen at random.
 
     Raises:
         InvalidConfig: the real storage was requested where it is not supported.

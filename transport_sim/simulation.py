@@ -78,7 +78,7 @@ class Simulation:
         seed: determines every random decision.
         nodes: number of members, 1 to 9.
         faults: the kinds of faults to inject, see `faults.KINDS`; "all", "none", or a comma-separated list.
-        seconds: duration of the faults, in virtual time.
+        seconds: how long to inject faults, in virtual time.
         only: keys of the faults and commands that may happen before the cluster is healed, see `DecisionLog`; None
             for all.
         trace: called with every line of the trace, see docs/trace.md; None for no trace.
@@ -86,16 +86,16 @@ class Simulation:
         meter: measures the cost of the checks; None to measure nothing.
         storage: the storage on the simulated disks, "model" or "real"; None to draw it from the seed.
         machine: creates the state machine under test, usually a class (see `raft.machines.protocols.StateMachine`);
-            called at each start of a node. None for the key-value store, if there are clients. A list holds versions of
-            one machine, oldest first: the members begin with the first, and are upgraded one at a time.
-        clients: processes that use the machine: generator functions with one argument, a `requests.SimClient`.
+            called whenever a node starts. If None and `clients` are given, the key-value store is used. A list holds
+            versions of one machine, oldest first: the members begin with the first, and are upgraded one at a time.
+        clients: the client processes, as generator functions that each take a `requests.SimClient`.
         invariant: called with a node's machine after each event that changed it; raises or returns False on a
             violation.
         at_end: like `invariant`, but called for every member at the end, when all faults are healed and all logs are
             equal.
-        sync: when the disks sync entries, see `actors.storage.policy.SyncPolicy`. None draws the policy from the seed,
-            or means `always` if you pass your own machine or clients. If committed entries are lost, as the policy
-            allows, the clients stop, see `Result.lost`.
+        sync: when the disks sync entries, see `actors.storage.policy.SyncPolicy`. Defaults to `always` if you pass your
+            own machine or clients; otherwise the seed picks the policy. If the policy causes committed entries to be
+            lost, the clients stop; see `Result.lost`.
         second_process: whether to replay the commands for `machine` in a process with another hash seed, and compare
             results and snapshots. This finds code that depends on set iteration order.
 

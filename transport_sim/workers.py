@@ -52,8 +52,9 @@ class Worker(Generic[Task, Answer]):
         fork: copy this process instead of starting a new interpreter.
         quiet: discard the output of the process.
         hash_seed: the PYTHONHASHSEED of a new interpreter.
-        import_main: whether a new interpreter imports `__main__`, as `multiprocessing` does, so that it runs with the
-            patches of a script that wraps the command line. A script without a main guard would run again.
+        import_main: whether a new interpreter imports `__main__`, as `multiprocessing` does. If a script wraps the
+            command line, the worker then runs with that script's patches. A script without a main guard would run
+            again.
     """
 
     def __init__(

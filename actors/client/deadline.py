@@ -19,7 +19,7 @@ class Deadline:
 
     Args:
         timeout: seconds, 0 or more.
-        begun_s: when the timeout began, by `now_s`; now when None.
+        begun_s: the start time on the `now_s` clock; defaults to the current time.
         now_s: the clock, which must match the caller's event loop; by default `time.monotonic` or `VIRTUAL_CLOCK`.
 
     Raises:

@@ -19,7 +19,8 @@ def in_time(call: Callable[[], T], timeout: float, *, is_read: bool = False) -> 
     """Run a call in the background thread.
 
     Args:
-        call: takes no arguments, and finishes within `timeout` seconds if nothing blocks the thread.
+        call: the function to run. It takes no arguments, and finishes within `timeout` seconds if nothing blocks the
+            thread.
         is_read: whether the call is free of side effects.
 
     Raises:

@@ -60,7 +60,7 @@ class LeaderTracker(ABC):
 
     Attributes:
         loop: the loop on which callers wait.
-        version: a counter that increases with every change after which a refused request may succeed.
+        version: a counter, incremented whenever a change makes a rejected request worth retrying.
     """
 
     def __init__(self, loop: Tasks = GEVENT) -> None:

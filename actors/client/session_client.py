@@ -132,12 +132,12 @@ class SessionClient:
     """Applies commands exactly once.
 
     Args:
-        client: finds the leader.
+        client: routes requests to the leader.
         limits: the session limits of the cluster.
         decode: decodes a result from bytes.
-        convert_error: converts an error before `start` passes it to its caller; errors stay unchanged when None.
-        submit: sends requests to the leader at once, or returns False if it cannot. With this fast path, `client` is
-            needed only after a failure. None if there is no fast path.
+        convert_error: converts an error before `start` passes it to its caller; None for no conversion.
+        submit: an optional fast path that sends requests straight to the leader, or returns False if it cannot. With a
+            fast path, `client` is needed only after a failure.
     """
 
     def __init__(

@@ -13,10 +13,10 @@ class StaleRead(Generic[T]):
     """A `value` read from one node's local state, and a bound on its age.
 
     Attributes:
-        staleness_s: seconds, by the node's clock, since it was last known to have every committed entry; None if it
-            never was. The value reflects everything that was acknowledged before that moment. On a follower the bound
-            is approximate: a deposed leader may continue for up to an election timeout before it notices, and its
-            heartbeats take time to arrive.
+        staleness_s: seconds since the node was last known to have every committed entry, by the node's clock; None if
+            it was never up to date. The value reflects everything that was acknowledged before that moment. On a
+            follower the bound is approximate: a deposed leader may continue for up to an election timeout before it
+            notices, and its heartbeats take time to arrive.
     """
 
     value: T

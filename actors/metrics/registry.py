@@ -14,7 +14,7 @@ class Histogram:
     """Counts observations in the buckets that the catalogue defines for the metric `name`.
 
     Attributes:
-        counts: the number of values in each bucket; the last one has no upper bound.
+        counts: the number of values in each bucket; the last bucket has no upper bound.
     """
 
     __slots__ = ("_bounds", "counts", "sum")

@@ -34,7 +34,7 @@ class StatsdSink:
     Args:
         host, port: the address of the daemon. The name is looked up each time, since the daemon may move.
         tags: whether to send labels as tags.
-        names: the names to send, see `selected`; all by default.
+        names: the names of the metrics to send (see `selected`); by default, all metrics are sent.
     """
 
     def __init__(

@@ -22,7 +22,7 @@ class BackgroundSync:
     Under the `always` policy, it only records on disk that the entries are durable.
 
     Args:
-        do: do(operations, done) queues operations, then calls done in the event loop.
+        do: `do(operations, done)` queues disk operations, and calls `done` in the event loop once they finish.
         is_busy: returns whether writes are in flight.
     """
 

@@ -85,7 +85,7 @@ class BackupFile(NamedTuple):
 
     Attributes:
         file: the file's path; `-` for a stream.
-        snapshot: index, term and log time of the last entry covered, and the members at that time.
+        snapshot: the index, term and log time of the backup's last entry, and the membership at that entry.
         size_bytes: the size of the backup's content.
     """
 
@@ -144,7 +144,7 @@ class BackupWriter:
     The methods may run in another thread, one at a time. Leaving the block waits for a call in progress.
 
     Args:
-        snapshot: index, term, log time and configuration of the last entry covered.
+        snapshot: the index, term and log time of the backup's last entry, and the configuration at that entry.
         force: whether to replace an existing file.
 
     Raises:

@@ -92,7 +92,7 @@ class Batches:
         """Write synchronously, blocking the event loop. No other write may be in flight.
 
         Args:
-            carry_out: performs operations, and returns those that must be deferred.
+            carry_out: a callback that performs disk operations, and returns any that must be deferred.
 
         Returns:
             Whether the write is as durable as the policy requires; if not, `Persisted` follows.

@@ -145,13 +145,13 @@ def restore(
     Args:
         file: a backup or an exported snapshot, as a path or a binary stream.
         directory: the parent of the data directories; it must be empty or not exist.
-        members: the address of each member by its id; "" for a member without one.
+        members: maps each member id to its address, or to "" if the member has no address.
         told: progress callback, called with (bytes done, total bytes).
         machine: creates a fresh state machine of the kind that the cluster runs. Needed only if it has a `skip_numbers`
             method (see `raft.machines.protocols.NumberingMachine`). A key-value store is detected automatically, unless
             it is empty.
-        gap: how many numbers of each kind to skip, at least `SKIPPED`. It must exceed the amount that the old cluster
-            has used since the backup.
+        gap: how far to advance each counter (indexes, revisions and so on); at least `SKIPPED`. The gap must be larger
+            than the old cluster's advance since the backup.
 
     Returns:
         The snapshot that every member starts from.
@@ -197,7 +197,8 @@ def verify_backup(file: str | Path | BinaryIO, *, machine: Callable[[], StateMac
 
     Args:
         file: a backup or an exported snapshot, as a path or a binary stream.
-        machine: creates a fresh state machine of the kind that the cluster runs. If given, it must load the backup.
+        machine: creates a fresh state machine of the kind that the cluster runs. If given, the backup is also loaded
+            into that state machine.
 
     Raises:
         DamagedBackup, NewerFormat, ProgramTooOld: the file cannot be used.
@@ -295,9 +296,9 @@ def with_numbers_skipped(
     """Return the content of a backup after its state machine has skipped some numbers.
 
     Args:
-        machine: creates a fresh state machine of the cluster's kind. When None, a key-value store is recognized by its
-            snapshot format, unless it is empty; any other content stays as it is.
-        floor: the minimum number to continue from; see `floor_at`.
+        machine: creates a fresh state machine of the kind that the cluster runs. If None, a non-empty key-value store
+            is detected by its snapshot format, and any other content is returned unchanged.
+        floor: the minimum value from which the state machine's counters continue; see `floor_at`.
 
     Raises:
         MachineFailed: the state machine raised an error.

@@ -59,7 +59,7 @@ class DirectoryStorage:
         directory: the data directory; created if it is missing.
         node: the id of the member.
         first: the initial configuration if the member bootstraps a new cluster; None if it joins one. Ignored if the
-            directory holds data, even if the sync policy then deletes the data; in that case the member joins.
+            directory holds data. If the sync policy then deletes that data, the member joins instead of bootstrapping.
         segment_bytes: the size of a log segment. An entry that is larger than about half a segment never fits.
         may_wait: whether the event loop may block on a fast disk. Set it only if the loop serves no other member.
         limits: the session limits that apply at the start of the log. The directory stores them for later starts,
@@ -67,7 +67,7 @@ class DirectoryStorage:
 
     Attributes:
         store: the stored data; None until `load`.
-        fsyncs: may be set to a histogram of how long it takes to write and sync a batch, in seconds.
+        fsyncs: an optional histogram that records the seconds taken to write and sync each batch.
     """
 
     def __init__(

@@ -23,7 +23,7 @@ class DiskLatency:
     that many fast writes. The event loop therefore soon stops blocking on a disk that stalls occasionally.
 
     Args:
-        alone: whether to predict for single-entry writes.
+        alone: whether the writes hold a single entry each, which selects the threshold `ALONE_S` over `QUICK_S`.
     """
 
     def __init__(self, alone: bool = False) -> None:

@@ -26,7 +26,7 @@ class StoredNode(NamedTuple):
 
     Attributes:
         first: the configuration with which the node bootstrapped the cluster; None if it joined later.
-        limits: the session limits that apply at the start of its log; None if unknown.
+        limits: the session limits that apply at the start of the node's log; None if unknown.
     """
 
     id: str
@@ -62,7 +62,7 @@ class StorageFactory(Protocol):
         Args:
             first: the configuration with which the node bootstraps a cluster if it has no data; None if it joins a
                 cluster.
-            limits: the session limits that apply at the start of its log.
+            limits: the session limits that apply at the start of the node's log.
             clusters: the possible ids of the cluster that the node joins; empty if unknown.
         """
 

@@ -94,7 +94,7 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
 
     Args:
         directory: the directory; it need not exist.
-        besides: other files that the directory may contain, unless a member would overwrite them.
+        besides: files that are allowed in the directory, provided that the member would not overwrite them.
 
     Raises:
         DirectoryInTheWay: the directory contains other files.

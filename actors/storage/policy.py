@@ -48,7 +48,7 @@ class SyncPolicy:
     """A policy for when a member syncs its log to disk.
 
     Attributes:
-        text: the policy as users write it.
+        text: the policy in its settings syntax, such as "always".
         interval_ms: the maximum delay before a written entry is synced; 0 for immediately, None for never.
     """
 

@@ -73,8 +73,8 @@ class Reserve:
     """Preallocates disk space for one member's log, and tells the node how much space it may use.
 
     Args:
-        run: run(operations, done) performs operations in the thread until the disk is full, then calls done(number of
-            operations completed) in the event loop.
+        run: `run(operations, done)` performs disk operations in the I/O thread, stopping early if the disk is full. It
+            then calls `done` in the event loop with the number of completed operations.
         tell: puts a message into the node's mailbox.
 
     Attributes:

@@ -83,7 +83,7 @@ def recover(
         directory: the parent of the new data directories, outside `survivor`; it must be empty or not exist.
         members: as for `restore`.
         told: progress callback, called with (bytes done, total bytes).
-        machine: creates a fresh state machine of the kind that the cluster runs; a key-value store when None.
+        machine: creates a fresh state machine of the kind that the cluster runs; defaults to the key-value store.
         limits: as for `backup_directory`.
         gap: as for `restore`.
 

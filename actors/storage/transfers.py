@@ -68,8 +68,8 @@ def receive(
     If the disk is full, the chunks received so far are deleted: waiting for space would delay term and vote writes.
 
     Args:
-        attempt: attempt(operations, done) queues operations, performs as many as there is space for, then calls
-            done(number) in the event loop.
+        attempt: `attempt(operations, done)` queues disk operations, which stop early if the disk is full. It then calls
+            `done` in the event loop with the number of completed operations.
         delete: queues the deletion of a file, which need not exist.
         tell: puts a message into the node's mailbox.
     """

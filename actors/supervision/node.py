@@ -40,14 +40,14 @@ class NodeActor(GeventActor):
     """The actor that runs one Raft node.
 
     Args:
-        id: must be in `configuration`, if one is given.
+        id: the member's id, which must be in `configuration` if that is given.
         configuration: the members of a new cluster; None to join an existing one. A stored configuration overrides it.
         seed: seeds the election timeouts; must differ between members and between starts.
-        storage: loaded before the actor starts.
+        storage: the member's storage, which is loaded before the actor starts.
         machine: a fresh state machine, which the node restores from its snapshot and log; None for a witness.
         limits: the session limits that apply until the log sets others; the same on every member.
         wanted_limits: the limits that this member proposes when it leads; `limits` if None (see `SessionMachine`).
-        metrics: optional; to update its counters, it must also receive the node's events.
+        metrics: the node's metrics, if any. Their counters are updated only if they also receive the node's events.
         on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
         tracing: optional; notified of the entries that the node stores and applies.
 

@@ -74,8 +74,8 @@ class Supervisor:
     """Starts and stops one member.
 
     Args:
-        spawn: starts the member's actor from its storage; its argument becomes `on_down` of `NodeActor`.
-        on_down: called with the id after the node has gone down, for any reason.
+        spawn: starts the member's actor from its storage; takes the callback to pass to `NodeActor` as `on_down`.
+        on_down: called with the member's id after the node has gone down, for any reason.
     """
 
     def __init__(

@@ -27,7 +27,7 @@ class ClientTracing:
 
     Args:
         tracer: creates the spans. The application's tracer provider decides where they go.
-        sampling: the fraction of all other commands to trace, from 0 to 1.
+        sampling: the fraction of commands to trace when no recorded span is active, from 0 to 1.
 
     Raises:
         InvalidConfig: `sampling` is out of range.

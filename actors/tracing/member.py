@@ -62,7 +62,7 @@ class MemberTracing:
     """Creates a node's tracing spans, from one start until the node stops. Also an `Observer`.
 
     Args:
-        sampling: the fraction of commands without a client trace that this member traces, from 0 to 1.
+        sampling: the sampling rate, from 0 to 1, for commands that the client does not trace.
 
     Attributes:
         entries: the traced commands that have a log entry, by index.

@@ -297,7 +297,10 @@ class Store:
         return operations + self.received.complete() if chunk.last else operations
 
     def check_received(self) -> "tuple[bool, Operations]":
-        """Return whether the received snapshot's fingerprint matches, and the operations that delete it if not."""
+        """Verify the received snapshot's fingerprint.
+
+        Return (matches, operations); on a mismatch, the operations delete the snapshot.
+        """
         assert self.received is not None, "no snapshot was received"
         return (True, []) if self.received.fits else (False, self._drop_received())
 

@@ -23,7 +23,7 @@ class Known:
 
     Attributes:
         moments_ms: when the node sent or received each round, by its own clock.
-        since_us: for each round, the true time up to which the round covers all commits.
+        since_us: for each round, a point in virtual time; the round covers every entry committed before that point.
         heard: heartbeats received but not yet handled.
         round: the last round that the node sent.
         current_ms: when the node last claimed to be up to date.

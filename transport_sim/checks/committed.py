@@ -23,7 +23,8 @@ class InheritedState:
 
     Attributes:
         entries: the inherited entries, from index 1; they count as committed.
-        start: index and term of the snapshot that all members start from; None if it ends at the last inherited entry.
+        start: index and term of the snapshot that all members start from; None if that snapshot ends at the last
+            inherited entry.
         membership: the initial members; None if the entries define them.
         skipped: how far the state machine advances its counters, so that it never reissues a number (contract M14).
         floor: the minimum value from which those counters continue.
@@ -44,7 +45,7 @@ class CommittedLog:
 
     Attributes:
         known: the ids (chains) of all log prefixes in the cluster.
-        chains: the chains of the committed prefixes, from index 0.
+        chains: the id of each committed log prefix, starting at index 0.
         terms: the term of the first leader that committed each index; 0 for inherited entries.
         commands: the commands that the state machine must have applied, in order.
         commands_at: the number of commands in each committed prefix.

@@ -34,7 +34,7 @@ class Election:
     Attributes:
         votes: the voters that elected the leader.
         in_force: the quorum systems that the leader may have used to count the votes.
-        chain: the chains of the leader's log; the list grows during its term.
+        chain: the id of each prefix of the leader's log; the list grows during the leader's term.
     """
 
     votes: Sequence[str]

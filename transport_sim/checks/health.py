@@ -156,7 +156,7 @@ class Health:
                 f"although it made no progress for {now_ms - follower.advanced_ms} ms",
             )
         if follower.is_stuck and follower.seen_index >= host.node.log.last_index:
-            raise InvariantError("R8", f"{host.id} reports {id} as stuck, but it has every entry")
+            raise InvariantError("R8", f"{host.id} reports {id} as stuck, but {id} is fully caught up")
         follower.seen_index = follower.match_index
 
     def _installs(self, id: str) -> bool:

@@ -63,7 +63,7 @@ class Checker:
         heartbeat_interval_ms: needed only if nodes are notified that a process has exited.
 
     Attributes:
-        committed: chains of the committed prefixes, from index 0.
+        committed: the id of each committed log prefix, starting at index 0.
         commands: the commands that the state machine must have applied.
         inherited: the entries that the cluster started with.
     """
@@ -275,7 +275,8 @@ class Checker:
         campaigned = node.vote == host.id and (node.term - 1 == state.term or node.term - 1 in told)
         if node.term not in told and not campaigned:
             raise InvariantError(
-                "E3", f"{host.id} raises its term to {node.term}, which it has not received from anyone"
+                "E3",
+                f"{host.id} raises its term to {node.term} without campaigning or receiving a message with that term",
             )
         replied, state.replied = {host.id, *state.replied}, set()
         quorums = [state.membership.voter_sets, voter_sets_of(node.configuration)]
@@ -342,7 +343,7 @@ class Checker:
         for index in range(same + 1, log.last_index + 1):
             entry = log.entry(index)
             if entry.index != index:
-                raise InvariantError("S5", f"{host.id} holds entry {entry.index} at index {index}")
+                raise InvariantError("S5", f"{host.id} holds entry {entry.index} at the wrong log position, {index}")
             state.entries.append(entry)
             state.chain.append(self._chains.extend(state.chain[-1], entry, host))
             if entry.kind == CONFIGURATION:
@@ -401,7 +402,7 @@ class Checker:
                 "S5", f"{host.id} commits entries below {index} that differ from those committed before"
             )
         if led is None:
-            raise InvariantError("R2", f"follower {host.id} commits {index} before any leader")
+            raise InvariantError("R2", f"follower {host.id} commits {index} before any leader has committed that entry")
         if log.term_at(index) != led:
             raise InvariantError(
                 "R3", f"leader {host.id} of term {led} commits an entry of an earlier term by counting replicas"

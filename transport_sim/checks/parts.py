@@ -17,7 +17,9 @@ def check_understood(host: Host, membership: Membership) -> None:
     """Check that a node uses the newest configuration in its log, decoded correctly (M3)."""
     configuration = host.node.configuration
     if not membership.is_that_of(configuration):
-        raise InvariantError("M3", f"{host.id} uses {configuration!r}, but its log has {membership!r}")
+        raise InvariantError(
+            "M3", f"{host.id} uses {configuration!r}, but its log has {membership!r} as the newest configuration"
+        )
 
 
 def check_step(host: Host, state: CheckerState, index: int) -> None:
@@ -31,7 +33,11 @@ def check_step(host: Host, state: CheckerState, index: int) -> None:
     entered = not before.outgoing and after.outgoing == before.voters
     left = bool(before.outgoing) and not after.outgoing and after.voters == before.voters
     if before.members and not (one_by_one or entered or left):
-        raise InvariantError("M1", f"entry {index} of {host.id} changes the members from {before!r} to {after!r}")
+        raise InvariantError(
+            "M1",
+            f"entry {index} of {host.id} changes the members from {before!r} to {after!r}, "
+            "so the old and new quorums may not overlap",
+        )
     for half in after.voter_sets:
         if 2 * sum(voter in after.witnesses for voter in half) > len(half):
             raise InvariantError("M8", f"with entry {index} of {host.id}, witnesses alone are a majority: {after!r}")
@@ -92,7 +98,7 @@ def check_may_campaign(host: Host, state: CheckerState, committed: MembershipHis
         raise InvariantError("M4", f"{host.id} campaigns, but this incarnation was never made a voter: {own!r}")
     if state.memberships.newest_index <= state.commit_index and not own.may_lead(host.id, incarnation):
         raise InvariantError(
-            "M5", f"{host.id} campaigns, although it knows that {own!r} is committed and bars it from leading"
+            "M5", f"{host.id} campaigns, although it knows that {own!r} is committed and makes it ineligible to lead"
         )
 
 

@@ -84,7 +84,9 @@ class Transfers:
         """Check that a reply matches the leadership transfer that ended in this batch."""
         if ended is None or ended[1].succeeded != (error is None):
             raise InvariantError(
-                "L3", f"{host.id} answers {error or leader!r}, but its leadership transfer had a different outcome"
+                "L3",
+                f"{host.id} answers a leadership transfer request with {error or leader!r}, "
+                "which is not the transfer's outcome",
             )
         if error is None and (leader != ended[0].target or target not in (None, leader)):
             raise InvariantError(
@@ -96,9 +98,13 @@ class Transfers:
         led = [term for term, leader in self._leaders.items() if term > begun.term and leader == begun.target]
         if event.succeeded and not any(term <= node.term for term in led):
             raise InvariantError(
-                "L3", f"{host.id} reports that {begun.target} took over from term {begun.term}, but it did not"
+                "L3",
+                f"{host.id} reports that its leadership transfer to {begun.target} in term "
+                f"{begun.term} succeeded, but {begun.target} never became leader",
             )
         if not event.succeeded and node.term in led and node.role.leader == begun.target:
             raise InvariantError(
-                "L3", f"{host.id} reports that {begun.target} did not take over, but follows it as leader"
+                "L3",
+                f"{host.id} reports that its leadership transfer to {begun.target} failed, "
+                f"but it now follows {begun.target} as leader",
             )

@@ -52,18 +52,18 @@ class Bounds:
     """The bounds of an exhaustive state-space exploration: which events may happen, and how often.
 
     Attributes:
-        nodes: members of the cluster, 1 to 4.
+        nodes: number of members, 1 to 4.
         max_terms: number of terms that may start.
         max_timeouts: number of election timeouts, over all members.
-        max_heartbeats: number of heartbeat timeouts of leaders; the first round of a term does not count.
+        max_heartbeats: number of heartbeat rounds that leaders send, excluding the first round of each term.
         max_commands: number of commands proposed.
         max_crashes: number of crashes. A crashed member may restart.
         max_drops: number of lost messages. A message that never arrives is equivalent to a lost one, so 0 still covers
             every loss.
         max_duplicates: number of messages that are delivered but stay in the network, to be delivered again.
-        past_terms: 0 to start only with empty disks. Otherwise the exploration also starts with every disk state that
-            this many earlier terms can produce (see `initial_states.py`), and these terms do not count towards
-            `max_terms`.
+        past_terms: number of terms before the exploration begins; they do not count towards `max_terms`. The
+            exploration starts from empty disks, and from every disk state that these terms can produce (see
+            `initial_states.py`).
         append_entries: maximum number of entries in an append. With 1, a follower needs one step for each missing
             entry.
 

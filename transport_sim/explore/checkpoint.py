@@ -37,7 +37,7 @@ class Checkpoint:
         bounds, jobs, symmetric: the settings of the exploration.
         depth, seconds: the progress so far.
         shares: the result of `Partition.saved` for each partition.
-        file: the file from which it was read.
+        file: the file from which the checkpoint was read.
     """
 
     bounds: Bounds

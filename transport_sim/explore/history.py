@@ -96,7 +96,7 @@ class History:
         if len(log) == known:
             return self
         if led is None:
-            raise InvariantError("R2", f"follower {id} commits entry {len(log)} before any leader")
+            raise InvariantError("R2", f"follower {id} commits entry {len(log)} before any leader has committed it")
         for one in self.elected:
             if one.term > led and one.log[: len(log)] != log:
                 raise InvariantError(

@@ -27,8 +27,7 @@ class Draws(Prng):
     is lost, and equivalent states become equal.
 
     Args:
-        drawn: how many numbers were drawn before, including before restarts, so that a restarted node never repeats
-            one.
+        drawn: the count of numbers drawn so far. It survives restarts, so that a restarted node never repeats a number.
     """
 
     __slots__ = ()
@@ -99,15 +98,15 @@ class Member:
     """One member's state in an exploration.
 
     Args:
-        id: its id.
-        node: the running node, or None while it is down. It belongs to this member alone and is never changed.
-        disk: its disk.
+        id: the member's id.
+        node: the running node, or None while the member is down. The node is never shared or mutated.
+        disk: the member's disk.
         drawn: see `Draws`.
 
     Attributes:
-        log: the relevant parts of its log; while it is down, of the log on disk.
-        stored: the relevant parts of the log on its disk.
-        moments: the next times at which a timer changes its behaviour, see `_moments`.
+        log: a summary of the node's log; the same as `stored` while the member is down.
+        stored: a summary of the log on disk.
+        moments: the upcoming timer deadlines that affect the node's behaviour; see `_moments`.
     """
 
     __slots__ = ("disk", "drawn", "id", "log", "moments", "node", "stored")

@@ -26,7 +26,7 @@ class Partition:
     digests are kept; their paths form a tree with two small numbers per world.
 
     Args:
-        space: the parts of worlds, owned by this process.
+        space: this process's table of the member states, messages and histories that make up worlds.
         index: the number of this share, starting with 0.
         shares: number of shares.
 

@@ -35,10 +35,10 @@ class Step:
     """One transition on a path through the explored state space.
 
     Attributes:
-        before, after: the worlds; `after` is None if the step causes a violation.
+        before, after: the cluster states before and after the step; `after` is None if the step causes a violation.
         action: the action, as numbered in `world.py`.
         said: the action as a JSON object.
-        position, code: the member and its input; the input is None if a message is lost.
+        position, code: the member's position and the code of its input; `code` is None if the step loses a message.
         message: the message that is delivered, duplicated or lost, or None.
         broken: the violation that the step causes, or None.
     """

@@ -122,7 +122,10 @@ def _check_bounds(member: Member, node: Node) -> None:
         if log.entry(position + 1).index != position + 1:
             raise InvariantError("S5", f"{id} holds entry {log.entry(position + 1).index} at index {position + 1}")
     if member.stored[: log.durable_index] != member.log[: log.durable_index]:
-        raise InvariantError("S7", f"{id} considers its log durable up to entry {log.durable_index}, but it is not")
+        raise InvariantError(
+            "S7",
+            f"{id} considers its log durable up to entry {log.durable_index}, but its disk does not match that log",
+        )
 
 
 def _check_sent(id: str, disk: Disk, receiver: str, message: Message) -> None:

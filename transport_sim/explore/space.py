@@ -34,11 +34,11 @@ class Transition:
     """The effect of one input on one member.
 
     Attributes:
-        member: the number of the resulting member.
-        sent: the numbers of the sent messages.
+        member: the id of the resulting member state.
+        sent: the ids of the sent messages.
         change: the change in the world's symmetry hash.
         changes_world: False if nothing changed, or if the new world is out of bounds.
-        turn: the turn, if it has an election or a commit to record, or None.
+        turn: the member's `Turn` if it won an election or committed entries; otherwise None.
         compare: whether the member's log or disk has changed, and must be compared with the other members'.
         broken: the violation, or None.
     """
@@ -58,7 +58,7 @@ class MemberPart:
 
     Attributes:
         is_up: whether its node is running.
-        inputs: its possible inputs except messages, each with its counter.
+        inputs: the possible inputs other than messages, each with the bound that it counts against.
         transitions: the transitions computed so far, by input.
         logs: identifiers of its log and of the log on its disk; equal logs have equal identifiers.
     """
@@ -76,9 +76,9 @@ class HistoryPart:
 
     Attributes:
         committed: the identifier of its committed log.
-        counted: for each of `COUNTED`, the history with an increased counter, and the change in the world's symmetry
-            hash; None if the counter would exceed its bound.
-        after: the history after a turn of a member, by member and input, in the same form.
+        counted: for each counter in `COUNTED`, the result of incrementing it: the new history, and the change in the
+            world's symmetry hash. None if the counter would exceed its bound.
+        after: maps a member state and an input to the resulting history, in the same form as `counted`.
     """
 
     history: History
@@ -96,8 +96,8 @@ class Space:
 
     Attributes:
         hashes: the symmetry hash of every part, by its number.
-        members, histories: the parts, by number.
-        messages: by number, the position of the receiver and the message.
+        members, histories: the member states and the histories, indexed by their numbers.
+        messages: (receiver position, message) pairs, indexed by message number.
         computed: the members and inputs whose transitions created new parts, in order; another process replays them
             to obtain the same parts.
         remembered: the numbers of all histories, in order.

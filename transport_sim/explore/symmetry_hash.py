@@ -21,8 +21,8 @@ class SymmetryHash:
     """Hashes cluster states under every permutation of the member names, for symmetry reduction.
 
     Args:
-        ids: the members.
-        symmetric: whether they may be renamed; if not, there is only one permutation and one hash.
+        ids: the member ids.
+        symmetric: whether members are interchangeable; if not, there is only one permutation and one hash.
 
     Attributes:
         own: the original names.

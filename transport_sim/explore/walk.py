@@ -27,8 +27,8 @@ class Violation:
     """A violated invariant.
 
     Attributes:
-        promise: its id in the contract, or "failure" if a node stopped.
-        path: a shortest path: the number of the initial world, then the actions, as numbered in `world.py`.
+        promise: the invariant's id in the contract, or "failure" if a node stopped.
+        path: a shortest path to the violation: the initial state's number, then the action numbers (see `world.py`).
     """
 
     promise: str
@@ -41,14 +41,14 @@ class Progress:
     """The progress of an exploration.
 
     Attributes:
-        states: number of visited worlds.
-        transitions: number of steps taken between them.
-        depth: shortest distance of the latest worlds from the start, in steps.
-        frontier: number of worlds that are still in the queue.
-        elections: the highest number of elections in one world.
+        states: number of cluster states visited.
+        transitions: number of state transitions taken.
+        depth: the current depth of the breadth-first search, in steps.
+        frontier: number of states that are still in the queue.
+        elections: the highest number of elections in any visited state.
         committed: the length of the longest committed log.
         seconds: total duration, including earlier sessions.
-        complete: whether every world within the bounds was visited.
+        complete: whether every state within the bounds was visited.
         violations: the violations found; the exploration ends with the first round that finds any.
     """
 
@@ -68,7 +68,7 @@ class Limits:
     """The limits that stop an exploration before it is complete.
 
     Attributes:
-        states: maximum number of worlds, which is never exceeded; None for no limit.
+        states: a hard limit on the number of states to visit; None for no limit.
         seconds: time limit of this session; None for no limit.
         stopped: called after each round; returns whether to stop.
     """
@@ -82,11 +82,11 @@ class Walk:
     """An exhaustive breadth-first exploration of a cluster's states (*worlds*).
 
     Args:
-        bounds: its bounds.
+        bounds: the bounds of the exploration.
         jobs: number of processes.
         symmetric: whether worlds that differ only in the names of the members are equal.
-        file: the file in which it is saved, or None. An existing file is resumed; it must have the same bounds and
-            number of processes (see `checkpoint.check`).
+        file: the checkpoint file, or None. The exploration resumes from an existing checkpoint, which must have the
+            same bounds and number of processes (see `checkpoint.check`).
     """
 
     def __init__(self, bounds: Bounds, jobs: int = 1, symmetric: bool = True, file: Path | None = None) -> None:

@@ -43,12 +43,12 @@ class Climate:
     """A preset from which fault profiles are drawn. A run draws one value from each tuple.
 
     Attributes:
-        weight: how often it is drawn, relative to the others.
+        weight: how often this preset is chosen, relative to the other presets.
         usual_us, drop, duplicate, reorder, late_us: see `NetworkConditions`.
         disk_us, stall: see `DiskSpeed`.
         busy: see `World`.
         pace_us: typical time between faults; empty for no faults.
-        share: probability that each kind in `STRUCK` is enabled.
+        share: probability that each fault kind in `STRUCK` is enabled.
         worst_moments: probability of a fault during an election.
         tearing: probability that a crash tears the pending write.
         rot: probability that a disk is corrupt after a restart.
@@ -180,8 +180,8 @@ class FaultProfile:
     """The faults of one run, drawn from the preset named `climate`.
 
     Attributes:
-        network_conditions: network conditions.
-        struck: the kinds in `STRUCK` that are enabled.
+        network_conditions: the network's latency and fault rates.
+        struck: the fault kinds in `STRUCK` that are enabled.
         pace_us: typical time between faults; 0 for no faults.
         busy, worst_moments, tearing, rot: see `Climate`.
         past: whether the disks start with logs from earlier terms, where possible.

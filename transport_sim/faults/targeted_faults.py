@@ -53,7 +53,7 @@ class Race:
     """A targeted fault, and the protocol state (*moment*) that triggers it.
 
     Attributes:
-        moment: see `TargetedFaults._moments_of`.
+        moment: the triggering state; see `TargetedFaults._moments_of`.
         strike: injects the fault on the host that reached the moment.
         rest: maximum cooldown in election timeouts, which lets the cluster make progress in between.
         likely: the probability that the moment triggers the fault.

@@ -23,7 +23,7 @@ class Difference:
 
     Attributes:
         step: the number of the step in the journal.
-        is_state: whether snapshots differ; otherwise results do.
+        is_state: True if the snapshots differ, False if the command results differ.
         outputs: the two results or snapshots, or the text of an exception.
     """
 

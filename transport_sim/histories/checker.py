@@ -29,9 +29,9 @@ class KeyVerdict:
     """The result of the linearizability check for one key.
 
     Attributes:
-        operations: number of its operations.
-        linearizable: whether they are linearizable; None if undecided.
-        configurations: number of configurations in the last search.
+        operations: number of operations on the key.
+        linearizable: whether those operations are linearizable; None if undecided.
+        configurations: number of search states that the last search visited.
         order: an order that explains all results, if there is one.
         stuck_at: if there is no such order, the operation at which every order fails.
     """
@@ -49,9 +49,9 @@ class Verdict:
     """The result of the linearizability check for a whole history.
 
     Attributes:
-        keys: the verdicts on its keys, sorted by name.
+        keys: the verdict for each key, sorted by key.
         seconds: duration of the check.
-        explanation: the reason why the first violated key is not linearizable, or None.
+        explanation: why the first failing key is not linearizable; None if no key fails.
     """
 
     keys: list[KeyVerdict]
@@ -111,7 +111,7 @@ def check(operations: Sequence[Operation], model: str, seconds: float = 60.0, al
         model: one of `MODELS`, see `validation`.
         seconds: time limit, above 0. It does not affect verdicts that are reached in time, but explanations may be
             worse on a slow machine.
-        allowance_s: seconds by which a stale read may exceed its age: the travel time of a heartbeat.
+        allowance_s: seconds by which a stale read may be older than its reported age, to allow for heartbeat latency.
 
     Raises:
         UnknownModel: there is no such model.

@@ -26,13 +26,13 @@ class Core:
     """Finds a small set of operations that contradict each other, to explain a non-linearizable history.
 
     Args:
-        operations: valid operations of one key that are not linearizable.
+        operations: one key's history, which is well-formed but not linearizable.
         model: one of `MODELS`.
         allowance_s: as for `problem_of`.
         deadline: when to stop, as a `time.monotonic` value.
 
     Attributes:
-        is_minimal: after `find`, whether no further operation can be weakened; False also if an attempt timed out.
+        is_minimal: set by `find`; True if no further operation can be weakened, and no attempt timed out.
     """
 
     def __init__(self, operations: Sequence[Operation], model: str, allowance_s: float, deadline: float) -> None:

@@ -24,7 +24,7 @@ class Explanation:
     Attributes:
         operation: the first operation, in response order, that cannot be linearized.
         prefix: a valid order of the operations that were answered before `operation`.
-        core: operations that contradict each other regardless of all others, sorted by start time.
+        core: operations that contradict each other whatever the rest of the history does, sorted by start time.
         is_minimal: whether the core is known to be minimal; False if the search took too long. If even the search for
             `operation` took too long, the core is empty, `operation` is close to the contradiction, and `prefix` covers
             only the part that was found to be consistent.
@@ -53,7 +53,7 @@ class Explainer:
     """Explains why the operations of one key are not linearizable.
 
     Args:
-        operations: valid operations of one key that are not linearizable.
+        operations: one key's history, which is well-formed but not linearizable.
         model: one of `MODELS`.
         allowance_s: as for `problem_of`.
         stuck_at: an answered operation that is probably close to the contradiction.

@@ -29,7 +29,7 @@ def problem_of(operations: Iterable[Operation], model: str, allowance_s: float =
     Args:
         operations: valid operations of one key.
         model: one of `MODELS`.
-        allowance_s: seconds by which a stale read may exceed its age: the travel time of a heartbeat.
+        allowance_s: seconds by which a stale read may be older than its reported age, to allow for heartbeat latency.
     """
     informative = [each for each in operations if each.end is not None or each.op != GET]
     problem = _MODELS[model](informative)

@@ -39,14 +39,14 @@ class Configuration:
     *Known* steps have a response; *unknown* steps do not.
 
     Attributes:
-        first: all known steps below this index are taken.
-        mask: bit set of the taken steps from `first` on; bit 0, for `first`, is never set.
+        first: the index of the first answered step that is not yet linearized.
+        mask: a bit set of the linearized steps from `first` on; bit 0, for `first`, is never set.
         state: the resulting state.
-        used: number of unknown steps taken, by kind.
+        used: number of unanswered steps linearized so far, by kind.
         before: the previous configuration.
-        taken: the steps taken since `before`.
-        possible: the known steps that can be taken next.
-        until: the earliest end time among the remaining known steps.
+        taken: the steps linearized since `before`.
+        possible: the answered steps that can be linearized next.
+        until: the earliest end time among the remaining answered steps.
     """
 
     __slots__ = ("before", "first", "mask", "possible", "state", "taken", "until", "used")

@@ -22,7 +22,7 @@ class Operation:
     """One client operation in a history, with its invocation and response times.
 
     Attributes:
-        process: the client, an integer from 0; it executes one operation at a time.
+        process: the client's id, a non-negative integer. A client executes one operation at a time.
         op: `GET`, `PUT`, `APPEND`, `CAS`, `DELETE` or `ADD`, if the model supports it.
         key: the key. Keys are independent of each other.
         value: the value that a put, append, add or cas writes; otherwise None.

@@ -18,10 +18,10 @@ class Problem:
         known: the answered steps: each must take effect between its call and its end.
         unknown: the unanswered steps: each may take effect at any time after its call.
         extended: implements `EXTEND`: maps a state and an argument to a state.
-        commutes: whether steps that extend can be reordered.
-        within: whether unknown steps can extend a state to one of the goal states; false positives are allowed, false
-            negatives are not.
-        leads: whether a state is a goal state or leads to one; a heuristic for what to try first.
+        commutes: whether `EXTEND` steps commute.
+        within: tests whether unanswered steps can extend a state to a goal state. It may give false positives, but
+            never false negatives.
+        leads: tests whether a state is a goal state or leads to one. The search uses this heuristic to order its moves.
         pruning: detects early that no solution is left.
     """
 

@@ -62,10 +62,11 @@ class Pruning:
 
         Args:
             before: the current state.
-            index: the known step that changes the state, possibly after unknown ones; it does not count as taken.
+            index: the index of the answered step that changes the state, possibly after some unanswered steps. This
+                step does not count as linearized yet.
             after: the resulting state.
-            used: number of unknown steps taken by then, by kind.
-            first: the known steps taken so far; see the module docstring.
+            used: number of unanswered steps linearized after the move, by kind.
+            first: together with `mask`, the answered steps linearized so far; see the module docstring.
             mask: see `first`.
         """
         return False

@@ -23,8 +23,8 @@ class SearchResult:
     """The result of a linearizability search.
 
     Attributes:
-        order: a valid order of all known steps and the unknown steps that it needs; None if there is none.
-        stuck_at: if there is no valid order, the step by whose response every order has failed.
+        order: a linearization of all answered steps, plus any unanswered steps that it needs; None if none exists.
+        stuck_at: if no linearization exists, the step whose response no candidate order gets past.
     """
 
     order: list[Step] | None

@@ -27,17 +27,17 @@ class Step:
 
     Args:
         operation: the operation.
-        finds: the states in which it can take effect; None for any state.
+        finds: the precondition, as the states in which the step can take effect; None for any state.
         effect: `KEEP`, `SET` or `EXTEND`.
         argument: the argument of the effect.
-        excluded: whether `finds` contains the states in which it *cannot* take effect instead.
+        excluded: whether `finds` is inverted, and lists the states in which the step *cannot* take effect.
 
     Attributes:
-        call: the earliest time at which it may take effect.
+        call: the earliest time at which the step may take effect.
         end: the latest such time; infinite for an unknown outcome.
         follows: the step of the same process that ended at the very moment when this one began, if any.
-        is_blind: whether it accepts every state and always produces the same state.
-        kind: equal for steps with the same precondition and effect.
+        is_blind: whether the step is a blind write, which accepts every state and always produces the same state.
+        kind: a key that is equal for steps with the same precondition and effect.
     """
 
     __slots__ = (

@@ -14,7 +14,7 @@ class UnknownSteps:
     """The unanswered operations of a search problem, grouped into kinds of interchangeable steps.
 
     Attributes:
-        all: the steps.
+        all: all unanswered steps.
         dependent: one step of each kind that is not a blind write.
         none_used: the initial value of `Used`.
     """
@@ -40,8 +40,8 @@ class UnknownSteps:
         Args:
             used: number of steps taken, by kind.
             until: a time in seconds; steps that began later cannot come next.
-            is_first: whether the step would start a chain; blind writes come only first, because they would undo
-                earlier steps.
+            is_first: whether the step would start a chain; a blind write is allowed only there, because it would
+                overwrite the effect of earlier steps.
         """
         for number in self._all if is_first else self._dependent:
             count = used[number]

@@ -119,7 +119,7 @@ class Replay:
     """The result of a replay.
 
     Attributes:
-        digest: the digest of the run, as far as it went.
+        digest: the digest of the replayed run, up to the point where the replay stopped.
         broken: the contract id and message of the run's violation, or None.
         recorded_digest: the digest at the end of the trace.
         lines: number of matching lines.

@@ -36,7 +36,8 @@ class Trial:
     """The result of running one candidate while shrinking a failing run.
 
     Attributes:
-        broken: the violated contract id, and for an error in the code its type and source location; or None.
+        broken: the violated contract id, or None if the run passed. For an exception, it also holds the exception's
+            type and source location.
         keys: the decisions that took effect before the cluster was healed.
     """
 
@@ -107,8 +108,8 @@ class _Search:
 
         Args:
             candidates: the candidates, smallest first.
-            may_diverge: whether candidates may diverge from the current run; if so, those that turn out larger are
-                skipped too.
+            may_diverge: whether candidates may diverge from the current run; if so, a candidate is also skipped when
+                its run turns out larger than the current run.
         """
         for index, trial in enumerate(self._workers.answers(candidates, self._until)):
             self.runs += 1
@@ -179,7 +180,7 @@ def shrink(recipe: Recipe, jobs: int, seconds: float, progress: Callable[[int, i
         recipe: the failing run.
         jobs: number of parallel runs; it does not affect the result unless the time runs out.
         seconds: time limit of the search, after the original run.
-        progress: called with the number of runs so far and of remaining decisions.
+        progress: called with (runs so far, remaining decisions).
 
     Raises:
         NothingToShrink: the run has no violation.

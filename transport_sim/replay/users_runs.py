@@ -58,10 +58,10 @@ class SmallRun:
     """The smallest run found that still fails. `str()` describes it event by event.
 
     Attributes:
-        shrunk: its size before and after shrinking.
+        shrunk: the run's size before and after shrinking.
         message: the violation.
-        story: what happens in it, one line for each event.
-        replay: the Python expression that repeats it.
+        story: a description of the run, one line per event.
+        replay: the Python expression that repeats the run.
     """
 
     shrunk: Shrunk
@@ -92,7 +92,7 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
     Args:
         simulation: the failing run, which need not have been run yet.
         seconds: time limit of the search.
-        jobs: parallel runs; one for each core when None.
+        jobs: number of parallel runs; defaults to one per core.
 
     Raises:
         NothingToShrink: the run does not fail.

@@ -53,8 +53,8 @@ class Failure:
 
     Attributes:
         command: the command that repeats the run.
-        trace: the name of its trace in the directory, or None.
-        note: why there is no trace or how the recorded run differs; otherwise None.
+        trace: the name of the run's trace file in the soak directory, or None.
+        note: explains a missing trace, or how the traced rerun differed from the original run; otherwise None.
     """
 
     violation: Violation
@@ -81,7 +81,7 @@ class Progress:
 
     Attributes:
         first_seed, next_seed: the seeds in `range(first_seed, next_seed)` are done.
-        summary: their totals; its digest combines the runs' digests in seed order.
+        summary: the totals of the finished runs, with a digest that combines their digests in seed order.
         failures: the failures, in seed order.
         elapsed_s: duration so far, in seconds of real time.
     """

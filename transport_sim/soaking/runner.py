@@ -112,11 +112,11 @@ def run_seeds(
 
     Args:
         seeds: the seeds.
-        plan: the common settings.
+        plan: the settings that all runs share.
         jobs: number of processes, 1 or more; with 1 everything runs in this process.
         progress: called after each run with the totals so far.
-        trace: the file for the trace, or None; only with a single seed.
-        history: the file for the clients' operations, or None; only with a single seed.
+        trace: the file to write the trace to, or None. Requires a single seed.
+        history: the file to write the clients' operations to, or None. Requires a single seed.
 
     Raises:
         UnwritableTrace: the trace cannot be written.

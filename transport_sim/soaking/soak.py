@@ -49,10 +49,11 @@ def soak(
         directory: the directory for progress and failures.
         plan: the common settings of the runs.
         jobs: number of processes, 1 or more.
-        first_seed: the first seed; None for the one saved in the directory, or 0.
+        first_seed: the seed to start from; defaults to the first seed saved in the directory, or to 0 for a new soak.
         minutes: time limit of the soak, in real time.
         run_timeout_s: time limit of a run, in seconds of real time.
-        progress: called at the start, after each run, and at the end with the saved progress, even after an interrupt.
+        progress: called at the start and after each run. A final call passes the saved progress, even after an
+            interrupt.
 
     Returns:
         The progress.

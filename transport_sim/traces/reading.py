@@ -81,9 +81,9 @@ class Header:
     """The first line of a trace.
 
     Attributes:
-        kind: "run" for a run with random faults, "explore" for an exploration.
-        members: their ids, in order.
-        fields: all fields of the line.
+        kind: "run" for a run with random faults, or "explore" for a path found by exhaustive state-space search.
+        members: the ids of the cluster's members, in order.
+        fields: all fields of the header line.
     """
 
     kind: str
@@ -96,7 +96,7 @@ class Trace:
 
     Attributes:
         header: the first line.
-        end: the last line, after `events` is exhausted.
+        end: the trace's last line; available once `events` is exhausted.
     """
 
     def __init__(self, name: str, stream: BinaryIO, max_events: int) -> None:

@@ -71,8 +71,8 @@ class Recorder:
     Args:
         sink: called with every line.
         now_us: returns the virtual time.
-        in_words: returns the client and the text of a proposal, if they are known.
-        committed: grows by one item for each committed entry, starting with index 0.
+        in_words: returns a proposal's client and a readable description of its command, if known.
+        committed: a list with one item per committed entry, starting at index 0. It grows during the run.
     """
 
     def __init__(

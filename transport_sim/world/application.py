@@ -40,7 +40,7 @@ class Application:
 
     Attributes:
         stopwatch: times the machine, the invariants and the clients.
-        examples: an unused state machine of each version, used to inspect its methods.
+        examples: a fresh instance of each state machine version, kept only to inspect its methods.
         example: the newest of `examples`, or None.
         journal: optionally records the calls to the reference replica.
         follows_levels: whether a typed machine follows the cluster's feature level, rather than using the newest.

@@ -37,8 +37,8 @@ class Delays:
     """Measures a disk's write latency.
 
     Attributes:
-        slowest_us: current upper estimate of the latency. It rises immediately, drops once the disk has been faster for
-            a while, and does not change while the disk is idle.
+        slowest_us: the current worst-case latency estimate. It rises immediately after a slow write, drops once the
+            disk has been faster for a while, and does not change while the disk is idle.
     """
 
     def __init__(self, scheduler: Scheduler) -> None:

@@ -81,7 +81,7 @@ class World:
         long_snapshots: probability that `snapshot` is slow, which stalls the node.
         has_clients: whether hosts serve requests.
         compare_ms: the interval between state comparisons, see `StateDigest.every_ms`.
-        boards: whether members run as on microcontroller boards, without the optional features of `RaftActor`.
+        boards: whether members behave like microcontroller boards, without the optional features of `RaftActor`.
     """
 
     scheduler: Scheduler

@@ -298,8 +298,8 @@ class SnapshotMachine(Machine):
     differently: a download must then restart when the leader changes (contract N2).
 
     Attributes:
-        trouble: a fault injection hook that receives each snapshot's content. It returns the content, or fails
-            immediately or partway through reading.
+        trouble: a fault injection hook that receives each snapshot's content. The hook either returns the content or
+            makes the snapshot fail, immediately or partway through reading.
     """
 
     def __init__(

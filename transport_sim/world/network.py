@@ -67,11 +67,11 @@ class Network:
     """The simulated network. Links preserve message order, like TCP, unless reordering is injected.
 
     Args:
-        rng: forked for each link.
+        rng: the random source, from which each link forks its own.
         deliver: called with (receiver, message) on arrival; returns whether the receiver is running.
 
     Attributes:
-        network_conditions: may be changed at any time.
+        network_conditions: the current latency and fault rates; may be changed at any time.
         late: members that receive messages late, with the maximum delay in microseconds.
         filter: optional; called with (sender, receiver, message), and returns False to suppress the message.
         is_tapped: whether a script is holding or dropping individual messages.

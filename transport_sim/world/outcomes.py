@@ -33,11 +33,11 @@ class CrashState:
     """A state in which a crash may leave the disk.
 
     Attributes:
-        writes: the pending writes that took effect, the last one possibly in part.
+        writes: the pending writes that took effect; the last write may be partial.
         saved: a pending snapshot that was completed, with its content, or None.
-        end: the recovered log, if acknowledged entries are lost, or None.
-        base: the log's base, if a new snapshot returns it to its position before a corrupt snapshot was dropped;
-            otherwise None.
+        end: the recovered log if acknowledged entries were lost; otherwise None.
+        base: normally None. After a corrupt snapshot was dropped, a new snapshot may move the log's base back to its
+            earlier position; this field then holds that position.
     """
 
     writes: Sequence[Write] = ()

@@ -28,8 +28,9 @@ class InstalledReleases:
     """The release installed on each host.
 
     Args:
-        config: the config of every node, except for the supported feature level.
-        levels: the feature level of each host's initial release, 1 to `LATEST`. If empty, all run the current release.
+        config: the config that all nodes share; only the supported feature level varies by host.
+        levels: the feature level of each host's initial release, 1 to `LATEST`. If empty, all hosts run the current
+            release.
         machines: the number of state machine versions. All hosts start with the first.
 
     Attributes:
