@@ -73,10 +73,11 @@ PATHS = {
     "transport_sim/test_soak.py": SYSTEM,
     "transport_sim/test_workers.py": SYSTEM,
     "transport_zmq": SYSTEM,
-    # Wire formats need no socket.
+    # These need no socket.
     "transport_zmq/test_client_codec.py": FAST,
     "transport_zmq/test_codec.py": FAST,
     "transport_zmq/test_golden_frames.py": FAST,
+    "transport_zmq/test_member_list.py": FAST,
 }
 
 

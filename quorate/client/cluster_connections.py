@@ -143,7 +143,7 @@ class ClusterConnections(LeaderTracker):
     def ask_each(self, kind: int, argument: str | None, cluster: bool) -> list[tuple[NodeConnection, PendingResult]]:
         """Call `NodeConnection.ask_local` on each endpoint, or on every known node if `cluster` is true."""
         asked: list[tuple[NodeConnection, PendingResult]] = []
-        for node in filter(self._is_distinct, self._nodes) if cluster else self._endpoints:
+        for node in self._targets(cluster):
             future = self.loop.future()
             node.ask_local(kind, argument, future.answer)
             asked.append((node, future))
@@ -188,8 +188,7 @@ class ClusterConnections(LeaderTracker):
         """
         latest = Deadline(deadline.left_s / 2)  # leave some time for the requests
         soon = Deadline(min(CONNECT_GRACE_S, latest.left_s))
-        nodes = self._nodes if discovered else self._endpoints
-        while not all(node in self._ready for node in nodes) and not self._closed:
+        while any(node not in self._ready for node in self._targets(discovered)) and not self._closed:
             left_s = (soon if self._ready or self._refusal is not None else latest).left_s
             if not left_s:
                 break
@@ -307,6 +306,10 @@ class ClusterConnections(LeaderTracker):
         nodes = [node for node in self._nodes if member in (node.member, node.endpoint)]
         return max(nodes, key=_rank, default=None)
 
+    def _targets(self, discovered: bool) -> list[NodeConnection]:
+        """Return the endpoints, and optionally one connection to each other member."""
+        return list(filter(self._is_distinct, self._nodes)) if discovered else self._endpoints
+
     def _is_distinct(self, node: NodeConnection) -> bool:
         """Whether a node is an endpoint, or leads to a member that no other connection reaches as well."""
         if not node.is_discovered:
@@ -338,7 +341,8 @@ class ClusterConnections(LeaderTracker):
         addresses = {contact.address for contact in contacts.values()}
         for node, dialed_s in list(self._dialed_s.items()):
             if node in self._ready and node.is_trusted:
-                is_needed = node.member in contacts and self._is_distinct(node)
+                # A healthy node stays even if it is not listed: an outdated report must not cut the client off.
+                is_needed = (node.member in contacts or node.is_healthy) and self._is_distinct(node)
             else:
                 is_late = time.monotonic() - dialed_s > UNREACHABLE_S
                 is_needed = node.endpoint in addresses and not (is_late and self._is_served and not self._waiting)

@@ -16,6 +16,13 @@ def in_network(name: str, file: str, before: str, after: str, test: str) -> Muta
 
 CONNECTIONS = (
     in_network(
+        "a lagging member's report replaces a client's member list",
+        "quorate/client/member_list",
+        "is_newest = report.commit_index >= self.commit_index",
+        "is_newest = True",
+        "tests/transport_zmq/test_member_list.py",
+    ),
+    in_network(
         "members do not say where clients reach them",
         "transport_zmq/wire/frame",
         "if version >= CLIENT_ADDRESSES and self.client_address:",

@@ -47,6 +47,7 @@ class Node:
         machine=KeyValue,
         session_limits=None,
         may_wait=False,
+        seed=None,
     ):
         self.id = id
         self.network = Network(security, resolve=resolve)
@@ -57,6 +58,7 @@ class Node:
         self._make_machine = machine
         self._config = config
         self._may_wait = may_wait
+        self._seed = int(id[1:]) if seed is None else seed  # also determines the id of a cluster that it bootstraps
         self._folder = folder
         self._storage = None
         self.transport.listen()
@@ -81,7 +83,7 @@ class Node:
             self.id,
             configuration,
             self._config,
-            int(self.id[1:]),
+            self._seed,
             clock=MonotonicClock(),
             storage=self._storage,
             transport=self.transport,

@@ -303,6 +303,7 @@ def test_status_explains_why_no_queried_member_is_leader(nodes):
 
     assert f"{leader.id}: leads, but was not asked; --cluster asks all members" in alone("status", code=1)
     assert "was not asked" not in alone("status", "--cluster")
+    assert len(alone.json("status", "--cluster", "--no-discover", code=1)["nodes"]) == 1
 
 
 def test_status_names_members_whose_client_address_is_not_known_yet(shell, nodes, monkeypatch):

@@ -39,6 +39,7 @@ UNAVAILABLE = 3  # no node served the request in time; it had no effect
 UNKNOWN = 4  # the request may have taken effect, or may still do so
 REFUSED = 5  # the request was refused, and a retry would be refused too
 
+NO_DISCOVER = "quorate.no_discover"  # the flag's key in click's context, where `connected` reads it
 PREFIX = "QUORATE_"
 MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
@@ -73,6 +74,8 @@ def connected(
     for problem in misspelt(environment.VARIABLES):
         complain(problem)
     kind = Client if "gevent" in sys.modules else _PlainClient
+    if click.get_current_context().meta.get(NO_DISCOVER):
+        settings["discover"] = False
     try:
         keys = None if key_file is None else KeyPair.load(key_file)
         with kind(endpoints, keys=keys, server_keys=server_key, **settings) as client:
@@ -223,6 +226,13 @@ _OPTIONS = (
         metavar="KEY",
         help="The public key of the nodes: one for all nodes, or one for each endpoint, in the same order."
         "  [QUORATE_SERVER_KEY, separated by spaces]",
+    ),
+    click.option(
+        "--no-discover",
+        is_flag=True,
+        expose_value=False,
+        callback=lambda context, _, value: context.meta.update({NO_DISCOVER: value}),
+        help="Connect only to --endpoints, even if the leader is not among them.",
     ),
     click.option(
         "--timeout",
