@@ -6,13 +6,14 @@ the next node. Each query carries the position from which to report changes, so 
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actors.errors import NodeStopped
-from actors.runtime.loop import PendingResult, TimedOut, run
+from actors.runtime.loop import Loop, PendingResult, TimedOut, run
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
 
@@ -55,6 +56,8 @@ class Waiter:
         self._loop = guide.loop
         self._replied = self._loop.event()
         self._closed = False
+        self._call_in_loop: Callable[[Callable[[], object]], object] | None = None  # set by the first query
+        self._pid = os.getpid()
 
     @property
     def closed(self) -> bool:
@@ -115,6 +118,12 @@ class Waiter:
             with suppress(RaftError):  # a closed cluster has no pending queries
                 self._submit(self._member, partial(StopWaiting, wait))
 
+    def close_soon(self) -> None:
+        """Cancel the pending query when the event loop next runs. Never blocks, so a finalizer may call it."""
+        # A forked child must not touch the loop that it has inherited.
+        if self._wait is not None and self._call_in_loop is not None and self._pid == os.getpid():
+            self._call_in_loop(self.close)
+
     def _to_ask(self) -> Iterator[str]:
         """Yield the members to ask, in order: the one with the pending query, the leader, the others."""
         if self._wait is not None:
@@ -138,6 +147,8 @@ class Waiter:
         self._member = member
         self._reply = (None, None)
         self._replied.clear()
+        if self._call_in_loop is None and isinstance(self._loop, Loop):
+            self._call_in_loop = self._loop.from_threads()  # only here are we certain to be in the loop's thread
 
         def request(_: Any) -> WaitFor:
             self._asked += 1

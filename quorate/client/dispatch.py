@@ -6,6 +6,7 @@ gevent.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, Generic, Literal, Protocol, TypeVar
@@ -143,9 +144,9 @@ class DispatchedWaiter(Waiter):
     """A waiter that may move between threads. When its runner changes, it sends the pending query again."""
 
     def __init__(self, dispatcher: Dispatcher[Core], first: Waiter) -> None:
+        self._waiter = first
         self._dispatcher = dispatcher
         self._runner = dispatcher.here()
-        self._waiter = first
         self._closed = False
 
     async def answer(self, query: Any, timeout: float | None = None) -> Any:
@@ -167,3 +168,8 @@ class DispatchedWaiter(Waiter):
         """Stop waiting. Any thread may call this, more than once."""
         self._closed = True
         self._runner.do(self._waiter.close)
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        # A pending query counts against the client's limit. At exit, globals and the event loop may be gone already.
+        if not is_finalizing():
+            self._waiter.close_soon()

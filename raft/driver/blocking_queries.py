@@ -3,6 +3,10 @@
 They require a state machine with a `watcher` method. There is no polling: each node rechecks its queries after applying
 entries. A waiting query fails when the node loses its leader, because the node would then learn nothing new and the
 client should try another node.
+
+To spare the node from rechecking every query, the function that `watcher` returns may have two methods. The node calls
+`start_waking(wake)` first, and from then on rechecks the query only after the state machine has called `wake()`. It
+calls `stop_waking()` when the query ends.
 """
 
 from ..errors import ReadFailed, TooManyReads
@@ -62,6 +66,9 @@ class BlockingQueries:
         self._is_late = is_late
         self._watcher = machine.watcher
         self._waiting = {}  # type: ignore[var-annotated]  # by number: (`WaitFor`, function that answers)
+        self._numbers: "dict[WaitFor, int]" = {}
+        self._always: "set[int]" = set()  # the queries that are rechecked after every change
+        self._woken: "set[int]" = set()  # the queries that are rechecked after this batch's changes
         self._last = 0  # the number of the newest query
 
     def add(self, wait: WaitFor, now: int) -> None:
@@ -78,16 +85,20 @@ class BlockingQueries:
         except Exception as error:
             wait.reply(error, None)
             return
-        self._last += 1
-        self._waiting[self._last] = (wait, tell)
-        self._look(self._last)
+        number = self._last = self._last + 1
+        self._waiting[number] = (wait, tell)
+        self._numbers[wait] = number
+        if hasattr(tell, "start_waking"):
+            tell.start_waking(lambda: self._woken.add(number))
+        else:
+            self._always.add(number)
+        self._look(number)
         self._node.role.wake(now)  # a quiescent node may not have noticed yet that its leader is gone
 
     def remove(self, stop: StopWaiting, now: int) -> None:
         """Cancel a query."""
-        for number in sorted(self._waiting):
-            if self._waiting[number][0] is stop.wait:
-                del self._waiting[number]
+        if stop.wait in self._numbers:
+            self._end(self._numbers[stop.wait])
         stop.reply(None, None)
 
     def settle(self, has_changed: bool) -> None:
@@ -97,10 +108,11 @@ class BlockingQueries:
             has_changed: whether the state machine may have changed.
         """
         if self._node.snapshots.restoring is not None:
-            self.unchecked = []  # all are checked after the restore
-        elif has_changed and self._waiting:
-            before = set(self.unchecked)
-            self.unchecked += [number for number in sorted(self._waiting) if number not in before]
+            self._woken.update(self.unchecked)  # they are checked after the restore
+            self.unchecked = []
+        elif has_changed and (self._woken or self._always):
+            self.unchecked += sorted((self._woken | self._always) - set(self.unchecked))
+            self._woken.clear()
         if self.unchecked:
             self._check_some()
         if self._waiting and self._node.role.leader is None:
@@ -108,11 +120,20 @@ class BlockingQueries:
 
     def abandon(self, reason: str) -> None:
         """Fail all waiting queries."""
-        waiting = self._waiting
-        self._waiting = {}
         self.unchecked = []
-        for number in sorted(waiting):
-            waiting[number][0].reply(ReadFailed(reason), None)
+        for wait in [self._end(number) for number in sorted(self._waiting)]:
+            wait.reply(ReadFailed(reason), None)
+
+    def _end(self, number: int) -> WaitFor:
+        wait: WaitFor
+        wait, tell = self._waiting.pop(number)
+        self._numbers.pop(wait, None)
+        self._woken.discard(number)
+        if number in self._always:
+            self._always.remove(number)
+        else:
+            tell.stop_waking()
+        return wait
 
     def _check_some(self) -> None:
         unchecked = self.unchecked
@@ -127,7 +148,7 @@ class BlockingQueries:
         self.unchecked = unchecked[checked:]
 
     def _look(self, number: int) -> None:
-        wait, tell = self._waiting[number]
+        _, tell = self._waiting[number]
         error = None
         result = None
         try:
@@ -135,5 +156,4 @@ class BlockingQueries:
         except Exception as problem:
             error = problem
         if error is not None or result is not None:
-            del self._waiting[number]
-            wait.reply(error, result)
+            self._end(number).reply(error, result)
