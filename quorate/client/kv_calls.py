@@ -293,6 +293,7 @@ class KeyValueCalls:
         prefix: bytes | str | None = None,
         from_revision: int | None = None,
         timeout: float = 5.0,
+        previous: bool = False,
     ) -> Watch:
         """Return an iterator over the changes to one key, or to all keys with a prefix.
 
@@ -308,12 +309,13 @@ class KeyValueCalls:
             prefix: watch all keys that start with this; it may be empty.
             from_revision: replay changes from this revision on, 1 or more. By default the watch starts now.
             timeout: limits setting up the watch, not the watch itself.
+            previous: fill in `Event.previous`. Needs feature level 5.
 
         Raises:
             OutOfBounds: both or neither of `key` and `prefix` were given, or an argument is invalid.
             Unavailable, OutcomeUnknown: the cluster did not respond in time.
         """
-        return run(self._async._watch(Watch, key, prefix, from_revision, timeout))
+        return run(self._async._watch(Watch, key, prefix, from_revision, timeout, previous))
 
     def mirror(self, prefix: bytes | str, *, page_size: int = kv_ranges.MAX_LIMIT, timeout: float = 5.0) -> Mirror:
         """Return a local copy of the keys with a prefix, which yields those keys and then every change to them.
@@ -603,6 +605,7 @@ class AsyncKeyValueCalls:
         prefix: bytes | str | None = None,
         from_revision: int | None = None,
         timeout: float = 5.0,
+        previous: bool = False,
     ) -> AsyncWatch:
         """Return an async iterator over the changes to one key, or to all keys with a prefix.
 
@@ -612,7 +615,7 @@ class AsyncKeyValueCalls:
 
         The timeout limits setting up the watch, not the watch itself.
         """
-        return await self._watch(AsyncWatch, key, prefix, from_revision, timeout)
+        return await self._watch(AsyncWatch, key, prefix, from_revision, timeout, previous)
 
     async def mirror(
         self, prefix: bytes | str, *, page_size: int = kv_ranges.MAX_LIMIT, timeout: float = 5.0
@@ -690,7 +693,13 @@ class AsyncKeyValueCalls:
         return revision
 
     async def _watch(
-        self, kind: type[W], key: bytes | str | None, prefix: bytes | str | None, start: int | None, timeout: float
+        self,
+        kind: type[W],
+        key: bytes | str | None,
+        prefix: bytes | str | None,
+        start: int | None,
+        timeout: float,
+        previous: bool = False,
     ) -> W:
         if (key is None) == (prefix is None):
             raise OutOfBounds(
@@ -707,7 +716,9 @@ class AsyncKeyValueCalls:
             _, current, _ = (await self._command(kv_transactions.encode([], [], []), deadline.left_s)).value
         start = current + 1 if start is None else start
         detector = RestoreDetector(start, current, self._revision)
-        return kind(await self.waiter(deadline.left_s), self._check_key_value, watched, is_prefix, start, detector)
+        return kind(
+            await self.waiter(deadline.left_s), self._check_key_value, watched, is_prefix, start, detector, previous
+        )
 
 
 def _invalid_consistency(consistency: str, hint: str = "") -> InvalidConfig:

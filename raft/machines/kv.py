@@ -9,7 +9,7 @@ counting at the first transaction or lease command, and until then its state and
 releases. A new cluster begins with a transaction, so its revisions count from the first write at any level.
 """
 
-from . import kv_history, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions, result_codec
+from . import kv_history, kv_history_details, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions, result_codec
 from .kv_commands import (
     CAS,
     CHANGES,
@@ -35,9 +35,17 @@ from .kv_commands import (
 )
 from .kv_history import FIRST_REVISION, History
 from .kv_leases import Leases
+from .kv_outcomes import COMPACTED as COMPACTED
+from .kv_outcomes import CONFLICT as CONFLICT
+from .kv_outcomes import CROWDED as CROWDED
+from .kv_outcomes import DONE as DONE
+from .kv_outcomes import INVALID as INVALID
+from .kv_outcomes import NO_LEASE as NO_LEASE
+from .kv_outcomes import Result as Result
 from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, UNLIMITED, UNSET, size_of
 from .kv_ranges import Order
 from .kv_view import UNCOUNTED, View, revision_in
+from .kv_watchers import Watcher
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,50 +54,8 @@ if TYPE_CHECKING:
 
     from .kv_transactions import Condition, Operation
 
-DONE = "done"
-CONFLICT = "conflict"
-INVALID = "invalid"
-NO_LEASE = "no lease"
-CROWDED = "crowded"
-COMPACTED = "compacted"
-
 _OUTCOMES = (DONE, CONFLICT, INVALID, NO_LEASE, CROWDED, COMPACTED)
 _CODES = {outcome: bytes([code]) for code, outcome in enumerate(_OUTCOMES)}
-
-
-class Result:
-    """The result of a command or a query.
-
-    Attributes:
-        outcome: `DONE`; `CONFLICT`: a cas found an unexpected value, and changed nothing; `INVALID`: the bytes were not
-            a command, or the store is full (see `kv_quota.FULL`), and nothing was changed; `NO_LEASE`: the lease does
-            not exist, or has expired or been revoked; `CROWDED`: there are too many leases, and nothing was changed;
-            `COMPACTED`: the requested changes are no longer kept.
-        value: the value found by a get or a delete, or the current value after a failed cas; None if the key is absent.
-            For other commands and queries, see `KeyValue.apply` and `read`. `result_codec` can always encode it.
-        problem: why the command was invalid, else None.
-    """
-
-    __slots__ = ("outcome", "problem", "value")
-
-    def __init__(self, outcome: str, value: "Any" = None, problem: "str | None" = None) -> None:
-        self.outcome = outcome
-        self.value = value
-        self.problem = problem
-
-    def __eq__(self, other: object) -> bool:
-        return (
-            isinstance(other, Result)
-            and self.outcome == other.outcome
-            and self.value == other.value
-            and self.problem == other.problem
-        )
-
-    def __hash__(self) -> int:
-        return len(self.outcome)
-
-    def __repr__(self) -> str:
-        return f"Result({self.outcome!r}, {self.value!r}, {self.problem!r})"
 
 
 _DONE = Result(DONE)  # the result of every put
@@ -156,7 +122,9 @@ class KeyValue:
         if level >= COUNTING_LEVEL and not self.revision:
             # Skipping a revision marks the uncounted changes as compacted, also in later snapshots.
             self.revision = FIRST_REVISION + 1 if self._values else FIRST_REVISION
-            self._history = History(self.revision + 1)
+            self._replace_history(History(self.revision + 1))
+        if level >= COUNTING_LEVEL:
+            self._history.record_details()
 
     def __quorate_setup__(self, level: int, is_first: bool) -> "bytes | None":
         """Return the command that the leader should propose to set up a new cluster, or None."""
@@ -179,6 +147,7 @@ class KeyValue:
         lease's id and TTL. For a revoke, it is whether the lease existed. For a range deletion, it is the number of
         deleted keys and the first key that is left, or None.
         """
+        self._history.transaction = 0
         put = put_in(command)
         if put is not None:
             result = self._put_if_fits(put[0], put[1])
@@ -262,6 +231,7 @@ class KeyValue:
         """Remove the leases that have expired at this log time, and delete their keys."""
         self._now_ms = now_ms
         if self._leases.by_id:
+            self._history.transaction = 0
             for key in self._leases.expire(now_ms):
                 self._delete(key)
 
@@ -361,12 +331,14 @@ class KeyValue:
         else:
             self._key_bytes += len(value) + 8 - len(held)
         if not self.revision:
-            self._has_uncounted_changes = True
+            if not self._has_uncounted_changes:
+                self._has_uncounted_changes = True
+                self._history.wake_all()
             self._values[key] = value + UNCOUNTED
             return
         self.revision += 1
         self._values[key] = value + self.revision.to_bytes(8, "big")
-        self._history.add(key, value)
+        self._history.add(key, value, held and held[:-8])
         if key in self._leases.of:
             self._leases.detach(key)
 
@@ -378,7 +350,7 @@ class KeyValue:
         self._order.remove(key)
         if self.revision:
             self.revision += 1
-            self._history.add(key, None)
+            self._history.add(key, None, held[:-8])
             self._leases.detach(key)
 
     def _keep(self, key: bytes) -> None:
@@ -439,23 +411,24 @@ class KeyValue:
         """Return a function that evaluates a query encoded by `kv_history.changes` each time it is called.
 
         The function returns None while there is nothing to report. Otherwise the result's value holds the revision to
-        resume from and a list of changes, each with its revision, key and value (None for a deletion). An empty list
-        means that so many other keys have changed that the client should advance its revision before it is compacted.
-        If the requested changes are already compacted, the result is `COMPACTED` with the oldest revision still
-        available.
+        resume from and a list of changes, each with its revision, key and value (None for a deletion). With the flag
+        `DETAILED`, each also has its previous value and whether it is the last of its transaction (None if unknown). An
+        empty list is a progress response: the client must advance its revision to stay able to resume. If changes that
+        may match are gone, the result is `COMPACTED` with the oldest revision still available.
         """
         try:
             if not query or query[0] != CHANGES:
                 raise MalformedCommand("only changes can be waited for")
-            key, is_prefix, revision = kv_history.decode(query)
+            key, flags, revision = kv_history.decode(query)
         except MalformedCommand as error:
             refused = Result(INVALID, None, str(error))
             return lambda: refused
-        if revision <= FIRST_REVISION and self._has_uncounted_changes and self._level:
-            # The client has read the store at revision 0, and may have missed changes since.
-            compacted = Result(COMPACTED, self._history.first)
-            return lambda: compacted
-        return Watcher(self, key, is_prefix, revision)
+        return Watcher(self, key, flags, revision)
+
+    @property
+    def has_uncounted_changes(self) -> bool:
+        """Whether a watch from the first revision would silently omit changes. False if the level was never told."""
+        return self._has_uncounted_changes and self._level > 0
 
     @property
     def history(self) -> History:
@@ -512,8 +485,9 @@ class KeyValue:
         leases, history = self._leases, self._history
         count, items = len(self._values), view.items(leases.of.copy())
         quota_bytes = self._quota_bytes if self._level >= COUNTING_LEVEL else None
+        details = () if quota_bytes is None else kv_history_details.encode(history)
         return kv_snapshot.encode(
-            leases.last, leases.items(), history.first, history.items(), count, items, quota_bytes
+            leases.last, leases.items(), history.first, history.items(), count, items, quota_bytes, details
         )
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
@@ -556,7 +530,7 @@ class KeyValue:
         self._order.close()
         self._order = order
         self._leases = leases
-        self._history = history
+        self._replace_history(history)
         self._views = []  # existing views keep the old contents, which no longer change
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
@@ -572,37 +546,11 @@ class KeyValue:
         self._count()
         self.revision = max(self.revision + count, floor)
         self._leases.last = max(self._leases.last + count, floor)
-        self._history = History(self.revision + 1)
+        self._replace_history(History(self.revision + 1, self._history.is_detailed))
 
-
-class Watcher:
-    """Reports the changes since its last call.
-
-    Args:
-        key: the key, or the prefix of keys, to watch.
-        is_prefix: whether `key` is a prefix.
-        revision: the first revision of interest.
-    """
-
-    def __init__(self, store: KeyValue, key: bytes, is_prefix: bool, revision: int) -> None:
-        self._store = store
-        self._asked = revision
-        self._at = max(revision, FIRST_REVISION + 1)  # earlier changes were reported, or not requested
-        self._is_meant: Callable[[bytes], bool] = lambda found: found == key
-        if is_prefix:
-            self._is_meant = lambda found: found.startswith(key)
-
-    def __call__(self) -> "Result | None":
-        """Return the result described in `KeyValue.watcher`, or None if there is nothing to report."""
-        history = self._store.history
-        if self._at < history.first:
-            return Result(COMPACTED, history.first)
-        if self._at >= history.next:
-            return None
-        self._at, found = history.told(self._at, self._is_meant)
-        if not found and self._asked - history.first >= (history.next - history.first) // 2:
-            return None
-        return Result(DONE, (self._at, found))
+    def _replace_history(self, history: History) -> None:
+        self._history.wake_all()
+        self._history = history
 
 
 def _begin_of(chunks: "Iterable[bytes]") -> "tuple[bytes, Iterator[bytes]]":

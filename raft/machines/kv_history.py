@@ -1,18 +1,24 @@
 """The store's recent changes, kept so that a watch can resume where it left off, on any member.
 
 The history is part of every snapshot, and has the same limits on every member. A query for changes consists of the byte
-`CHANGES`, a key, a 1-byte prefix flag (0 or 1), and the 8-byte start revision.
+`CHANGES`, a key, one byte of flags, and the 8-byte start revision. Release 0.1 rejects every flag but `PREFIX`.
 """
 
 from .kv_commands import CHANGES, MalformedCommand, check_end, key_field, take_key, take_number
+from .kv_summary import Summary, summarize
 from .kv_transactions import number_field, take_revision
+from .kv_watch_index import WatchIndex
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Iterator
 
     # A key and its new value; None if it was deleted.
     Change = tuple[bytes, bytes | None]
+    # A change, and the first revision of its transaction (0 if that was not recorded).
+    Kept = tuple[bytes, bytes | None, int]
+    # A revision, a key, its new and its previous value, and the transaction as in `Kept`.
+    Record = tuple[int, bytes, bytes | None, bytes | None, int]
 
 MAX_CHANGES = 8192
 MAX_BYTES = 4 * 1024 * 1024
@@ -20,98 +26,239 @@ MAX_BYTES = 4 * 1024 * 1024
 _LEFT_CHANGES = MAX_CHANGES * 15 // 16
 _LEFT_BYTES = MAX_BYTES * 15 // 16
 OVERHEAD_BYTES = 64  # added to each change's size, so that empty changes count towards the limit too
+MAX_PREVIOUS_BYTES = 4 * 1024 * 1024  # a separate budget, so that previous values never shorten the history
+MAX_SUMMARIES = 256
+MAX_SUMMARY_BYTES = 1024 * 1024  # for all summaries together
 MAX_REPORTED = 1024  # changes per response
 MAX_REPORTED_BYTES = 1024 * 1024  # a response ends with the change that reaches this size
 
 FIRST_REVISION = 1  # the revision of the store and of its existing keys when counting starts
 
+# The flags of a query.
+PREFIX = 1  # the key is a prefix
+DETAILED = 2  # each change has two more fields: the previous value, and whether it ends its transaction
+PREVIOUS = 4  # with `DETAILED`: fill in the previous value
 
-def changes(key: bytes, is_prefix: bool, revision: int) -> bytes:
+NO_PREVIOUS = (
+    "previous values are recorded only from feature level 5 on; "
+    "upgrade every member to 0.2 or later and start a new watch, or watch without previous values"
+)
+
+
+def changes(key: bytes, is_prefix: bool, revision: int, flags: int = 0) -> bytes:
     """Encode a query for changes.
 
     Args:
         key: a key of 1 to 1024 bytes, or a prefix, which may be empty.
         is_prefix: whether `key` is a prefix.
         revision: the first revision of interest, 1 or more.
+        flags: 0, `DETAILED`, or `DETAILED | PREVIOUS`.
 
     Raises:
         OutOfBounds: an argument has the wrong type or size.
     """
     shortest = 0 if is_prefix else 1
-    return bytes([CHANGES]) + key_field(key, shortest) + bytes([is_prefix]) + number_field("revision", revision)
+    flags |= PREFIX if is_prefix else 0
+    return bytes([CHANGES]) + key_field(key, shortest) + bytes([flags]) + number_field("revision", revision)
 
 
-def decode(data: bytes) -> "tuple[bytes, bool, int]":
-    """Decode a query for changes into its key, prefix flag and start revision.
+def decode(data: bytes) -> "tuple[bytes, int, int]":
+    """Decode a query for changes into its key, flags and start revision.
 
     Raises:
         MalformedCommand: the bytes are not such a query.
     """
     key, at = take_key(data, 1, 0)
-    flag, at = take_number(data, at, 1, "flag")
-    if flag > 1 or not (key or flag):
-        raise MalformedCommand("whether a prefix is meant must be told by 0 or 1, and a key have a byte")
+    flags, at = take_number(data, at, 1, "flag")
+    if flags & ~PREFIX not in (0, DETAILED, DETAILED | PREVIOUS):
+        raise MalformedCommand(f"the flags {flags} are not supported")
+    if not (key or flags & PREFIX):
+        raise MalformedCommand("the key must not be empty")
     revision, at = take_revision(data, at, "revision")
     check_end(data, at)
-    return key, flag == 1, revision
+    return key, flags, revision
 
 
 class History:
-    """The latest changes.
+    """The latest changes, and the watchers that wait for more.
+
+    A *checkpoint* is made whenever the changes since the last one fill half of the history, so before any of them is
+    trimmed. A detailed history then summarizes those changes. Watchers whose clients could not resume once the changes
+    are trimmed wake up and send a progress response.
 
     Args:
         first: the revision of the next change.
 
     Attributes:
         first: the revision of the oldest retained change, or of the next change if the history is empty.
+        next: the revision of the next change.
+        first_previous: the oldest revision whose previous value is retained.
+        checkpoint: the revision of the first change after the last checkpoint.
+        summaries: of consecutive runs of changes, up to `checkpoint`.
+        is_detailed: whether previous values, transactions and summaries are recorded.
+        transaction: the first revision of the current transaction. The store sets it to 0 before each atomic step.
+        index: the waiting watchers.
     """
 
-    def __init__(self, first: int) -> None:
-        self.first = first
-        self._kept: list[Change] = []
+    def __init__(self, first: int, is_detailed: bool = False) -> None:
+        self.first = self.next = self.first_previous = self.checkpoint = first
+        self.summaries: list[Summary] = []
+        self.is_detailed = is_detailed
+        self.transaction = 0
+        self.index = WatchIndex()
+        self._kept: list[Kept] = []  # from `first` on
+        self._previous: list[bytes | None] = []  # from `first_previous` on
         self._bytes = 0
+        self._previous_bytes = 0
+        self._recent_bytes = 0  # of the changes since `checkpoint`
+        self._horizon = first  # clients that are behind this revision need a progress response
 
-    @property
-    def next(self) -> int:
-        return self.first + len(self._kept)
+    @staticmethod
+    def restored(
+        first: int, kept: "list[Kept]", previous: "list[bytes | None]", checkpoint: int, summaries: "list[Summary]"
+    ) -> "History":
+        """Return a detailed history with these contents. `previous` belongs to the last changes."""
+        history = History(first, True)
+        history.next = first + len(kept)
+        history.first_previous = history.next - len(previous)
+        history.checkpoint = checkpoint
+        history.summaries = summaries
+        history._kept = kept
+        history._previous = previous
+        history._bytes = _size(kept)
+        history._previous_bytes = sum(map(len, filter(None, previous)))
+        history._recent_bytes = _size(kept[checkpoint - first :])
+        history._trim_summaries()
+        return history
 
-    def add(self, key: bytes, value: "bytes | None") -> None:
-        """Add a change. If that exceeds the limits, trim a batch of the oldest changes."""
-        self._kept.append((key, value))
-        self._bytes += OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
-        if self._bytes > MAX_BYTES or len(self._kept) > MAX_CHANGES:
-            self._forget()
+    def record_details(self) -> None:
+        """Record details from now on."""
+        if not self.is_detailed:
+            self.is_detailed = True
+            # Checkpoints were not replicated until now, so members may have made them at different revisions.
+            self.checkpoint = self._horizon = self.first
+            self._recent_bytes = self._bytes
 
-    def _forget(self) -> None:
+    def add(self, key: bytes, value: "bytes | None", previous: "bytes | None" = None) -> None:
+        """Add a change, and pass it to its watchers. If that exceeds the limits, trim a batch of the oldest changes."""
+        revision = self.next
+        self.next = revision + 1
+        if self.is_detailed:
+            transaction = self.transaction = self.transaction or revision
+            self._previous.append(previous)
+            if previous:
+                self._previous_bytes += len(previous)
+                if self._previous_bytes > MAX_PREVIOUS_BYTES:
+                    self._trim_previous(self.first, MAX_PREVIOUS_BYTES * 15 // 16)
+        else:
+            transaction = 0
+            self.first_previous = self.next
+        self._kept.append((key, value, transaction))
+        size_bytes = OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
+        self._bytes += size_bytes
+        self._recent_bytes += size_bytes
+        if self.index.watchers:
+            for watcher in self.index.matching(key):
+                watcher.on_change((revision, key, value, previous, transaction))
+        if 2 * self._recent_bytes >= MAX_BYTES or 2 * (self.next - self.checkpoint) >= MAX_CHANGES:
+            self._make_checkpoint()
+        if self._bytes > MAX_BYTES or self.next - self.first > MAX_CHANGES:
+            self._trim()
+
+    def wake_all(self) -> None:
+        """Release and wake all watchers, because the store is changing in a way that this history does not record."""
+        for watcher in list(self.index.watchers):
+            watcher.on_reset()
+
+    def items(self) -> "list[Change]":
+        """Return all retained changes, oldest first."""
+        return [(key, value) for key, value, _ in self._kept]
+
+    def transactions(self) -> "list[int]":
+        """Return the transaction of each retained change."""
+        return [transaction for _, _, transaction in self._kept]
+
+    def previous_values(self) -> "list[bytes | None]":
+        """Return the previous values from `first_previous` on."""
+        return list(self._previous)
+
+    def matching(self, key: bytes, is_prefix: bool, revision: int) -> "Iterator[Record]":
+        """Yield the changes to a key or prefix from `revision` on, which must be `first` or later."""
+        kept = self._kept
+        for at in range(revision - self.first, len(kept)):
+            changed, value, transaction = kept[at]
+            if changed.startswith(key) if is_prefix else changed == key:
+                offset = self.first + at - self.first_previous
+                yield self.first + at, changed, value, self._previous[offset] if offset >= 0 else None, transaction
+
+    def may_have_trimmed(self, key: bytes, is_prefix: bool, revision: int) -> bool:
+        """Return whether a key or prefix may have changed from `revision` up to `first`, the trimmed part."""
+        if not self.summaries or revision < self.summaries[0].first:
+            return True
+        trimmed = [summary for summary in self.summaries if revision < summary.next and summary.first < self.first]
+        return any(summary.may_have_changed(key, is_prefix, revision) for summary in trimmed)
+
+    def can_resume(self, key: bytes, is_prefix: bool, revision: int, newest: int = MAX_SUMMARIES) -> bool:
+        """Return whether a quiet watch could resume at `revision` even if the changes before `checkpoint` were trimmed.
+
+        Args:
+            newest: the number of summaries to check, if the caller has checked the older ones before.
+        """
+        if revision < self._horizon:
+            return False
+        for summary in self.summaries[-newest:]:
+            if revision < summary.next and summary.may_have_changed(key, is_prefix, revision):
+                return False
+        return True
+
+    def __getstate__(self) -> "dict[str, object]":
+        return dict(self.__dict__, index=WatchIndex())  # nobody waits on a copy
+
+    def _make_checkpoint(self) -> None:
+        if self.is_detailed:
+            keys = [key for key, _, _ in self._kept[self.checkpoint - self.first :]]
+            self.summaries.append(summarize(self.checkpoint, keys))
+        self.checkpoint = self.next
+        self._recent_bytes = 0
+        self._trim_summaries()
+        for watcher in self.index.watchers:
+            watcher.on_checkpoint(self)
+
+    def _trim_summaries(self) -> None:
+        """Drop the summaries beyond the limits, and move the horizon to the middle of the limits."""
+        self._horizon = self.checkpoint
+        count = size_bytes = 0
+        for summary in reversed(self.summaries):
+            size_bytes += summary.size_bytes
+            if count == MAX_SUMMARIES or size_bytes > MAX_SUMMARY_BYTES:
+                break
+            count += 1
+            if 2 * count <= MAX_SUMMARIES and 2 * size_bytes <= MAX_SUMMARY_BYTES:
+                self._horizon = summary.first
+        del self.summaries[: len(self.summaries) - count]
+
+    def _trim(self) -> None:
         kept = self._kept
         count = 0
         while len(kept) - count > _LEFT_CHANGES or self._bytes > _LEFT_BYTES:
-            key, value = kept[count]
+            key, value, _ = kept[count]
             self._bytes -= OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
             count += 1
         del kept[:count]
         self.first += count
+        self._trim_previous(self.first, MAX_PREVIOUS_BYTES)
 
-    def items(self) -> "list[Change]":
-        """Return all retained changes, oldest first."""
-        return list(self._kept)
+    def _trim_previous(self, revision: int, left_bytes: int) -> None:
+        """Drop the previous values before `revision`, and more until at most `left_bytes` remain."""
+        values = self._previous
+        count = max(revision - self.first_previous, 0)
+        self._previous_bytes -= sum(map(len, filter(None, values[:count])))
+        while self._previous_bytes > left_bytes:
+            self._previous_bytes -= len(values[count] or b"")
+            count += 1
+        del values[:count]
+        self.first_previous += count
 
-    def told(
-        self, revision: int, is_meant: "Callable[[bytes], bool]"
-    ) -> "tuple[int, list[tuple[int, bytes, bytes | None]]]":
-        """Return as many changes from `revision` on as fit into one response, and the revision to resume from.
 
-        Args:
-            revision: `first` or later.
-            is_meant: returns whether a key is being watched.
-        """
-        found: list[tuple[int, bytes, bytes | None]] = []
-        size_bytes = 0
-        for at in range(revision - self.first, len(self._kept)):
-            key, value = self._kept[at]
-            if is_meant(key):
-                found.append((self.first + at, key, value))
-                size_bytes += OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
-                if len(found) == MAX_REPORTED or size_bytes >= MAX_REPORTED_BYTES:
-                    return self.first + at + 1, found
-        return self.next, found
+def _size(kept: "list[Kept]") -> int:
+    return sum([OVERHEAD_BYTES + len(key) + len(value or b"") for key, value, _ in kept])

@@ -147,7 +147,7 @@ class Order:
         first = self._block_for(start)
         for number in range(first, len(blocks)):
             block = blocks[number]
-            for at in range(_place(block, start) if number == first else 0, len(block)):
+            for at in range(bisect_left(block, start) if number == first else 0, len(block)):
                 yield block[at]
 
     def read(self, existing: "Callable[[list[bytes]], list[bytes]]") -> "Iterator[list[bytes]]":
@@ -218,7 +218,7 @@ class Order:
         blocks = self._blocks
         number = self._block_for(key)
         block = blocks[number]
-        at = _place(block, key)
+        at = bisect_left(block, key)
         was_there = at < len(block) and block[at] == key
         if is_there == was_there:
             return
@@ -248,7 +248,7 @@ class Order:
         return max(low - 1, 0)
 
 
-def _place(keys: "list[bytes]", key: bytes) -> int:
+def bisect_left(keys: "list[bytes]", key: bytes) -> int:
     """Return the index of a key in a sorted list, or the index at which to insert it."""
     low = 0
     high = len(keys)
@@ -276,8 +276,8 @@ def _merged(
         ends = [end for end in ends if end > start]
         while number + 1 < len(blocks) and blocks[number + 1][0] <= start:
             number += 1
-        at = _place(blocks[number], start) if blocks else 0
-    places = [_place(run, start) for run in runs]
+        at = bisect_left(blocks[number], start) if blocks else 0
+    places = [bisect_left(run, start) for run in runs]
     for end in sorted(ends) + [None]:
         keys: list[bytes] = []
         if end is None or (number + 1 < len(blocks) and end == blocks[number + 1][0]):
@@ -285,7 +285,7 @@ def _merged(
             number += 1
             at = 0
         else:
-            stop = _place(blocks[number], end) if blocks else 0
+            stop = bisect_left(blocks[number], end) if blocks else 0
             part = blocks[number][at:stop] if blocks else []
             at = stop
         for each in range(len(runs)):

@@ -8,6 +8,7 @@ revisions never begins with two zero bytes (see `kv_commands.encode_pairs`). The
   byte 1 if the lease is implicit, else 0;
 - the revision of the first change in the history, the number of changes, and each change's key, followed by the byte 0
   for a deletion or the byte 1 and the value;
+- in format 2, the details of the history (see `kv_history_details`);
 - the number of keys, and each key with its value, the revision of its last change and its lease.
 
 Numbers have 8 bytes and are big-endian. The revision of the store is that of the last change in the history.
@@ -15,7 +16,7 @@ Numbers have 8 bytes and are big-endian. The revision of the store is that of th
 
 import struct
 
-from . import kv_commands
+from . import kv_commands, kv_history_details
 from .kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES, MalformedCommand, key_field, value_field
 from .kv_history import History
 from .kv_leases import Lease, Leases
@@ -43,6 +44,7 @@ def encode(
     count: int,
     items: "Iterable[Item]",
     quota_bytes: "int | None" = None,
+    details: "Iterable[bytes]" = (),
 ) -> "Iterator[bytes]":
     """Encode contents incrementally; `count` is the number of items. The format is 1 if `quota_bytes` is None."""
     yield MARK if quota_bytes is None else MARK_2 + _numbers(quota_bytes)
@@ -52,6 +54,7 @@ def encode(
     yield _numbers(first, len(changes))
     for key, value in changes:
         yield key_field(key) + (b"\x00" if value is None else b"\x01" + value_field("value", value))
+    yield from details
     yield _numbers(count)
     pack = struct.pack
     parts: list[bytes] = []
@@ -102,10 +105,13 @@ def _decode_head(reader: Reader) -> "tuple[int | None, Leases, History]":
         ttl_ms = _number(reader)
         until_ms = _number(reader)
         leases.add(id, Lease(ttl_ms, until_ms, mark == MARK_2 and reader.take(1) != b"\x00"))
-    history = History(_number(reader))
-    for _ in range(_number(reader)):
-        key = _key(reader)
-        history.add(key, None if reader.take(1) == b"\x00" else _value(reader))
+    first = _number(reader)
+    changes = [(_key(reader), None if reader.take(1) == b"\x00" else _value(reader)) for _ in range(_number(reader))]
+    if mark == MARK_2:
+        return quota_bytes, leases, kv_history_details.decode(reader, first, changes)
+    history = History(first)
+    for key, value in changes:
+        history.add(key, value)
     return quota_bytes, leases, history
 
 

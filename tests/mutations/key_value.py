@@ -52,12 +52,7 @@ KEY_VALUE = (
         "    leases.last = _number(reader)\n",
         "    _number(reader)\n",
     ),
-    _in_store(
-        "watch skips a change after a full answer",
-        "kv_history",
-        "return self.first + at + 1, found",
-        "return min(self.first + at + 2, self.next), found",
-    ),
+    _in_store("watch skips a change after a full answer", "kv_watchers", "= overflow[0]", "= overflow[0] + 1"),
     _in_store(
         "watch repeats a change",
         "kv_history",
@@ -66,32 +61,28 @@ KEY_VALUE = (
     ),
     _in_store(
         "watch passes over compacted changes",
+        "kv_watchers",
+        "if history.may_have_trimmed(self.key, self.is_prefix, self._at):",
+        "if False:",
+    ),
+    _in_store("prefix watch is not woken by the prefix itself", "kv_watch_index", "<= len(key)", "< len(key)"),
+    _in_store("quiet watch gets no progress response", "kv_history", "watcher.on_checkpoint(self)", "pass"),
+    _in_store(
+        "waiting watch falls behind",
+        "kv_watchers",
+        "remove(self)\n            self._at = max(self._at, history.next)",
+        "remove(self)",
+    ),
+    _in_store(
+        "watch is not woken by a restore",
         "kv",
-        "            return Result(COMPACTED, history.first)\n",
-        "            self._at = history.first\n",
+        "        self._history.wake_all()\n        self._history = history",
+        "        self._history = history",
     ),
-    _in_store("lease of a TTL outlives its key", "kv_leases", "self.vacated.append(id)", "pass"),
-    _in_store(
-        "granted lease ends with its last key", "kv_leases", "lease.is_implicit and not lease.keys", "not lease.keys"
-    ),
-    _in_store(
-        "restore makes the lease of a TTL permanent",
-        "kv_snapshot",
-        'reader.take(1) != b"\\x00"))',
-        'reader.take(1) == b""))',
-    ),
-    _in_store(
-        "restore forgets the quota", "kv", "self._quota_bytes = quota_bytes or UNSET", "self._quota_bytes = UNSET"
-    ),
-    _in_store("full store refuses writes that do not grow it", "kv", "if growth_bytes > 0 and 0 <", "if 0 <"),
-    _in_store("quota ignores the lease of a TTL", "kv", "growth_bytes += LEASE_OVERHEAD_BYTES", "pass"),
-    _in_store(
-        "range deletion exceeds its limit", "kv", "keys.pop() if len(keys) > limit", "keys[-1] if len(keys) > limit"
-    ),
-    _in_store(
-        "TTLs work below feature level 5", "kv", "decode(command, self._level >= COUNTING_LEVEL)", "decode(command)"
-    ),
-    _in_store("watch after a read at revision 0 loses changes", "kv", "self._has_uncounted_changes = True", "pass"),
+    _in_store("summary omits a range's last change", "kv_summary", "newest >= revision", "newest > revision + 2"),
+    _in_store("split response ends the transaction", "kv_watchers", "0 if overflow is None else overflow[4]", "0"),
+    _in_store("deletion has no previous value", "kv", "add(key, None, held[:-8])", "add(key, None)"),
+    _in_store("restore splits transactions", "kv_history_details", "if mark != _CONTINUES:", "if True:"),
     in_core(
         "key-value: watch is not woken by a change",
         "driver/actor",

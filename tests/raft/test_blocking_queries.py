@@ -92,6 +92,43 @@ def test_blocking_queries_are_not_polled_while_nothing_is_applied():
     assert looks == [1]
 
 
+class Waking:
+    """A watcher that never has an answer, and asks to be polled only when it wakes the node."""
+
+    def __init__(self):
+        self.polls = 0
+        self.wake = None
+
+    def __call__(self):
+        self.polls += 1
+
+    def start_waking(self, wake):
+        self.wake = wake
+
+    def stop_waking(self):
+        self.wake = None
+
+
+@pytest.mark.contract("C7")
+def test_only_woken_queries_are_polled_and_ended_queries_stop_waking():
+    ports = Told()
+    ports.watcher = lambda query: query
+    stage = leading(ports)
+    quiet, woken = Waking(), Waking()
+    cancelled = wait(stage, quiet)
+    wait(stage, woken)
+
+    woken.wake()
+    commit(stage, b"1")
+    commit(stage, b"2")
+    assert (quiet.polls, woken.polls) == (1, 2)
+
+    stage.turn(StopWaiting(cancelled, lambda error, result: None))
+    assert quiet.wake is None
+    stage.actor.abandon("stopped")
+    assert woken.wake is None
+
+
 def test_cancelled_blocking_query_is_not_answered():
     stage = leading(Told())
     first = wait(stage, 0)

@@ -235,7 +235,7 @@ def test_watch_prints_changes(shell, nodes):
     with Client(endpoints_of(nodes)) as client:
         begin = client.txn().put("k1", b"\xff\n").delete("k1").put("k2", "2").commit(20).revision - 2
         arguments = ("k", "--prefix", "--from-revision", str(begin))
-        people, programs = watching(nodes, *arguments), watching(nodes, *arguments, "--json")
+        people, programs = watching(nodes, *arguments), watching(nodes, *arguments, "--json", "--previous")
         try:
             assert [people.stdout.readline() for _ in range(3)] == [
                 b"%d put k1 \\xff\\n\n" % begin,
@@ -243,6 +243,8 @@ def test_watch_prints_changes(shell, nodes):
                 b"%d put k2 2\n" % (begin + 2),
             ]
             told = [json.loads(programs.stdout.readline()) for _ in range(3)]
+            assert [line.pop("last") for line in told] == [False, False, True]
+            assert (told[0].pop("previous"), told[1].pop("previous_base64")) == (None, "/wo=")
             assert told[0] == {"revision": begin, "change": "put", "key": "k1", "base64": "/wo="}
             assert told[1] == {"revision": begin + 1, "change": "delete", "key": "k1", "value": None}
 
@@ -267,6 +269,7 @@ def test_watch_prints_changes(shell, nodes):
 
 def test_invalid_or_compacted_watch_is_reported(shell, nodes):
     assert "the oldest available is" not in shell("watch", "", code=2)
+    assert "--previous requires --json" in shell("watch", "k", "--previous", code=2)
     with Client(endpoints_of(nodes)) as client:
         for _ in range(6):
             with client.batch(20) as batch:

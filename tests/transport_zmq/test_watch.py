@@ -1,14 +1,18 @@
 """Watches against real nodes over real sockets: no event is lost or duplicated, and an idle watch costs nothing."""
 
+import gc
+
 import gevent
 import pytest
 
 from actors.errors import Compacted, NodeStopped, NotWatchable
 from quorate.client import node_connection as link_module
+from quorate.client.watches import Event
 from raft.errors import InvalidConfig
 from raft.machines import kv_history, result_codec
 from raft.machines.kv_commands import OutOfBounds
 from tests.patience import Stopwatch
+from tests.transport_zmq.front_ends import InAsyncio
 from tests.transport_zmq.machines import Sums
 from tests.transport_zmq.nodes import configuration_of, leader_of, wait_until
 from tests.transport_zmq.served import cluster, endpoints_of, leading
@@ -131,6 +135,44 @@ def test_closed_watch_is_removed_from_all_nodes(nodes, client):
     wait_until(lambda: {waiting_at(node) for node in nodes} == {(0, 0)}, NEXT_S)
     assert list(watch) == []
     assert watch.next() is None
+
+
+@pytest.mark.parametrize("owner", ["creating thread", "other thread", "asyncio"])
+def test_dropped_watch_frees_its_slot(owner, tmp_path, closing):
+    (node,) = cluster(closing, tmp_path, ids=("n1",))
+    client = closing((InAsyncio if owner == "asyncio" else Client)(endpoints_of([node])))
+    watches = []
+
+    def start():
+        watches.append(client.watch("a", timeout=NEXT_S))
+        return watches[0].next(0.01)
+
+    if owner == "asyncio":
+        client.run(start())
+    elif owner == "other thread":
+        gevent.get_hub().threadpool.apply(start)
+    else:
+        start()
+    wait_until(lambda: waiting_at(node) == (1, 1), NEXT_S)
+
+    watches.append(watches)  # only the garbage collector can free a cycle
+    watches = None
+    gc.collect()
+
+    wait_until(lambda: waiting_at(node) == (0, 0), NEXT_S)
+
+
+@pytest.mark.contract("C7")
+def test_events_carry_previous_values_and_mark_the_end_of_a_transaction(client, closing):
+    client.put("a", "1", NEXT_S)
+    wait_until(lambda: all(each.node["feature_level"] >= 5 for each in client.status(NEXT_S)), NEXT_S)
+    plain, detailed = closing(client.watch(prefix="")), closing(client.watch("a", previous=True))
+
+    revision = client.txn().put("a", "2").put("b", "").commit(NEXT_S).revision
+
+    events = [plain.next(NEXT_S), plain.next(NEXT_S), detailed.next(NEXT_S)]
+    assert [(event.previous, event.last) for event in events] == [(None, False), (None, True), (b"1", True)]
+    assert events[0] == events[2] == Event(revision - 1, b"a", b"2")
 
 
 def test_watch_survives_rolling_restarts_and_leader_changes(nodes, client, closing):

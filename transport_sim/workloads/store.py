@@ -9,21 +9,28 @@ from functools import cache, partial
 from importlib import import_module
 from itertools import islice
 from types import ModuleType
-from typing import Any
 
 import raft.machines
 from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
-from raft.machines.kv import COMPACTED, DONE, KeyValue, Result
+from raft.machines.kv import COMPACTED, KeyValue, Result
 from raft.machines.snapshot_reader import Reader
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.programs import MACHINES
 from transport_sim.world.rng import RandomSource
 
 from .store_model import Answer, Command, State
+from .store_watches import CheckedWatcher, Event, WakingWatcher, events_between
 
 SMALL_LIMITS = {
     "kv_commands": {"PIECE_BYTES": 8},
-    "kv_history": {"MAX_CHANGES": 12, "_LEFT_CHANGES": 8, "MAX_REPORTED": 3},
+    "kv_summary": {"MAX_RANGES": 3},
+    "kv_history": {
+        "MAX_CHANGES": 12,
+        "_LEFT_CHANGES": 8,
+        "MAX_REPORTED": 3,
+        "MAX_PREVIOUS_BYTES": 12,
+        "MAX_SUMMARIES": 4,
+    },
     "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
@@ -94,6 +101,7 @@ class Oracle:
     Attributes:
         module: the `kv` module under test.
         states: the states by number; 0 is the empty store.
+        events: for each state, the events that led to it.
         scan_share: share of the commands after which a replica reads all its keys, which also forces it to sort its
             keys.
         level_5_from_ms: the log time at which the store switches to feature level 5, unless the log does so earlier.
@@ -105,6 +113,7 @@ class Oracle:
         self.rng = rng
         self.module = _small_store() if rng.happens(SMALL_SHARE) else kv
         self.states = [State(self.module.kv_history.MAX_CHANGES, self.module.kv_history._LEFT_CHANGES)]
+        self.events: list[tuple[Event, ...]] = [()]
         self.scan_share = rng.pick((0.0, 0.1, 0.5))
         self.level_5_from_ms = rng.fork(" level").pick((0, 0, 1500, 3000, math.inf))
         self.meanings: dict[bytes, Command] = {}
@@ -134,6 +143,7 @@ class Oracle:
             else:
                 state, answer = state.apply(step, now_ms)
             self._steps[key] = len(self.states), answer
+            self.events.append(self.events[number] + events_between(self.states[number], state))
             self.states.append(state)
         return self._steps[key]
 
@@ -161,6 +171,8 @@ class CheckedStore:
 
     def __init__(self, oracle: Oracle, version: int) -> None:
         self.version = version
+        self.replacements = 0
+        self.kept_previous_bytes = oracle.module.kv_history.MAX_PREVIOUS_BYTES * 15 // 16
         self._expected = oracle.states[0]
         self._oracle = oracle
         self._number = 0
@@ -190,6 +202,7 @@ class CheckedStore:
         self._store.__quorate_level__(level)
         self._knows_level = True
         if level >= 5 and not self._expected.is_level_5:
+            self.replacements += not self._expected.revision
             self._number, _ = self._oracle.step(self._number, ("level 5",), 0)  # a restored replica has no log time
             self._expected = self._oracle.states[self._number]
 
@@ -239,6 +252,7 @@ class CheckedStore:
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids."""
         self._store.skip_numbers(count, floor)
+        self.replacements += 1
         self._now_ms = 0  # a freshly restored replica has no log time yet, and must reach the same state
         self._step(("skip", count, floor))
 
@@ -246,6 +260,11 @@ class CheckedStore:
     def last_numbers(self) -> dict[str, int]:
         """The last number of each kind that was issued or skipped."""
         return {"revision": self._expected.revision, "lease id": self._expected.last_lease}
+
+    @property
+    def events(self) -> tuple[Event, ...]:
+        """All events so far, according to the model."""
+        return self._oracle.events[self._number]
 
     def read(self, query: bytes) -> Result:
         """Answer a query and check the answer."""
@@ -256,17 +275,11 @@ class CheckedStore:
 
     def watcher(self, query: bytes) -> Callable[[], Result | None]:
         """Return the store's watcher, wrapped to check each result, including the decision to keep waiting."""
-        poll = self._store.watcher(query)
-        is_from_the_start = self._knows_level and self._oracle.meanings[query][3] <= 1
-        if is_from_the_start and _is_refused(self._expected, self._store.watcher(query)):
-            return poll
-
-        def checked() -> Result | None:
-            result = poll()
-            _check_changes(self._expected, self._oracle.meanings[query], result)
-            return result
-
-        return checked
+        meaning, new_watcher = self._oracle.meanings[query], partial(self._store.watcher, query)
+        if self._knows_level and meaning[3] <= 1 and _is_refused(self._expected, new_watcher()):
+            return new_watcher()
+        # Some watchers hide that they can wake the node, so that it polls them as it does those of users' machines.
+        return (WakingWatcher if self._oracle.rng.happens(0.8) else CheckedWatcher)(self, meaning, new_watcher)
 
     def snapshot(self) -> Iterator[bytes]:
         """Return a snapshot that is checked once it has been read to the end.
@@ -284,6 +297,7 @@ class CheckedStore:
         self._number = int.from_bytes(reader.take(4), "big")
         self._expected = self._oracle.states[self._number]
         self._store.restore(reader.rest())
+        self.replacements += 1
 
     def _step(self, step: Command) -> Answer | None:
         self._number, answer = self._oracle.step(self._number, step, self._now_ms)
@@ -316,6 +330,8 @@ def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: s
         yield piece
     rest = b"".join(read)
     for name, section in state.snapshot.items():
+        if name == "keys" and state.is_level_5:
+            rest = rest[-len(section) :]  # the history's details are checked through the watchers of restored replicas
         if not rest.startswith(section) or (name == "keys" and rest != section):
             raise InvariantError("N4", f"a snapshot {which} has the wrong {name}, at revision {state.revision}")
         rest = rest[len(section) :]
@@ -329,25 +345,3 @@ def _is_refused(state: State, poll: Callable[[], Result | None]) -> bool:
     if any(item.revision <= 1 for item in state.items.values()):
         raise InvariantError("C7", "a watch from revision 1 silently omits changes that have no revision")
     return False
-
-
-def _check_changes(state: State, query: Command, result: Result | None) -> None:
-    """Check the changes that the store reported to a watch; `result` is None if the watch keeps waiting."""
-    _, key, is_prefix, start = query
-    end = max(state.revision, 1) + 1
-    expected: Any
-    if result is None:
-        found, expected = [], state.changes_of(key, is_prefix, start, end)
-    elif result.outcome == DONE:
-        stop, found = result.value
-        if not start < stop <= end:
-            raise InvariantError(
-                "C7",
-                f"at revision {state.revision}, {query} returns {stop} as the next revision, which is out of range",
-            )
-        expected = state.changes_of(key, is_prefix, start, stop)
-    else:
-        found = [result.outcome, result.value]
-        expected = [COMPACTED, state.first_kept] if start < state.first_kept else "the changes"
-    if found != expected:
-        raise InvariantError("C7", f"at revision {state.revision}, {query} gets {found} instead of {expected}")

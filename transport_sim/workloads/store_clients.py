@@ -14,6 +14,7 @@ from actors.errors import ResultNotKept, Unavailable
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import OutcomeUnknown
 from raft.machines.kv import COMPACTED, DONE
+from raft.machines.kv_history import DETAILED, PREVIOUS
 from transport_sim.world.rng import RandomSource
 
 from .requests import Request, SimClient
@@ -25,6 +26,7 @@ MAX_OPERATIONS = 150  # per process
 KEYS = (b"a", b"a/", b"a/1", b"a/2", b"a/3", b"a/\xff", b"a0", b"b/1", b"b/2", b"b/3", b"z", b"\xff")
 PREFIXES = (b"", b"", b"a", b"a/", b"b/")
 DELETED_RANGES = ((b"a", b"a/2"), (b"a/", b"a0"), (b"a", b"b0"), (b"z", None))  # none has keys of other workloads
+QUIET = b"a/2/quiet"  # a key and prefix that nobody writes
 TTLS_MS = (100, 100, 300, 1000)
 QUOTA_SHARE = 0.3  # share of the runs with these processes in which they set quotas
 QUOTAS = (1, 1000, 2000, 4000, None, None)  # in bytes
@@ -143,12 +145,13 @@ class StoreClients:
         revision = 1
         while True:
             is_prefix = rng.happens(0.7)
-            key = rng.pick(PREFIXES if is_prefix else self._keys)
+            key = rng.pick((*PREFIXES, QUIET) if is_prefix else (*self._keys, QUIET))
+            flags = rng.pick((0, DETAILED, DETAILED | PREVIOUS))
             if rng.happens(0.3):
                 with suppress(Unavailable):
                     revision = (yield from self._read_range(client)) + 1
             for _ in range(rng.between(1, 20)):
-                query = ("changes", key, is_prefix, revision)
+                query = ("changes", key, is_prefix, revision, flags)
                 result = None
                 with suppress(Unavailable):
                     result = yield client.wait(self._oracle.encode(query), 1.0)

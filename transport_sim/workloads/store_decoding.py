@@ -26,7 +26,8 @@ def meaning_of(request: bytes) -> Command:
     if code == kv_commands.USAGE:
         return ("usage",)
     if code == kv_commands.CHANGES:
-        return "changes", *kv_history.decode(request)
+        key, flags, revision = kv_history.decode(request)
+        return "changes", key, bool(flags & kv_history.PREFIX), revision, flags & ~kv_history.PREFIX
     if code == kv_commands.TRANSACTION:
         conditions, *branches = kv_transactions.decode(request)
         return (

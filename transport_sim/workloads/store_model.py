@@ -8,7 +8,7 @@ States are immutable: a command returns a new state. Commands and queries are tu
     ("delete-range", start, end, limit)  ("set-quota", quota, is_default)
     ("malformed", command)
     ("usage",)  ("leases", first, last, first_key)
-    ("range", start, end, limit)  ("changes", key, is_prefix, revision)
+    ("range", start, end, limit)  ("changes", key, is_prefix, revision[, flags])
 
 A condition is ("value", key, value), ("revision", key, revision), ("absent", key, None) or ("present", key, None). An
 operation of a transaction is ("put", key, value, lease), ("put-ttl", key, value, ttl_ms), ("get", key, None, 0) or
@@ -172,11 +172,6 @@ class State:
         _, start, end, limit = query
         found = [item for key, item in sorted(self.items.items()) if start <= key and (end is None or key < end)]
         return "done", (self.revision, found[:limit], found[limit].key if found[limit:] else None)
-
-    def changes_of(self, key: bytes, is_prefix: bool, start: int, stop: int) -> list[Change]:
-        """Return the changes of a key or prefix with start <= revision < stop."""
-        changes = self.changes[bisect_left(self.changes, (start,)) : bisect_left(self.changes, (stop,))]
-        return [change for change in changes if change[1] == key or (is_prefix and change[1].startswith(key))]
 
     @cached_property
     def snapshot(self) -> dict[str, bytes]:

@@ -170,8 +170,8 @@ def _check_queries_are_current(host: Host) -> None:
     queries = None if host.actor is None else host.actor.behaviour._blocking_queries
     if queries is None or queries.unchecked or not host.has_machine:
         return
-    if not all(watcher.is_current for _, watcher in queries._waiting.values()):
-        raise InvariantError("C7", f"the state machine of {host.id} has changed, but a blocking query was not woken")
+    for _, watcher in queries._waiting.values():
+        watcher.check_waiting(host.id)
 
 
 def _hold(what: str, condition: Callable[[Any], object], host: Host) -> None:

@@ -273,20 +273,25 @@ class Machine:
 class Watcher:
     """Wraps a blocking query's poll function, and records when the function was last called."""
 
-    def __init__(self, machine: Machine, poll: Callable[[], Any]) -> None:
+    def __init__(self, machine: Machine, poll: Any) -> None:
         self._machine = machine
         self._poll = poll
         self._polled_at = -1
+        self._is_woken_by_machine = hasattr(poll, "start_waking")
+        if self._is_woken_by_machine:
+            self.start_waking, self.stop_waking = poll.start_waking, poll.stop_waking
 
     def __call__(self) -> Any:
         """Poll the query; return its result, or None if there is none yet."""
         self._polled_at = self._machine._position
         return self._poll()
 
-    @property
-    def is_current(self) -> bool:
-        """Whether the query has been polled since the machine's last step."""
-        return self._polled_at == self._machine._position
+    def check_waiting(self, owner: str) -> None:
+        """Raise `InvariantError` if the query should have been polled again."""
+        if not self._is_woken_by_machine and self._polled_at != self._machine._position:
+            raise InvariantError("C7", f"the state machine of {owner} has changed, but a blocking query was not woken")
+        if hasattr(self._poll, "check_waiting"):
+            self._poll.check_waiting()
 
 
 class SnapshotMachine(Machine):

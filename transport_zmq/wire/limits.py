@@ -61,8 +61,7 @@ class ClientLimits:
         all_answer_bytes: once this many bytes are held for clients that are not reading, those that have been stalled
             longest are disconnected.
         watches: maximum number of watches of one client; they count as requests too.
-        all_watches: the same limit for all clients together. Every watch examines every change, so this also limits CPU
-            time.
+        all_watches: the same limit for all clients together.
         clients: maximum number of clients with pending requests or answers.
         connections: maximum number of connected clients.
     """

@@ -23,17 +23,22 @@ from .asking import as_key, as_line, as_value, asks, with_key
     metavar="N",
     help="First revision to print; changes are kept for a limited time.  [default: the next change]",
 )
+@click.option("--previous", is_flag=True, help="Also print the value that each change replaced; requires --json.")
 @asks
-def command(client: Client, timeout: float, as_json: bool, key: bytes, prefix: bool, from_revision: int | None) -> None:
+def command(
+    client: Client, timeout: float, as_json: bool, key: bytes, prefix: bool, from_revision: int | None, previous: bool
+) -> None:
     """Print each change of KEY, one per line, until Ctrl-C.
 
     Lines are "REVISION put KEY VALUE" or "REVISION delete KEY", with unprintable characters escaped. With --json each
-    line is an object; "value" is null for a deletion. The watch survives restarts of nodes and changes of leader, and
-    prints every change exactly once. --timeout applies only to setting it up.
+    line is an object; "value" is null for a deletion, and "last" is true for the last line of a transaction. The watch
+    survives restarts of nodes and changes of leader, and prints every change exactly once. --timeout applies only to
+    setting it up.
 
     \b
       quorate watch color
       quorate watch --prefix config/
+      quorate watch --json --previous color
 
     \b
     Exit codes:
@@ -44,16 +49,21 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, prefix: b
       130  interrupted by Ctrl-C
       141  the output pipe was closed
     """
+    if previous and not as_json:
+        raise click.UsageError("--previous requires --json")
     wanted = {"prefix": key} if prefix else {"key": key}
-    with client.watch(**wanted, from_revision=from_revision, timeout=timeout) as watch:
+    with client.watch(**wanted, from_revision=from_revision, previous=previous, timeout=timeout) as watch:
         for event in watch:
-            click.echo(_as_json(event) if as_json else _as_text(event))
+            click.echo(_as_json(event, previous) if as_json else _as_text(event))
             sys.stdout.flush()
 
 
-def _as_json(event: Event) -> str:
+def _as_json(event: Event, previous: bool) -> str:
     change = "delete" if event.value is None else "put"
-    return json.dumps({"revision": event.revision, "change": change, **as_key(event.key), **as_value(event.value)})
+    fields = {"revision": event.revision, "change": change, **as_key(event.key), **as_value(event.value)}
+    if previous:
+        fields |= {"previous": None} if event.previous is None else as_key(event.previous, "previous")
+    return json.dumps({**fields, "last": event.last})
 
 
 def _as_text(event: Event) -> str:

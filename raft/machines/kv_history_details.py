@@ -1,0 +1,92 @@
+"""The section of a snapshot that holds the details of the history, from feature level 5 on.
+
+It follows the changes, and consists of:
+
+- the revision of the checkpoint, the first revision with a previous value, and the number of summaries;
+- a byte per change: 0 if its transaction was not recorded, 1 if it begins a transaction, 2 if it continues one;
+- each previous value: 4 bytes with its length plus one (0 for an absent key), and the value;
+- each summary: its first and next revisions, the number of ranges and the size of the hashes; then each range's two
+  keys and revision, and the hashes.
+
+Revisions have 8 bytes, counts and sizes 4, and the lengths of keys 2. All are big-endian.
+"""
+
+import struct
+
+from . import kv_history, kv_summary
+from .kv_commands import MAX_VALUE_BYTES, PIECE_BYTES, MalformedCommand, key_field
+from .kv_history import History
+from .kv_summary import Summary
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from .kv_history import Change
+    from .snapshot_reader import Reader
+
+_UNKNOWN, _BEGINS, _CONTINUES = 0, 1, 2
+
+
+def encode(history: History) -> "Iterator[bytes]":
+    """Encode the current details incrementally. Later changes do not affect the result."""
+    head = struct.pack(">QQI", history.checkpoint, history.first_previous, len(history.summaries))
+    return _pieces(head, history.transactions(), history.previous_values(), list(history.summaries))
+
+
+def _pieces(
+    head: bytes, transactions: "list[int]", values: "list[bytes | None]", summaries: "list[Summary]"
+) -> "Iterator[bytes]":
+    pairs = zip([0] + transactions, transactions)
+    yield head + bytes([_UNKNOWN if not own else _CONTINUES if own == before else _BEGINS for before, own in pairs])
+    piece = bytearray()
+    for value in values:
+        piece += b"\x00\x00\x00\x00" if value is None else (len(value) + 1).to_bytes(4, "big") + value
+        if len(piece) >= PIECE_BYTES:
+            yield bytes(piece)
+            piece = bytearray()
+    if piece:
+        yield bytes(piece)
+    for summary in summaries:
+        ranges = [key_field(low) + key_field(high) + struct.pack(">Q", newest) for low, high, newest in summary.ranges]
+        sizes = struct.pack(">QQII", summary.first, summary.next, len(ranges), len(summary.hashes))
+        yield sizes + b"".join(ranges) + summary.hashes
+
+
+def decode(reader: "Reader", first: int, changes: "list[Change]") -> History:
+    """Read the details of the changes from revision `first` on, and return the whole history.
+
+    Raises:
+        MalformedCommand, MalformedSnapshot: the bytes are not such details.
+    """
+    checkpoint, first_previous, count = struct.unpack(">QQI", reader.take(20))
+    next = first + len(changes)
+    if not (first <= checkpoint <= next and first <= first_previous <= next and count <= kv_history.MAX_SUMMARIES):
+        raise MalformedCommand("the details of the history do not match its changes")
+    kept = []
+    transaction = 0
+    for (key, value), mark in zip(changes, reader.take(len(changes))):
+        if mark != _CONTINUES:
+            transaction = first + len(kept) if mark == _BEGINS else 0
+        kept.append((key, value, transaction))
+    previous = [_previous(reader) for _ in range(first_previous, next)]
+    return History.restored(first, kept, previous, checkpoint, [_summary(reader) for _ in range(count)])
+
+
+def _previous(reader: "Reader") -> "bytes | None":
+    length = int.from_bytes(reader.take(4), "big") - 1
+    if length > MAX_VALUE_BYTES:
+        raise MalformedCommand(f"a previous value has {length} bytes; the limit is {MAX_VALUE_BYTES}")
+    return None if length < 0 else reader.take(length)
+
+
+def _summary(reader: "Reader") -> Summary:
+    first, next, count, hash_bytes = struct.unpack(">QQII", reader.take(24))
+    if count > kv_summary.MAX_RANGES or hash_bytes > kv_history.MAX_SUMMARY_BYTES:
+        raise MalformedCommand("a summary of changes is too large")
+    ranges = [(_key(reader), _key(reader), int.from_bytes(reader.take(8), "big")) for _ in range(count)]
+    return Summary(first, next, ranges, reader.take(hash_bytes))
+
+
+def _key(reader: "Reader") -> bytes:
+    return reader.take(int.from_bytes(reader.take(2), "big"))
