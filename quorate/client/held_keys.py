@@ -54,11 +54,11 @@ class HeldKeys:
         watch = self._watch_for(key)
         watch.add(key, held)
         try:
-            while not held.has_changed:
+            while True:
                 await loop.wait(held.in_doubt, None)
                 held.in_doubt.clear()
                 try:
-                    if not held.has_changed and not await is_unchanged(self._calls, key, revision, READ_S):
+                    if held.has_changed or not await is_unchanged(self._calls, key, revision, READ_S):
                         return
                 except Unavailable:
                     held.in_doubt.set()

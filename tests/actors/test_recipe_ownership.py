@@ -5,7 +5,7 @@ import gc
 import gevent
 import pytest
 
-from quorate import AlreadyHeld, Barrier, Counter, Election, InvalidConfig, Lock, PlaceLost, Semaphore
+from quorate import AlreadyHeld, Barrier, Counter, Election, InvalidConfig, Lock, PlaceLost, Semaphore, StoreFull
 from quorate.client import held_keys, lease_keepalive
 from quorate.client.kv_calls import AsyncKeyValueCalls
 from tests.actors.clusters import T, wait_until
@@ -63,6 +63,18 @@ def test_holder_notices_an_overwritten_key(cluster, watched):
         wait_until(lambda: watched)
         cluster.put(keys(cluster, "x")[0], "no lease", T)
         assert lock.wait_lost(T)
+
+
+@pytest.mark.contract("C10")
+def test_holder_notices_a_key_that_was_deleted_before_its_watch_started(cluster, monkeypatch):
+    real = AsyncKeyValueCalls.watch
+
+    def watch(calls, **settings):
+        cluster.delete(settings["prefix"], T)
+        return real(calls, **settings)
+
+    monkeypatch.setattr(AsyncKeyValueCalls, "watch", watch)
+    assert acquired(Lock, cluster).wait_lost(T)
 
 
 @pytest.mark.contract("C10")
@@ -175,6 +187,26 @@ def test_released_lock_is_dropped_silently(cluster, recwarn):
     acquired(Lock, cluster).release()
     gc.collect()
     assert not [each for each in recwarn if "b'x'" in str(each.message)]
+
+
+# A full store
+
+
+def test_full_store_refuses_new_holders_but_lets_others_renew_release_and_take_over(cluster):
+    holder, waiter = acquired(Lock, cluster, ttl=9), Lock(cluster, "x", ttl=LONG)
+    waiting = gevent.spawn(waiter.acquire)
+    wait_until(lambda: len(keys(cluster, "x")) == 2)
+    cluster.cluster.set_quota(1, T)
+    with pytest.raises(StoreFull):
+        Lock(cluster, "y").acquire(T)
+
+    renewed_s = holder._queue.keepalive._until_s
+    wait_until(lambda: holder._queue.keepalive._until_s > renewed_s)
+    holder.check()
+    holder.release(T)
+    assert waiting.get(timeout=T)
+    waiter.release(T)
+    assert keys(cluster, "x") == []
 
 
 # Leases

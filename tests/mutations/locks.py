@@ -5,8 +5,8 @@ from __future__ import annotations
 from .mutation import Mutation
 
 
-def _in(name: str, file: str, before: str, after: str) -> Mutation:
-    return Mutation(f"locks: {name}", ((f"quorate/{file}.py", before, after),))
+def _in(name: str, file: str, before: str, after: str, test: str = "") -> Mutation:
+    return Mutation(f"locks: {name}", ((f"quorate/{file}.py", before, after),), test)
 
 
 LOCKS = (
@@ -37,5 +37,6 @@ LOCKS = (
         "client/held_keys",
         "            for each in self.keys.values():\n                each.in_doubt.set()\n",
         "",
+        "tests/actors/test_recipe_ownership.py",
     ),
 )
