@@ -58,7 +58,7 @@ def settings_from(
     return Settings(addresses, machine, pair, _server_keys(server_keys, len(addresses), pair), tracing)
 
 
-def _endpoints(endpoints: str | Sequence[str]) -> list[str]:
+def _endpoints(endpoints: object) -> list[str]:
     given = (parts(endpoints) or [""]) if isinstance(endpoints, str) else endpoints
     texts = list(given) if isinstance(given, Iterable) else []
     if not texts or not all(isinstance(text, str) for text in texts):
@@ -78,10 +78,10 @@ def _key_pair(keys: object) -> KeyPair | None:
     return KeyPair.load(Path(path))
 
 
-def _server_keys(server_keys: str | Sequence[str], endpoints: int, keys: KeyPair | None) -> list[str]:
+def _server_keys(server_keys: object, endpoints: int, keys: KeyPair | None) -> list[str]:
     if not isinstance(server_keys, Iterable):
         raise InvalidConfig("server_keys", server_keys, "a public key or a list of public keys")
-    given = (server_keys.split() or [""]) if isinstance(server_keys, str) else list(server_keys)
+    given: list[Any] = (server_keys.split() or [""]) if isinstance(server_keys, str) else list(server_keys)
     if keys is None and not given:
         return []
     if keys is None or len(given) not in (1, endpoints):
