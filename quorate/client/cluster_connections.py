@@ -263,10 +263,13 @@ class ClusterConnections(LeaderTracker):
 
     @property
     def _may_be_served(self) -> bool:
-        """Whether a node is healthy, or a discovered member has not had time to respond."""
+        """Whether a node is healthy, a majority could elect a leader, or a discovered member may still respond."""
+        contacts = self.discovery.members.contacts
+        reached = {node.member for node in self._ready if node.cluster and node.member in contacts}
         since_s = time.monotonic() - DIAL_S
         silent = (node for node in self._unconfirmed if node.refusal is None and not node.is_elsewhere)
-        return self._is_served or any(self._dialed_s[node] > since_s for node in silent)
+        is_dialing = any(self._dialed_s[node] > since_s for node in silent)
+        return self._is_served or 2 * len(reached) > len(contacts) or is_dialing
 
     @property
     def _is_served(self) -> bool:

@@ -197,7 +197,8 @@ def test_announced_address_of_another_cluster_gets_no_requests(has_id, tmp_path,
     assert delivered == []
 
 
-def test_client_leaves_an_endpoint_that_another_cluster_has_taken_over(nodes, tmp_path, closing):
+def test_client_leaves_an_endpoint_that_another_cluster_has_taken_over(nodes, tmp_path, closing, monkeypatch):
+    monkeypatch.setattr(cluster_connections, "DIAL_S", T)
     leader = leading(nodes)
     endpoint = leader.port.address
     with ThreadPoolExecutor(1) as pool:
@@ -209,6 +210,24 @@ def test_client_leaves_an_endpoint_that_another_cluster_has_taken_over(nodes, tm
         client.put("k", "2", T)
         assert in_pool(pool, lambda: client.get("k", T)) == b"2"  # the second core must not adopt the other cluster
     assert dict(other.machine.items()) == {}
+
+
+def test_leaderless_cluster_is_not_reported_as_replaced_when_the_endpoints_were_reused(tmp_path, closing):
+    (old,) = cluster(closing, tmp_path, ids=("n1",), config=TRIO)
+    endpoint = old.port.address
+    client = closing(Client([endpoint, endpoint]))  # two, so that they outnumber the remaining member
+    client.put("k", "1", T)
+    new = replace(old, "n2", tmp_path, closing)
+    client.put("k", "2", T)
+    wait_until(lambda: known(client) == {"n2"})
+    old.close()
+    new.port.drain(0)  # it reports no leader, as during an election
+    other_cluster(endpoint, "n1", tmp_path, closing)
+    links = client._core.links
+    wait_until(lambda: not links._is_served and all(node.is_elsewhere for node in links._endpoints))
+
+    with pytest.raises(Unavailable):
+        client.put("k", "3", 0.2)
 
 
 def test_client_without_discovery_stays_on_its_endpoints(tmp_path, closing):
