@@ -76,7 +76,7 @@ class Listing:
             if self._page is None:
                 self._page = await self._pager.read(budget())
             elif not self._page.revision:
-                # Below feature level 5, a store records no changes until its first transaction.
+                # `range` failed to make an old store count revisions. It can ignore that error, but a mirror cannot.
                 await self._calls.txn().commit(budget())
                 self._page, self._pager = None, Pager(self._calls, self._prefix, page_size=self._page_size)
             elif 0 < self.revision < self._page.revision:
@@ -193,10 +193,10 @@ class BaseMirror:
             except Compacted:
                 self._switch_to(self._new_listing())
                 continue
-            if event is not None:
-                self._apply(event)
-                self._revision = event.revision
-            return event
+            if event is None:
+                break
+            self._revision = event.revision
+            return self._apply(event, event.last)
         return None
 
     async def _relist(self, deadline: Deadline | None) -> None:
@@ -226,18 +226,19 @@ class BaseMirror:
         ]
         events.sort(key=lambda event: (event.revision, event.key))
         events += [Event(listing.revision, key, None) for key in sorted(self._values.keys() - listing.keys.keys())]
-        for event in events:
-            self._apply(event)
+        self._differences.extend(self._apply(event, event is events[-1]) for event in events)
         self._revision = listing.revision
-        self._differences.extend(events)
 
-    def _apply(self, event: Event) -> None:
+    def _apply(self, event: Event, last: bool | None) -> Event:
+        """Apply an event to the copy, and return it with the value that it replaced."""
+        previous = self._values.get(event.key)
         if event.value is None:
             self._values.pop(event.key, None)
             self._revisions.pop(event.key, None)
         else:
             self._values[event.key] = event.value
             self._revisions[event.key] = event.revision
+        return Event(event.revision, event.key, event.value, previous, last)
 
     def _new_listing(self) -> Listing:
         return Listing(self._calls, self._prefix, self._page_size, self._on_item)
@@ -255,6 +256,8 @@ class Mirror(BaseMirror):
     It yields an `Event` for each existing key, oldest first, and then for each change. If changes were compacted before
     the mirror read them, it lists the keys again and yields only the differences; a deletion found that way has the
     revision of the listing. While the cluster is unavailable, it waits.
+
+    An event's `previous` is the value that the mirror held before. A listing counts as one atomic step for `last`.
 
     Only one caller may wait for events at a time; any caller may call `get` and `close`.
     """

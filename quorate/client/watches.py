@@ -24,7 +24,7 @@ class Event:
         revision: unique to this change; later changes have higher revisions.
         value: the new value; None if the key was deleted or its lease ended.
         previous: the value before the change; None if the key was absent, or the watch was created without
-            `previous=True`.
+            `previous=True`. A mirror always sets it.
         last: whether this is the watch's last event from one atomic step: a single write, a transaction, a batch, a
             prefix deletion or the end of a lease. None if that is unknown, because the cluster was below feature level
             5.

@@ -126,6 +126,20 @@ def test_mirror_yields_existing_keys_oldest_first_and_then_changes(cluster):
     assert list(mirror) == []
 
 
+def test_events_carry_the_previous_value_and_mark_the_end_of_a_listing(cluster):
+    def details(count):
+        return [(event.previous, event.last) for event in (mirror.next(T) for _ in range(count))]
+
+    write(cluster, a="1", b="1")
+    with cluster.mirror("p/", timeout=T) as mirror:
+        assert details(2) == [(None, False), (None, True)]
+        write(cluster, a="2")
+        assert mirror.next(T).previous == b"1"
+        write(cluster, a="3", b=None)
+        write_elsewhere(cluster)
+        assert details(2) == [(b"2", False), (b"1", True)]
+
+
 def test_mirror_of_an_empty_store_is_synced_at_once(cluster):
     with cluster.mirror("p/", timeout=T) as mirror:
         assert (mirror.synced, mirror.data) == (True, {})

@@ -231,6 +231,19 @@ def watching(nodes, *arguments):
     return Child([*command, "--timeout", "20"], stdout=PIPE, stderr=PIPE)
 
 
+def test_watch_with_initial_prints_existing_keys_first(shell, nodes):
+    assert "requires --prefix" in shell("watch", "k", "--initial", code=2)
+    assert "--from-revision" in shell("watch", "k", "--initial", "--prefix", "--from-revision", "1", code=2)
+    shell("put", "k1", "1")
+    process = watching(nodes, "k", "--prefix", "--initial")
+    try:
+        assert process.stdout.readline().endswith(b" put k1 1\n")
+        shell("delete", "k1")
+        assert process.stdout.readline().endswith(b" delete k1\n")
+    finally:
+        process.kill()
+
+
 def test_watch_prints_changes(shell, nodes):
     with Client(endpoints_of(nodes)) as client:
         begin = client.txn().put("k1", b"\xff\n").delete("k1").put("k2", "2").commit(20).revision - 2

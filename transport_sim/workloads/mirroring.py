@@ -95,6 +95,8 @@ class MirrorClient(RealClient):
         newest = self._newest.get(event.key, 0)
         if event.revision <= newest:
             raise InvariantError("C8", f"a mirror yields {event} after an event for that key at revision {newest}")
+        if event.previous != self._replayed.get(event.key):
+            raise InvariantError("C8", f"a mirror yields {event} after the value {self._replayed.get(event.key)!r}")
         self._newest[event.key] = event.revision
         if event.value is not None:
             self._replayed[event.key] = event.value

@@ -9,7 +9,8 @@ import click
 
 from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
 from quorate.client.client import Client
-from quorate.client.watches import Event
+from quorate.client.mirrors import Mirror
+from quorate.client.watches import Event, Watch
 
 from .asking import as_key, as_line, as_value, asks, with_key
 
@@ -24,9 +25,22 @@ from .asking import as_key, as_line, as_value, asks, with_key
     help="First revision to print; changes are kept for a limited time.  [default: the next change]",
 )
 @click.option("--previous", is_flag=True, help="Also print the value that each change replaced; requires --json.")
+@click.option(
+    "--initial",
+    is_flag=True,
+    help="Print the existing keys first; requires --prefix. If the watch falls behind, it prints the net changes "
+    "instead of failing.",
+)
 @asks
 def command(
-    client: Client, timeout: float, as_json: bool, key: bytes, prefix: bool, from_revision: int | None, previous: bool
+    client: Client,
+    timeout: float,
+    as_json: bool,
+    key: bytes,
+    prefix: bool,
+    from_revision: int | None,
+    previous: bool,
+    initial: bool,
 ) -> None:
     """Print each change of KEY, one per line, until Ctrl-C.
 
@@ -38,6 +52,7 @@ def command(
     \b
       quorate watch color
       quorate watch --prefix config/
+      quorate watch --prefix --initial config/
       quorate watch --json --previous color
 
     \b
@@ -51,9 +66,16 @@ def command(
     """
     if previous and not as_json:
         raise click.UsageError("--previous requires --json")
+    if initial and (not prefix or from_revision is not None):
+        raise click.UsageError("--initial requires --prefix, and cannot be used with --from-revision")
     wanted = {"prefix": key} if prefix else {"key": key}
-    with client.watch(**wanted, from_revision=from_revision, previous=previous, timeout=timeout) as watch:
-        for event in watch:
+    events: Mirror | Watch
+    if initial:
+        events = client.mirror(key, timeout=timeout)
+    else:
+        events = client.watch(**wanted, from_revision=from_revision, previous=previous, timeout=timeout)
+    with events:
+        for event in events:
             click.echo(_as_json(event, previous) if as_json else _as_text(event))
             sys.stdout.flush()
 
