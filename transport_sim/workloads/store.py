@@ -154,8 +154,7 @@ class Oracle:
             before, after = self.states[parent], self.states[number]
             if before.revision < revision <= after.revision and step[0] != "skip":
                 values: dict[bytes, bytes | None] = {key: item.value for key, item in before.items.items()}
-                for _, key, value in after.changes_of(prefix, True, before.revision + 1, revision + 1):
-                    values[key] = value
+                values |= {key: value for at, key, value in after.changes[len(before.changes) :] if at <= revision}
                 found.append({k: v for k, v in values.items() if v is not None and k.startswith(prefix)})
         return found
 
