@@ -5,8 +5,8 @@ from __future__ import annotations
 from .mutation import Mutation
 
 
-def _in_mirror(name: str, before: str, after: str) -> Mutation:
-    return Mutation(f"mirror: {name}", (("quorate/client/mirrors.py", before, after),))
+def _in_mirror(name: str, before: str, after: str, test: str = "") -> Mutation:
+    return Mutation(f"mirror: {name}", (("quorate/client/mirrors.py", before, after),), test)
 
 
 MIRRORS = (
@@ -14,7 +14,12 @@ MIRRORS = (
         "changes between pages are not replayed", "elif 0 < self.revision < self._page.revision:", "elif False:"
     ),
     _in_mirror("key deleted between pages stays", "self.keys.pop(event.key, None)", "pass"),
-    _in_mirror("keys outside the prefix are replayed", "elif event.key.startswith(self._prefix):", "else:"),
+    _in_mirror(
+        "keys outside the prefix are replayed",
+        "elif event.key.startswith(self._prefix):",
+        "else:",
+        "tests/actors/test_scans_and_mirrors.py",
+    ),
     _in_mirror(
         "watch starts one revision late", "from_revision=listing.revision + 1", "from_revision=listing.revision + 2"
     ),
