@@ -162,6 +162,18 @@ SECTIONS = {
             "Members whose state differed at the last consistency check (leader only).",
         ),
     ),
+    "Key-value store": (
+        Metric(
+            "store_size_bytes",
+            GAUGE,
+            "Size of the keys, values and leases, as counted against the quota. Witnesses and other state machines "
+            "have no store metrics.",
+        ),
+        Metric("store_quota_bytes", GAUGE, "Size beyond which the store refuses to grow; 0 if it has no quota."),
+        Metric("store_quota_usage_ratio", GAUGE, "Size of the store as a share of its quota; 0 if it has no quota."),
+        Metric("store_keys", GAUGE, "Keys in the store."),
+        Metric("store_leases", GAUGE, "Leases, including those of locks and of keys with a TTL."),
+    ),
     "Snapshots": (
         Metric("snapshot_taken_total", COUNTER, "Snapshots that the member has taken of its state machine."),
         Metric(

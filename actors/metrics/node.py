@@ -25,6 +25,7 @@ from raft.events.observer import (
     SnapshotTaken,
     TransferEnded,
 )
+from raft.machines.kv import KeyValue
 from raft.membership import Configuration
 from raft.node import Node
 from raft.quorum import majority
@@ -77,6 +78,10 @@ class Member(Protocol):
     @property
     def machine_failures(self) -> int:
         """How many exceptions the state machine has caught since the node started."""
+
+    @property
+    def store(self) -> KeyValue | None:
+        """The state machine, if it is the key-value store."""
 
     @property
     def diverged(self) -> tuple[str, ...]:
@@ -190,9 +195,21 @@ class NodeMetrics:
         yield Sample("snapshot_restoring", status.restoring is not None)
         yield Sample("disk_full", status.disk_full)
         yield Sample("mailbox_messages", len(member.actor_inbox))
+        if member.store is not None:
+            yield from _of_store(member.store)
         if leads:
             yield Sample("machine_diverged_members", len(member.diverged))
             yield from _of_leader(status)
+
+
+def _of_store(store: KeyValue) -> Iterator[Sample]:
+    size_bytes, quota_bytes = store.used_bytes, store.quota_bytes
+    yield Sample("store_size_bytes", size_bytes)
+    yield Sample("store_keys", len(store))
+    yield Sample("store_leases", store.lease_count)
+    # Without a quota these are 0 rather than absent, because statsd would keep their last values.
+    yield Sample("store_quota_bytes", quota_bytes or 0)
+    yield Sample("store_quota_usage_ratio", size_bytes / quota_bytes if quota_bytes else 0)
 
 
 def _of_configuration(configuration: Configuration) -> Iterator[Sample]:

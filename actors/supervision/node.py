@@ -23,6 +23,7 @@ from actors.tracing.ports import TracedMachine, TracedStorage
 from raft.config import Config
 from raft.driver.deferred_responses import can_defer
 from raft.driver.server import server_actor
+from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.members.witness import WitnessMachine
@@ -102,6 +103,7 @@ class NodeActor(GeventActor):
         if machine is not None and self._sessions is not None:
             self._sessions.skipped = skipped
             applies = self._guard = MachineGuard(id, machine, self._sessions)
+        self._store = machine if isinstance(machine, KeyValue) else None
         self._hooks = getattr(machine, "__quorate__", None)
         if tracing is not None:
             applies = TracedMachine(applies, tracing)
@@ -170,6 +172,11 @@ class NodeActor(GeventActor):
     def machine_failures(self) -> int:
         """The number of commands and alarms whose exception the state machine caught."""
         return 0 if self._sessions is None else self._sessions.failures
+
+    @property
+    def store(self) -> KeyValue | None:
+        """The state machine if it is the key-value store; None for other machines and for a witness."""
+        return self._store
 
     @property
     def diverged(self) -> tuple[str, ...]:

@@ -79,6 +79,27 @@ groups:
           description: "{{ $value | humanizePercentage }} of the disk is free. A member with a full disk accepts no commands."
           runbook_url: docs/runbook.md#disk-filling
 
+      - alert: QuorateStoreNearlyFull
+        expr: max by (job) (quorate_store_quota_usage_ratio) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The store of {{ $labels.job }} is nearly full"
+          description: The store uses {{ $value | humanizePercentage }} of its quota.
+          runbook_url: docs/runbook.md#store-full
+
+      - alert: QuorateStoreFull
+        # A write that does not fit is refused whole, so a full store stays just below its quota.
+        expr: max by (job) (quorate_store_quota_usage_ratio) > 0.98
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The store of {{ $labels.job }} is full"
+          description: The store uses {{ $value | humanizePercentage }} of its quota. New keys, leases and locks that do not fit are refused.
+          runbook_url: docs/runbook.md#store-full
+
       - alert: QuorateReplicasDiverged
         # Only the leader reports it, and a new leader takes a minute to detect it.
         expr: max by (job) (max_over_time(quorate_machine_diverged_members[5m])) > 0

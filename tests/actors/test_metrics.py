@@ -118,6 +118,19 @@ def test_cluster_activity_is_reflected_in_metrics(tmp_path):
         assert f'node="{follower}"' not in metrics.text()
 
 
+def test_store_metrics_follow_the_store():
+    metrics = Metrics()
+    with LocalCluster(1, metrics=metrics) as cluster:
+        cluster.cluster.set_quota(2048, T)
+        cluster.put("k", "x" * 351, T, ttl=3600)
+        expected = {"size_bytes": 1024, "quota_bytes": 2048, "quota_usage_ratio": 0.5, "keys": 1, "leases": 1}
+        assert {name: value(metrics.text(), f"store_{name}", node="n1") for name in expected} == expected
+
+        cluster.delete("k", T)
+        cluster.cluster.set_quota(None, T)
+        assert {value(metrics.text(), f"store_{name}", node="n1") for name in expected} == {0}
+
+
 def test_cluster_collects_no_metrics_when_metrics_are_off():
     with LocalCluster(1) as cluster:
         cluster.put("k", "v", T)

@@ -137,6 +137,17 @@ ROWS = {
             },
         ),
     ),
+    "Key-value store": (
+        Panel("Quota usage", "percentunit", {"{{node}}": "store_quota_usage_ratio{}"}, width=6),
+        Panel(
+            "Store size",
+            "bytes",
+            {"{{node}}": "store_size_bytes{}", "quota": "max(store_quota_bytes{all}) > 0"},
+            width=6,
+        ),
+        Panel("Keys", "none", {"{{node}}": "store_keys{}"}, width=6),
+        Panel("Leases", "none", {"{{node}}": "store_leases{}"}, width=6),
+    ),
     "Storage": (
         Panel(
             "WAL fsync latency (p99)", "s", {"{{node}}": quantile(0.99, "disk_wal_fsync_duration_seconds", ", node")}

@@ -105,6 +105,25 @@ tests:
           - { labels: 'ALERTS{alertname="QuorateDiskFilling", alertstate="firing", job="quorate", instance="b", node="n2", severity="warning"}', value: 1 }
       - { expr: ALERTS, eval_time: 70m, exp_samples: [] }
 
+  - name: a store that is nearly full, then full, but not one without a quota
+    interval: 1m
+    input_series:
+      - { series: 'quorate_store_quota_usage_ratio{job="quorate", instance="a", node="n1"}', values: "0.8x14 0.9x14 0.995x9 0.5x10" }
+      - { series: 'quorate_store_quota_usage_ratio{job="quorate", instance="b", node="n2"}', values: "0x50" }
+      - { series: 'quorate_store_quota_usage_ratio{job="unlimited", instance="c", node="n1"}', values: "0x50" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 24m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 26m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateStoreNearlyFull", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 32m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateStoreNearlyFull", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="QuorateStoreFull", alertstate="firing", job="quorate", severity="critical"}', value: 1 }
+      - { expr: ALERTS, eval_time: 41m, exp_samples: [] }
+
   - name: diverged replicas, at once and across a change of leader
     interval: 15s
     input_series:

@@ -72,6 +72,11 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
     def end(*alerts):
         until(lambda: not prometheus.firing().keys() & {*alerts}, f"do they end: {alerts}")
 
+    full = (("QuorateStoreNearlyFull", None), ("QuorateStoreFull", None))
+    with cluster.full_store():
+        fire(*full)
+    end(*full)
+
     flaps = ("QuorateLeadershipFlaps", None)
     with cluster.flapping():
         fire(flaps)

@@ -10,7 +10,7 @@ import zmq
 from actors.errors import Unavailable
 from raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
 from tests.faults.disks import Disk, build
-from tests.transport_zmq.daemon.daemons import leader_of, trio, until
+from tests.transport_zmq.daemon.daemons import T, leader_of, trio, until
 from tests.transport_zmq.ports import Stranger
 from transport_zmq import Client
 
@@ -82,6 +82,17 @@ class TroubledCluster:
         finally:
             os.close(filler)
             os.unlink(file)
+
+    @contextmanager
+    def full_store(self):
+        """Lower the quota to the size of the store."""
+        self._client.put("key", "value", T)
+        usage = self._client.usage(T)
+        self._client.cluster.set_quota(usage.bytes, T)
+        try:
+            yield
+        finally:
+            self._client.cluster.set_quota(usage.quota, T)
 
     @contextmanager
     def strangers(self, id):

@@ -60,6 +60,24 @@ locals {
       minutes   = 10
       silence   = "missing"
     }
+    store-nearly-full = {
+      text      = "The store uses more than 80 % of its quota. ${local.runbook}#store-full."
+      metric    = "store_quota_usage_ratio"
+      statistic = "Maximum"
+      fires     = "GreaterThanThreshold"
+      threshold = 0.8
+      minutes   = 10
+      silence   = "notBreaching"
+    }
+    store-full = {
+      text      = "The store is full. New keys, leases and locks that do not fit are refused. ${local.runbook}#store-full."
+      metric    = "store_quota_usage_ratio"
+      statistic = "Maximum"
+      fires     = "GreaterThanThreshold"
+      threshold = 0.98
+      minutes   = 2
+      silence   = "notBreaching"
+    }
     slow-syncs = {
       text      = "A sync of a disk takes more than 100 ms on average. ${local.runbook}#slow-syncs."
       metric    = "disk_wal_fsync_duration_seconds_mean"
