@@ -35,10 +35,11 @@ persistence:
   accessModes: [ReadWriteOnce]
   annotations: {}
 
-# A member holds all data in memory. There is no CPU limit: a throttled leader may lose its leadership.
+# A member holds all data in memory. The limit is sized for the default quota; see docs/operate.md#store-quota before you
+# change either. There is no CPU limit: a throttled leader may lose its leadership.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
-  limits: {memory: 1Gi}
+  limits: {memory: 2Gi}
 
 service:
   type: ClusterIP

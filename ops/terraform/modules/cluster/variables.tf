@@ -95,7 +95,7 @@ variable "clients" {
 }
 
 variable "instance_type" {
-  description = "EC2 instance type. A member uses one CPU and holds all data in memory. Running instances keep their type until they are replaced."
+  description = "EC2 instance type. A member uses one CPU and holds all data in memory; the default quota needs 2 GiB. Running instances keep their type until they are replaced."
   type        = string
   default     = "t4g.small"
 }
