@@ -16,7 +16,7 @@ KEY_OVERHEAD_BYTES = 160
 LEASE_OVERHEAD_BYTES = 512
 
 # Fits a million keys with 128-byte values. A member that installs a snapshot briefly holds the store twice, and that
-# must fit into 1 GiB together with the log.
+# must fit into 2 GiB together with the log; see docs/operate.md.
 DEFAULT_BYTES = 320 * 1024 * 1024
 UNSET = 0
 UNLIMITED = MAX_NUMBER
