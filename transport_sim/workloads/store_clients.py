@@ -29,7 +29,7 @@ DELETED_RANGES = ((b"a", b"a/2"), (b"a/", b"a0"), (b"a", b"b0"), (b"z", None))  
 QUIET = b"a/2/quiet"  # a key and prefix that nobody writes
 TTLS_MS = (100, 100, 300, 1000)
 QUOTA_SHARE = 0.3  # share of the runs with these processes in which they set quotas
-QUOTAS = (1, 1000, 2000, 4000, None, None)  # in bytes
+QUOTAS = (1, 1, 1000, 2000, 4000, None)  # in bytes
 
 Steps = Generator[Request, Any, Any]
 
@@ -68,7 +68,7 @@ class StoreClients:
                         (("usage",), ("leases", 0, 2**62, b""), ("leases", *[self._leases[-1]] * 2, b"a/"))
                     )
                     yield client.read(self._oracle.encode(query), rng.pick((LINEARIZABLE, STALE)), 1.0)
-                elif self._sets_quotas and rng.happens(0.05):
+                elif self._sets_quotas and rng.happens(0.15):
                     yield self._call(client, ("set-quota", rng.pick(QUOTAS), rng.happens(0.2)))
                 elif client.now < self.counting_from_s:
                     yield self._call(client, self._plain_command(rng))
