@@ -29,7 +29,7 @@ DELETED_RANGES = ((b"a", b"a/2"), (b"a/", b"a0"), (b"a", b"b0"), (b"z", None))  
 QUIET = b"a/2/quiet"  # a key and prefix that nobody writes
 TTLS_MS = (100, 100, 300, 1000)
 QUOTA_SHARE = 0.3  # share of the runs with these processes in which they set quotas
-QUOTAS = (1, 1, 1000, 2000, 4000, None)  # in bytes
+QUOTAS = (1, 1, 2000, 4000, None, None, None)  # in bytes
 
 Steps = Generator[Request, Any, Any]
 
@@ -110,8 +110,8 @@ class StoreClients:
         kind = rng.unit()
         if kind < 0.2:
             return self._plain_command(rng)
-        if kind < 0.25:
-            return "delete-range", *rng.pick(DELETED_RANGES), rng.pick((1, 2, 1000))
+        if kind < 0.28:
+            return "delete-range", *rng.pick(DELETED_RANGES), rng.pick((1, 1, 2, 1000))
         if kind < 0.45:
             return rng.pick(("keep-alive", "keep-alive", "revoke")), rng.pick(self._leases)
         conditions = tuple(self._condition(rng) for _ in range(rng.between(0, 2)))
