@@ -1,38 +1,78 @@
-"""The product's key-value calls in a simulated cluster."""
+"""A user's simulation runs the real `Requester` and `SessionClient`, so it finds bugs planted in them."""
 
 import pytest
 
-from transport_sim.simulation import Simulation
-from transport_sim.workloads.real_client import RealClient
+from actors.client.requester import Requester
+from actors.client.session_client import SessionClient
+from raft.machines.session_table import ANSWERED, Reply
+from transport_sim import Simulation
+from transport_sim.world.host import Host
+
+pytestmark = pytest.mark.contract("C1", "C2")
 
 
-def run(program):
-    simulation = Simulation(1, 3, "none", 4)
-    client = RealClient("real", simulation.cluster, simulation.workload._oracle)
-    simulation.real_clients.append(client)
-    client.loop.spawn(lambda: program(client.calls))
-    return simulation.run()
+class Counter:
+    def __init__(self):
+        self.count = 0
+
+    def apply(self, command):
+        self.count += 1
+        return self.count
 
 
-def test_calls_and_watches_run_in_virtual_time():
-    seen = []
-
-    async def program(calls):
-        async with await calls.watch(prefix="real/") as watch:
-            await calls.put("real/a", "1")
-            assert await calls.cas("real/a", "1", "2")
-            await calls.put("real/a", "3", lease=await calls.grant(0.1))
-            seen.extend([(await watch.next()).value for _ in range(4)])
-            begun_s = calls.loop.now_s()
-            seen.extend([await watch.next(0.5), calls.loop.now_s() - begun_s])
-            await watch.next()  # cancelled at the end of the run
-
-    run(program).check()
-    assert seen == [b"1", b"2", b"3", None, None, pytest.approx(0.5, abs=0.001)]
+def increment(client):
+    while True:
+        yield client.call(b"+1", timeout=client.rng.pick((0.3, None)), session=client.rng.happens(0.5))
+        yield client.sleep(0.02)
 
 
-def test_exception_in_a_task_fails_the_run():
-    async def program(calls):
-        raise ZeroDivisionError
+def simulate(seed, faults="all", **settings):
+    return Simulation(seed, 3, faults, 3, machine=Counter, clients=[increment] * 2, second_process=False, **settings)
 
-    assert "ZeroDivisionError" in run(program).violation.message
+
+def resend_without_a_session(monkeypatch):
+    ask = Requester.ask
+    monkeypatch.setattr(Requester, "ask", lambda self, *args, **how: ask(self, *args, **{**how, "once": True}))
+
+
+def forget_unknown_outcomes(monkeypatch):
+    propose = SessionClient._propose
+    monkeypatch.setattr(SessionClient, "_propose", lambda self, *args, **how: propose(self, *args, read_only=True))
+
+
+@pytest.mark.parametrize(
+    ("plant", "message"),
+    [(resend_without_a_session, "was applied 2 times"), (forget_unknown_outcomes, "was reported as refused")],
+)
+def test_bug_in_the_client_is_found(monkeypatch, plant, message):
+    plant(monkeypatch)
+    violations = (simulate(seed).run().violation for seed in range(30))
+    violation = next(filter(None, violations))
+    assert message in violation.message
+
+    monkeypatch.undo()
+    simulate(violation.seed).run().check()
+
+
+def test_checker_detects_an_unacknowledged_reply_dropped_from_the_cache(monkeypatch):
+    propose = Host.propose
+
+    def forgetful(self, data, reply):
+        def answer(error, result):
+            reply(error, Reply(ANSWERED) if error is None and isinstance(result.value, bytes) else result)
+
+        return propose(self, data, answer)
+
+    monkeypatch.setattr(Host, "propose", forgetful)
+    assert "while its client waits for the result" in simulate(1, "none").run().violation.message
+
+
+def link_faults(simulation):
+    simulation.run().check()
+    return {key.split()[0] for key in simulation.decisions} & {"lost-answer", "client-delay"}
+
+
+def test_client_links_fail_only_when_network_faults_are_enabled():
+    assert link_faults(simulate(1, "none")) == set()
+    assert link_faults(simulate(1, "drop", climate="hostile")) == {"lost-answer"}
+    assert link_faults(simulate(1, "reorder", climate="hostile")) == {"client-delay"}
