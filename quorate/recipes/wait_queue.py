@@ -223,10 +223,12 @@ class WaitQueue:
 
         Return the keys that were deleted; None on timeout, or if this client's own entry is lost.
         """
-        wanted = {"key": ahead[-1]} if self._permits == 1 else {"prefix": self.prefix}
+        key, prefix = (ahead[-1], None) if self._permits == 1 else (None, self.prefix)
         enough = 1 if self._permits == 1 else len(ahead) - self._permits + 1
         changed: dict[bytes, bool] = {}  # for each changed key, whether it was deleted
-        async with await self._calls.watch(**wanted, from_revision=revision + 1, timeout=seconds_of(deadline)) as watch:
+        async with await self._calls.watch(
+            key, prefix=prefix, from_revision=revision + 1, timeout=seconds_of(deadline)
+        ) as watch:
             with self.keepalive.on_loss(watch.close):
                 while len(changed) < enough:
                     event = await watch.next(None if deadline is None else deadline.left_s)

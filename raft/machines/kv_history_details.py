@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .kv_history import Change
+    from .kv_history import Change, Kept
     from .snapshot_reader import Reader
 
 _UNKNOWN, _BEGINS, _CONTINUES = 0, 1, 2
@@ -63,7 +63,7 @@ def decode(reader: "Reader", first: int, changes: "list[Change]") -> History:
     next = first + len(changes)
     if not (first <= checkpoint <= next and first <= first_previous <= next and count <= kv_history.MAX_SUMMARIES):
         raise MalformedCommand("the details of the history do not match its changes")
-    kept = []
+    kept: list[Kept] = []
     transaction = 0
     for (key, value), mark in zip(changes, reader.take(len(changes))):
         if mark != _CONTINUES:

@@ -62,7 +62,7 @@ def summarize(first: int, keys: "list[bytes]") -> Summary:
 
 def _runs(keys: "list[bytes]") -> "list[list[bytes]]":
     """Split sorted keys into at most `MAX_RANGES` runs, cutting first where neighbours share the shortest prefix."""
-    single = []
+    single: list[tuple[int, int]] = []
     splittable = [(0, 0, len(keys))]  # a heap of runs: the length of the common prefix, start and end
     while splittable and len(single) + len(splittable) < MAX_RANGES:
         _, start, end = heapq.heappop(splittable)

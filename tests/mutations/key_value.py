@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from .mutation import Mutation, in_core
 
+WATCHERS = "tests/actors/test_kv_watchers.py"
 
-def _in_store(name: str, file: str, before: str, after: str) -> Mutation:
-    return in_core(f"key-value: {name}", f"machines/{file}", before, after)
+
+def _in_store(name: str, file: str, before: str, after: str, test: str = "") -> Mutation:
+    return in_core(f"key-value: {name}", f"machines/{file}", before, after, test)
 
 
 KEY_VALUE = (
@@ -65,7 +67,7 @@ KEY_VALUE = (
         "if history.may_have_trimmed(self.key, self.is_prefix, self._at):",
         "if False:",
     ),
-    _in_store("prefix watch is not woken by the prefix itself", "kv_watch_index", "<= len(key)", "< len(key)"),
+    _in_store("prefix watch is not woken", "kv_watch_index", "for length in self._lengths:", "for length in ():"),
     _in_store("quiet watch gets no progress response", "kv_history", "watcher.on_checkpoint(self)", "pass"),
     _in_store(
         "waiting watch falls behind",
@@ -79,10 +81,14 @@ KEY_VALUE = (
         "        self._history.wake_all()\n        self._history = history",
         "        self._history = history",
     ),
-    _in_store("summary omits a range's last change", "kv_summary", "newest >= revision", "newest > revision + 2"),
-    _in_store("split response ends the transaction", "kv_watchers", "0 if overflow is None else overflow[4]", "0"),
+    _in_store(
+        "summary omits changes", "kv_summary", "if newest >= revision:", "if newest >= revision and not is_prefix:"
+    ),
+    _in_store(
+        "split response ends the transaction", "kv_watchers", "0 if overflow is None else overflow[4]", "0", WATCHERS
+    ),
     _in_store("deletion has no previous value", "kv", "add(key, None, held[:-8])", "add(key, None)"),
-    _in_store("restore splits transactions", "kv_history_details", "if mark != _CONTINUES:", "if True:"),
+    _in_store("restore splits transactions", "kv_history_details", "if mark != _CONTINUES:", "if True:", WATCHERS),
     in_core(
         "key-value: watch is not woken by a change",
         "driver/actor",
