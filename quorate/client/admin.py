@@ -6,8 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
 from actors.client.deadline import Deadline
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop, run
+from actors.runtime.loop import run
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 
 from . import kv_operations
@@ -176,9 +175,8 @@ class ClusterAdmin:
 class AsyncClusterAdmin:
     """The `cluster` attribute of `AsyncClient`. Arguments and errors are those of `ClusterAdmin`."""
 
-    def __init__(self, dispatcher: Dispatcher[Core], loop: Loop = GEVENT) -> None:
+    def __init__(self, dispatcher: Dispatcher[Core]) -> None:
         self._dispatcher = dispatcher
-        self._loop = loop
 
     async def add_member(
         self,
@@ -217,7 +215,8 @@ class AsyncClusterAdmin:
 
     async def set_quota(self, quota: int | None, timeout: float = 5.0) -> None:
         """Set the key-value store's quota in bytes, or remove it with None."""
-        await kv_operations.set_quota(AsyncKeyValueCalls(self._dispatcher, self._loop), quota, timeout)
+        calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
+        await kv_operations.set_quota(calls, quota, timeout)
 
     async def backup(self, file: str | Path | BinaryIO, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""

@@ -53,7 +53,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         discovery = Discovery.of(discover)
         self._core = ClientCore(settings, loop, look_up, discovery)
         super().__init__(_LoopDispatcher(self._core, loop), loop)
-        self._admin = AsyncClusterAdmin(self._dispatcher, loop)
+        self._admin = AsyncClusterAdmin(self._dispatcher)
         self._connect_blocking = partial(
             Client,
             settings.endpoints,
@@ -125,7 +125,7 @@ class _LoopDispatcher(Dispatcher[ClientCore]):
 
     def __init__(self, core: ClientCore, loop: AsyncioLoop) -> None:
         super().__init__(Runner(core))
-        self._loop = loop
+        self.caller_loop = self._loop = loop
 
     def here(self) -> Runner[ClientCore]:
         self._loop.check_runs_here()

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any, BinaryIO, Generic, Literal, Protocol, Typ
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.errors import Unavailable
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop
 
 if TYPE_CHECKING:
     from actors.client.stale_read import StaleRead
@@ -107,7 +109,13 @@ class Runner(Generic[C]):
 
 
 class Dispatcher(Generic[C]):
-    """Chooses the runner for a call. This base class has a single runner."""
+    """Chooses the runner for a call. This base class has a single runner.
+
+    Attributes:
+        caller_loop: the event loop on which coroutine callers wait.
+    """
+
+    caller_loop: Loop = GEVENT
 
     def __init__(self, runner: Runner[C]) -> None:
         self._runner = runner

@@ -5,8 +5,6 @@ from ..errors import ProposalRefused
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from ..node import Node
 
 
@@ -17,7 +15,7 @@ class MachineSetup:
         setup: given the feature level and whether the log has no command yet, returns the command that is due, or None.
     """
 
-    def __init__(self, node: "Node", setup: "Callable[[int, bool], bytes | None]") -> None:
+    def __init__(self, node: "Node", setup) -> None:
         self._node = node
         self._setup = setup
         self._term = 0
@@ -48,7 +46,7 @@ class MachineSetup:
         if self._term != node.term:
             self._term, self._is_first, self._proposed = node.term, True, None
         self._is_first = self._is_first and self._has_no_commands()
-        command = self._setup(node.features.level, self._is_first)
+        command: "bytes | None" = self._setup(node.features.level, self._is_first)
         return None if command == self._proposed else command
 
     def _has_no_commands(self) -> bool:

@@ -4,6 +4,7 @@ import pytest
 
 from raft.errors import MachineDiffers
 from raft.machines.kv import KeyValue
+from raft.machines.kv_commands import put
 from raft.machines.state_digest import StateDigest
 from raft.members.machine_versions import MachineNote
 from raft.members.state_comparison import DigestReport
@@ -154,7 +155,7 @@ def test_member_with_diverged_state_stops_with_an_error(wrong):
         cluster.elect("n1")
         for id in THREE:
             cluster.host(id).machine._agreement = None  # the simulator would find it first
-        cluster.host(wrong).machine.inner.revision += 1  # a fault of its memory
+        cluster.host(wrong).machine.inner.apply(put(b"stray", b""))  # a fault of its memory
         for _ in range(120):
             cluster.expect_success(cluster.propose())
             cluster.run(10)
