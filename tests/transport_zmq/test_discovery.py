@@ -227,7 +227,7 @@ def test_leaderless_cluster_is_not_reported_as_replaced_when_the_endpoints_were_
     wait_until(lambda: not links._is_served and all(node.is_elsewhere for node in links._endpoints))
 
     with pytest.raises(Unavailable):
-        client.put("k", "3", 0.2)
+        client.get("k", 0.2)  # a write could time out in flight, with an unknown outcome
 
 
 def test_client_without_discovery_stays_on_its_endpoints(tmp_path, closing):
@@ -238,7 +238,7 @@ def test_client_without_discovery_stays_on_its_endpoints(tmp_path, closing):
     wait_until(lambda: old.status.role != "leader")
 
     with pytest.raises(Unavailable):
-        client.put("k", "2", 0.3)
+        client.get("k", 0.3)
     with pytest.raises(UnknownNode):
         client.get_stale("k", node="n2")
     assert len(client.status(T, cluster=True)) == 1

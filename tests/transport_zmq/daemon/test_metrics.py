@@ -42,7 +42,8 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
         members = [closing(each).start() for each in trio(tmp_path, ("--statsd", address, "--statsd-tags"))]
         assert b"|#node:n" in statsd.recv(65536)
     until(lambda: all(member.is_ready for member in members))
-    client = closing(Client(",".join(member.client_address for member in members)))
+    # With discovery, the client would open a second connection if this process stalled.
+    client = closing(Client([member.client_address for member in members], discover=False))
     client.put("k", "v", timeout=T)
     leader = next(member for member in members if member.status["role"] == "leader")
     follower = next(member for member in members if member is not leader)
