@@ -25,12 +25,9 @@ _loguru_users = 0
 class StandardLogger:
     """The part of loguru's interface that the library uses, on top of `logging`."""
 
-    def __init__(self, **fields: object) -> None:
-        self._fields = fields
-
     def bind(self, **fields: object) -> StandardLogger:
-        """Return a logger that adds these fields to the attribute `fields` of each record."""
-        return StandardLogger(**self._fields | fields)
+        """Return this logger: only the daemon's log has fields."""
+        return self
 
     def contextualize(self, **fields: object) -> AbstractContextManager[None]:
         """Do nothing: the host program decides what context its records carry."""
@@ -43,7 +40,7 @@ class StandardLogger:
         target = logging.getLogger(NAME)
         if target.isEnabledFor(_LEVELS[level]):
             text = one_line(message.format(*arguments) if arguments else message)
-            target.log(_LEVELS[level], text, extra={"fields": self._fields}, stacklevel=2)
+            target.log(_LEVELS[level], text, stacklevel=2)
 
     debug = partialmethod(log, "DEBUG")
     info = partialmethod(log, "INFO")
