@@ -19,7 +19,7 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from functools import partial
 from inspect import CORO_CREATED, getcoroutinestate
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from gevent import get_hub
 from gevent._hub_local import get_hub_if_exists
@@ -59,6 +59,12 @@ class ThreadDispatcher(Dispatcher["ClientCore"]):
         self._new_core = new_core
         self._is_closed = False
         self._start()
+
+    def __getstate__(self) -> NoReturn:
+        raise TypeError(
+            "cannot pickle an object that uses a client's connections, such as a lock or a transaction; "
+            "pass the Client to the other process, and create the object there"
+        )
 
     @property
     def core(self) -> ClientCore:

@@ -25,6 +25,8 @@ from raft.storage.snapshots import PIECE_BYTES, encode_header
 from tests.actors.clusters import T
 from tests.storage.test_backup_commands import ConfigurationToCome
 
+pytestmark = pytest.mark.contract("D7")
+
 ROOT = Path(__file__).resolve().parents[2]
 QUORATE = (sys.executable, "-m", "quorate")
 STORE = ("--machine", "quorate:KeyValue")
@@ -206,6 +208,18 @@ def test_terminal_is_refused(made, start):
     finally:
         os.close(ours)
         os.close(terminal)
+
+
+@pytest.mark.system
+def test_link_to_standard_output_is_not_replaced(made, start, tmp_path):
+    link = tmp_path / "stdout"
+    link.symlink_to("redirected")
+    with (tmp_path / "redirected").open("wb") as redirected:
+        process = start(*QUORATE, "backup", made / "seeded", link, "--force", stdout=redirected)
+
+    assert process.wait(PATIENCE_S) == 2
+    assert b"is standard output; give - as the file" in process.stderr.read()
+    assert link.is_symlink()
 
 
 @pytest.mark.system

@@ -54,6 +54,7 @@ def content_of(file):
 
 
 @pytest.mark.parametrize("kind", FRONT_ENDS)
+@pytest.mark.contract("D7")
 def test_backup_is_consistent_under_concurrent_writes(kind, tmp_path, closing, monkeypatch):
     monkeypatch.setattr(backups, "PIECE_BYTES", 5_000)
     nodes = cluster(closing, tmp_path)
@@ -106,6 +107,7 @@ def test_large_snapshot_is_downloaded_in_chunks(tmp_path, closing):
     assert client.backup(tmp_path / "backup", force=True).snapshot.index >= made.snapshot.index
 
 
+@pytest.mark.contract("D7")
 def test_concurrent_backups_through_one_client_are_all_complete(tmp_path, closing):
     node = one_node(tmp_path, closing, machine=Large)
     client = closing(Client(node.port.address, machine=Large))
@@ -134,6 +136,7 @@ def test_concurrent_async_backups_survive_the_cancellation_of_one(tmp_path, clos
         assert content_of(io.BytesIO(stream.getvalue())).endswith(Large.content)
 
 
+@pytest.mark.contract("D7")
 def test_stream_is_cut_off_rather_than_continued_by_another_member(tmp_path, closing, monkeypatch):
     nodes = cluster(closing, tmp_path, machine=Large)
     leading(nodes)
@@ -188,6 +191,7 @@ def test_backup_beyond_the_limit_blames_the_other_backups(tmp_path, closing, mon
     assert client.cluster.backup(tmp_path / "backup", 30).file.exists()
 
 
+@pytest.mark.contract("D7")
 def test_incomplete_backup_leaves_no_file(tmp_path, closing, monkeypatch):
     folder = tmp_path / "backups"
     folder.mkdir()

@@ -8,10 +8,13 @@ from pathlib import Path
 import gevent
 import pytest
 
-from quorate import Client, ClientClosed, InvalidConfig, KeyFileError, KeyPair
+from quorate import AnotherCluster, Client, ClientClosed, InvalidConfig, KeyFileError, KeyPair, Lock
 from tests.transport_zmq.children import PIPE, Child
 from tests.transport_zmq.keyring import Keyring
 from tests.transport_zmq.served import cluster, endpoints_of
+from tests.transport_zmq.test_discovery import other_cluster
+
+pytestmark = pytest.mark.contract("C11")
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 T = 60
@@ -64,7 +67,7 @@ watch = client.watch("jobs", timeout=60)
 
 def goodbye(*_):
     print(client.delete("worker", 60))
-    lock.release()
+    lock.release(60)
     with Lock(client, "other lock"):
         pass
     with Client() as other:
@@ -284,6 +287,25 @@ def test_client_whose_key_is_only_in_memory_cannot_be_pickled(endpoints):
     keys = KeyPair.generate()
     with Client(endpoints, keys=keys, server_keys=keys.public) as client, pytest.raises(TypeError, match="KeyPair"):
         pickle.dumps(client)
+
+
+def test_pickling_a_lock_or_a_transaction_says_to_pass_the_client(client):
+    for bound in (Lock(client, "lock"), client.txn()):
+        with pytest.raises(TypeError, match="pass the Client"):
+            pickle.dumps(bound)
+
+
+def test_copy_of_a_client_stays_with_the_cluster_of_the_original(tmp_path, closing):
+    (node,) = cluster(closing, tmp_path, ids=("n1",))
+    endpoint = node.port.address
+    with Client(endpoint) as client:
+        client.put("key", "value", T)
+        pickled = pickle.dumps(client)
+    node.close()
+    other_cluster(endpoint, "n1", tmp_path, closing)
+
+    with pickle.loads(pickled) as copy, pytest.raises(AnotherCluster):
+        copy.put("key", "value", T)
 
 
 # Arguments and variables

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import signal
 import sys
 import threading
@@ -35,6 +36,8 @@ def backup_input(name: str) -> Path | BinaryIO:
 def backup_output(name: str) -> Iterator[Path | BinaryIO]:
     """Yield the path of a backup to write, or standard output for "-"; everything printed then goes to stderr."""
     if name != "-":
+        if _is_stdout(name):  # with --force, the backup would replace a link such as /dev/stdout
+            end(UNUSABLE, f"{name} is standard output; give - as the file to write the backup there")
         yield Path(name)
         return
     if sys.stdout is None or sys.stdout.isatty():
@@ -43,6 +46,13 @@ def backup_output(name: str) -> Iterator[Path | BinaryIO]:
     stream = getattr(sys.stdout.buffer, "raw", sys.stdout.buffer)
     with redirect_stdout(sys.stderr):
         yield stream
+
+
+def _is_stdout(name: str) -> bool:
+    try:
+        return sys.stdout is not None and os.path.samestat(os.stat(name), os.fstat(sys.stdout.fileno()))
+    except (OSError, ValueError):  # there is no such file, or stdout has no descriptor
+        return False
 
 
 @contextmanager
