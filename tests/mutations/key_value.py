@@ -5,6 +5,7 @@ from __future__ import annotations
 from .mutation import Mutation, in_core
 
 WATCHERS = "tests/actors/test_kv_watchers.py"
+STORE_CALLS = "tests/actors/test_store_calls.py"
 
 
 def _in_store(name: str, file: str, before: str, after: str, test: str = "") -> Mutation:
@@ -95,4 +96,30 @@ KEY_VALUE = (
         "has_changed or bool(ready.committed or ready.restore)",
         "False",
     ),
+    _in_store("lease of a TTL outlives its key", "kv_leases", "self.vacated.append(id)", "pass"),
+    _in_store(
+        "granted lease ends with its last key", "kv_leases", "lease.is_implicit and not lease.keys", "not lease.keys"
+    ),
+    _in_store(
+        "restore makes the lease of a TTL permanent",
+        "kv_snapshot",
+        'reader.take(1) != b"\\x00"))',
+        'reader.take(1) == b""))',
+    ),
+    _in_store(
+        "restore forgets the quota", "kv", "self._quota_bytes = quota_bytes or UNSET", "self._quota_bytes = UNSET"
+    ),
+    _in_store("full store refuses writes that do not grow it", "kv", "if growth_bytes > 0 and 0 <", "if 0 <"),
+    _in_store("quota ignores the lease of a TTL", "kv", "growth_bytes += LEASE_OVERHEAD_BYTES", "pass"),
+    _in_store(
+        "range deletion exceeds its limit",
+        "kv",
+        "keys.pop() if len(keys) > limit",
+        "keys[-1] if len(keys) > limit",
+        STORE_CALLS,
+    ),
+    _in_store(
+        "TTLs work below feature level 5", "kv", "decode(command, self._level >= COUNTING_LEVEL)", "decode(command)"
+    ),
+    _in_store("watch after a read at revision 0 loses changes", "kv", "self._has_uncounted_changes = True", "pass"),
 )
