@@ -301,8 +301,7 @@ class KeyValueCalls:
                 for event in watch:
                     print(event.revision, event.key, event.value)
 
-        Iteration blocks indefinitely; `Watch.next` takes a timeout. The store starts counting revisions at its first
-        watch, transaction or lease, so earlier changes cannot be replayed.
+        Iteration blocks indefinitely; `Watch.next` takes a timeout.
 
         Args:
             key: the key to watch. Give either this or `prefix`.
