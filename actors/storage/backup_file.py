@@ -34,6 +34,8 @@ MAX_NUMBER = 1 << 62
 STREAM = Path("-")
 """Stands in for the path of a backup in a stream."""
 
+_GZIP_MAGIC = b"\x1f\x8b"
+
 CarryOut = Callable[[Any, list[Any]], object]
 """Performs operations on a disk, like `raft.storage.disk.perform`."""
 
@@ -71,10 +73,8 @@ class DamagedBackup(StorageError):
         reason: what is wrong at that offset.
     """
 
-    def __init__(self, file: Path, offset: int, reason: str) -> None:
-        super().__init__(
-            f"{file} is damaged at offset {offset}, or not a backup: {reason}. It was not used: try another copy"
-        )
+    def __init__(self, file: Path, offset: int, reason: str, remedy: str = "try another copy") -> None:
+        super().__init__(f"{file} is damaged at offset {offset}, or not a backup: {reason}. It was not used: {remedy}")
         self.file = file
         self.offset = offset
         self.reason = reason
@@ -298,7 +298,11 @@ def opened_backup(file: Path | BinaryIO) -> Iterator[SnapshotFile]:
             if isinstance(file, Path) and file.is_fifo():
                 file = stack.enter_context(file.open("rb"))
             disk = ReadableDirectory(file.parent) if isinstance(file, Path) else _Spool(file)
-            opened = SnapshotFile(stack.enter_context(closing(disk)), path.name)
+            try:
+                opened = SnapshotFile(stack.enter_context(closing(disk)), path.name)
+            except DamagedStorage:
+                _explain_common_mistakes(path, disk.read(path.name, 0, len(_GZIP_MAGIC)))
+                raise
             snapshot = opened.snapshot
             if max(snapshot.index, snapshot.term, snapshot.stamp_ms) >= MAX_NUMBER:
                 raise DamagedBackup(path, 0, "its index, term or log time is implausibly large")
@@ -308,6 +312,14 @@ def opened_backup(file: Path | BinaryIO) -> Iterator[SnapshotFile]:
             yield opened
     except DamagedStorage as damage:
         raise DamagedBackup(path, damage.offset, damage.reason) from damage
+
+
+def _explain_common_mistakes(path: Path, start: bytes) -> None:
+    """Raise a more helpful `DamagedBackup` if the first bytes show what went wrong in a pipeline."""
+    if start == _GZIP_MAGIC:
+        raise DamagedBackup(path, 0, "it is compressed with gzip", "decompress it with gunzip first") from None
+    if not start:
+        raise DamagedBackup(path, 0, "it is empty", "check whether the command that wrote it failed") from None
 
 
 class _Spool:

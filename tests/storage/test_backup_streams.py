@@ -152,6 +152,19 @@ def test_stream_that_is_no_backup_is_not_read_to_its_end():
     assert stream.tell() < 100
 
 
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [(gzip.compress(b"backup"), "compressed with gzip.*gunzip"), (b"", "it is empty")],
+    ids=["compressed", "empty"],
+)
+def test_verify_explains_compressed_and_empty_input(tmp_path, content, message):
+    (tmp_path / "file").write_bytes(content)
+
+    for source in (tmp_path / "file", io.BytesIO(content)):
+        with pytest.raises(DamagedBackup, match=message):
+            verify_backup(source)
+
+
 def test_verify_rejects_a_newer_feature_level(tmp_path):
     write_backup(tmp_path / "file", Snapshot(1, 1, 0, ConfigurationToCome()), [b"state"])
 
