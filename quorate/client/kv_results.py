@@ -5,7 +5,7 @@ from __future__ import annotations
 from actors.errors import CommandRefused, StoreFull, TooManyLeases
 from raft.machines.kv import CROWDED, INVALID, Result
 from raft.machines.kv_commands import OutOfBounds
-from raft.machines.kv_leases import MAX_TTL_MS, grant
+from raft.machines.kv_leases import MAX_TTL_MS, MIN_TTL_MS
 from raft.machines.kv_quota import FULL
 
 
@@ -32,8 +32,8 @@ def granted(result: Result) -> int:
 
 def ttl_in_ms(ttl: float) -> int:
     """Convert a TTL in seconds to milliseconds, or raise `OutOfBounds`."""
-    if type(ttl) not in (int, float) or not 0 <= ttl <= MAX_TTL_MS:
+    can_round = type(ttl) in (int, float) and 0 <= ttl <= MAX_TTL_MS
+    ttl_ms = round(ttl * 1000) if can_round else 0
+    if not MIN_TTL_MS <= ttl_ms <= MAX_TTL_MS:
         raise OutOfBounds("ttl", repr(ttl), "0.1 to 31536000 seconds")
-    ttl_ms = round(ttl * 1000)
-    grant(ttl_ms)  # checks the exact bounds
     return ttl_ms

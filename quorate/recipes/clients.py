@@ -19,5 +19,7 @@ def awaitable(client: AsyncKeyValueCalls) -> AsyncKeyValueCalls:
 
 
 def _check(client: object, other: type, wanted: str) -> None:
+    if isinstance(client, (str, bytes)):
+        raise InvalidConfig("client", client, "a client object; pass the client first, then the name")
     if isinstance(client, other):
         raise InvalidConfig("client", client, wanted)

@@ -250,6 +250,9 @@ def test_wrong_client_type_is_rejected_with_a_remedy(front, client):
     for make in (AsyncLock, AsyncElection, AsyncCounter):
         with pytest.raises(InvalidConfig, match="use the recipe without Async in its name"):
             make(client, "l")
+    for make in (Lock, Election, Counter, AsyncLock, AsyncElection, AsyncCounter):
+        with pytest.raises(InvalidConfig, match="pass the client first"):
+            make("l", client)
 
 
 def test_async_recipes_need_the_key_value_store(nodes, closing):

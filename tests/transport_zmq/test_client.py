@@ -95,6 +95,9 @@ def test_key_with_a_ttl_expires(client):
     for invalid in ({"ttl": 0}, {"ttl": 10, "lease": 2}):
         with pytest.raises(OutOfBounds, match="the ttl is"):
             client.put("long", "2", **invalid)
+    for ttl in (0, 0.05, 40_000_000):
+        with pytest.raises(OutOfBounds, match=f"the ttl is {ttl}; .* seconds"):
+            client.put("long", "2", ttl=ttl)
     with pytest.raises(OutOfBounds, match="the key is"):
         client.put("", "2", ttl=10)
     assert client.grant(10).id == 3, "what is refused leaves no lease behind"
