@@ -20,6 +20,8 @@ from .kv_commands import (
     GRANT,
     KEEP_ALIVE,
     LEASES,
+    MAX_KEY_BYTES,
+    MAX_VALUE_BYTES,
     PUT,
     PUT_WITH_TTL,
     RANGE,
@@ -63,6 +65,7 @@ _ENCODED_DONE = _CODES[DONE]
 
 # The first command of a new cluster: a transaction without operations, which every release can apply.
 _FIRST_COMMAND = kv_transactions.encode([(kv_transactions.ABSENT, b"quorate.new-cluster", None)], [], [])
+_MAX_PUT_BYTES = KEY_OVERHEAD_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES
 _FIRST_SUFFIX = FIRST_REVISION.to_bytes(8, "big")
 
 
@@ -149,6 +152,9 @@ class KeyValue:
         """
         self._history.transaction = 0
         put = put_in(command)
+        if put is not None and not self._leases.by_id and not 0 < self._quota_bytes < self._key_bytes + _MAX_PUT_BYTES:
+            self._put(put[0], put[1])  # the hot path: no lease can end, and any put fits
+            return _DONE
         if put is not None:
             result = self._put_if_fits(put[0], put[1])
         else:
@@ -183,7 +189,7 @@ class KeyValue:
         return Result(DONE, held)
 
     def _put_if_fits(self, key: bytes, value: bytes) -> Result:
-        # This is the hot path, so the exact growth is computed only close to the quota.
+        # The exact growth is costly, so it is computed only close to the quota.
         leases_bytes = LEASE_OVERHEAD_BYTES * len(self._leases.by_id)
         if 0 < self._quota_bytes < self._key_bytes + leases_bytes + KEY_OVERHEAD_BYTES + len(key) + len(value):
             refusal = self._refusal(self._growth_bytes([(PUT, key, value, 0)]))

@@ -239,8 +239,9 @@ class History:
 
     def _trim(self) -> None:
         kept = self._kept
-        count = 0
-        while len(kept) - count > _LEFT_CHANGES or self._bytes > _LEFT_BYTES:
+        count = max(len(kept) - _LEFT_CHANGES, 0)
+        self._bytes -= _size(kept[:count])
+        while self._bytes > _LEFT_BYTES:
             key, value, _ = kept[count]
             self._bytes -= OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
             count += 1
@@ -261,4 +262,5 @@ class History:
 
 
 def _size(kept: "list[Kept]") -> int:
-    return sum([OVERHEAD_BYTES + len(key) + len(value or b"") for key, value, _ in kept])
+    keys, values = [change[0] for change in kept], [change[1] for change in kept]
+    return OVERHEAD_BYTES * len(kept) + sum(map(len, keys)) + sum(map(len, filter(None, values)))
