@@ -704,7 +704,7 @@ class AsyncKeyValueCalls:
             raise OutOfBounds(
                 "key",
                 "given with a prefix" if key is not None else "missing",
-                "given unless prefix is given: pass exactly one of the two",
+                "given if there is no prefix, and omitted if there is one",
             )
         is_prefix = key is None
         watched = as_bytes("key", prefix if is_prefix else key)

@@ -48,7 +48,7 @@ def command(
     expected, value = None if absent else as_typed(values[0]), read_value(values[-1])
     if keep_lease:
         stored = client.cas(key, expected, value, timeout, keep_lease=True)
-        conflict = "holds another value or does not exist"
+        conflict = "" if stored else _conflict(expected, client.get(key, timeout))
     else:
         # Unlike `Client.cas`, the command's own result says what the key held.
         result = checked(client.propose(kv_commands.cas(key, expected, value), timeout))
