@@ -80,6 +80,8 @@ class KeyValue:
     version = 1
     comparable = True
 
+    _entry_level = 0  # the feature level of the current entry; unlike `_level`, `__init__` and `restore` leave it alone
+
     def use_version(self, version: int) -> None:
         """Do nothing: the store has only one version."""
 
@@ -121,6 +123,7 @@ class KeyValue:
 
     def __quorate_level__(self, level: int) -> None:
         """Adopt the feature level of the next entry. The store never returns to a lower level."""
+        self._entry_level = level
         self._level = max(self._level, level)
         if level >= COUNTING_LEVEL and not self.revision:
             # Skipping a revision marks the uncounted changes as compacted, also in later snapshots.
@@ -235,6 +238,9 @@ class KeyValue:
 
     def pass_time(self, now_ms: int) -> None:
         """Remove the leases that have expired at this log time, and delete their keys."""
+        if self._level < self._entry_level:
+            # A subclass has reset the store in a command. Switch again, as a member that restores a snapshot would.
+            self.__quorate_level__(self._entry_level)
         self._now_ms = now_ms
         if self._leases.by_id:
             self._history.transaction = 0

@@ -4,9 +4,13 @@ import tracemalloc
 
 import pytest
 
+from raft.entries import COMMAND, Entry
 from raft.machines import kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions
 from raft.machines.kv import COMPACTED, CROWDED, DONE, INVALID, KeyValue
 from raft.machines.kv_commands import COUNTING_LEVEL, DELETE, PUT, PUT_WITH_TTL
+from raft.machines.session_commands import plain
+from raft.machines.session_table import SessionLimits
+from raft.machines.sessions import SnapshotSessionMachine
 
 pytestmark = pytest.mark.contract("C6")
 
@@ -112,3 +116,19 @@ def test_used_bytes_track_real_memory(write, monkeypatch):
         tracemalloc.stop()
 
     assert 0.7 < store.used_bytes / real_bytes < 1.5
+
+
+@pytest.mark.parametrize("clear", [KeyValue.__init__, lambda store: store.restore([])], ids=["init", "restore"])
+def test_subclass_that_clears_itself_agrees_with_a_restored_replica(clear):
+    class Clearable(KeyValue):
+        def apply(self, command):
+            return clear(self) if command == b"clear" else super().apply(command)
+
+    replayed, installed = (SnapshotSessionMachine(Clearable(), SessionLimits()) for _ in range(2))
+    replayed.apply(Entry(1, 1, COMMAND, plain(b"clear")))
+    installed.restore(replayed.snapshot())
+
+    for replica in (replayed, installed):
+        replica.apply(Entry(2, 1, COMMAND, plain(kv_commands.put(b"a", b"1"))))
+
+    assert b"".join(replayed.snapshot()) == b"".join(installed.snapshot())
