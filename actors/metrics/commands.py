@@ -62,6 +62,9 @@ class _Measured:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._machine, name)
 
+    def __dir__(self) -> list[str]:
+        return dir(self._machine)
+
     def _name(self, command: bytes) -> str:
         try:
             return one_line(str(self._machine.command_name(command))[:MAX_NAME_LENGTH])

@@ -84,8 +84,9 @@ class SessionMachine:
         if self._use_level is not None:
             self._use_level(BASE_LEVEL)
             self._level = BASE_LEVEL
-        self._setup_command: Callable[[int, bool], bytes | None] | None = getattr(machine, "__quorate_setup__", None)
-        if self._setup_command is not None:
+        # Not `hasattr`: a wrapper that delegates with `__getattr__` may not expect commands that no client has sent.
+        if "__quorate_setup__" in dir(machine):
+            self._setup_command: Callable[[int, bool], bytes | None] = machine.__quorate_setup__  # type: ignore[attr-defined]
             self.setup = self._setup
         self._usual = Reply(APPLIED, b"")  # the last reply: most commands have the same result
         self._encode: Callable[[object], bytes] = getattr(machine, "encode_result", result_codec.encode)
@@ -165,7 +166,6 @@ class SessionMachine:
                 self.state.wants_snapshot = True
 
     def _setup(self, feature_level: int, is_first: bool) -> "bytes | None":
-        assert self._setup_command is not None
         command = self._setup_command(feature_level, is_first)
         return None if command is None else plain(command)
 

@@ -113,6 +113,24 @@ def test_read_of_an_uncounted_store_starts_the_count():
             watch.next(T)
 
 
+def test_wrapper_that_delegates_to_a_store_gets_only_its_clients_commands():
+    class Wrapper:
+        def __init__(self):
+            self.store, self.commands = KeyValue(), []
+
+        def apply(self, command):
+            self.commands.append(command)
+            return self.store.apply(command)
+
+        def __getattr__(self, name):
+            return getattr(self.store, name)
+
+    with LocalCluster(1, machine=Wrapper) as cluster:
+        cluster.propose(kv_commands.put(b"a", b"1"), T)
+
+        assert cluster.machine("n1").commands == [kv_commands.put(b"a", b"1")]
+
+
 def test_put_with_ttl_expires_at_any_level(any_level):
     item = any_level.put_item("a", "1", T, ttl=3600)
     outcome = any_level.txn().if_absent("a").put("b", "", ttl=3600).otherwise().put("c", "", ttl=0.1).commit(T)
