@@ -152,9 +152,9 @@ async def set_quota(calls: AsyncKeyValueCalls, quota: int | None, timeout: float
         except CommandRefused as error:
             if not is_unsupported(error, SET_QUOTA):
                 raise
-        if deadline.left_s < 4 * LEVEL_PAUSE_S:  # leave the last attempt time to finish
+        await calls.loop.sleep(min(LEVEL_PAUSE_S, deadline.left_s))
+        if deadline.left_s < 3 * LEVEL_PAUSE_S:  # leave the last attempt time to finish
             raise CommandRefused(
                 f"a quota needs feature level {COUNTING_LEVEL}; run version 0.2 or later on all members, without "
                 "--feature-level"
             )
-        await calls.loop.sleep(LEVEL_PAUSE_S)

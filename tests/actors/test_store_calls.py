@@ -1,7 +1,11 @@
 """Revisions, TTLs, lease inspection, prefix deletion and the quota, through the client calls of a local cluster."""
 
+from types import SimpleNamespace
+
+import gevent
 import pytest
 
+from actors.runtime.loop import run
 from quorate import (
     CommandRefused,
     Compacted,
@@ -262,3 +266,18 @@ def test_quota_below_level_5_names_the_remedy():
         cluster.put("a", "1", T)
         with pytest.raises(CommandRefused, match=r"needs feature level 5; run version 0\.2"):
             cluster.cluster.set_quota(1000, 5)
+
+
+def test_quota_below_level_5_is_not_retried_after_a_pause_that_used_up_the_timeout():
+    async def refuse(command, timeout):
+        attempts.append(timeout)
+        raise CommandRefused(KeyValue().apply(command).problem)
+
+    async def oversleep(seconds):
+        gevent.sleep(1.1)
+
+    attempts = []
+    calls = SimpleNamespace(_command=refuse, loop=SimpleNamespace(sleep=oversleep))
+    with pytest.raises(CommandRefused, match="needs feature level 5"):
+        run(kv_operations.set_quota(calls, 1000, 1.1))
+    assert len(attempts) == 1
