@@ -11,7 +11,7 @@ HEAD = """\
 
 <!-- Written by `python -m tests.docs.metrics_page` from the code. Change the texts there. -->
 
-Every member exports metrics. Those with an etcd equivalent use etcd's name, with the prefix `quorate_`.
+Every member exports metrics. Metrics that have an etcd equivalent use etcd's name, with the prefix `quorate_`.
 
 ## Prometheus
 
@@ -37,12 +37,13 @@ Both are in [`ops/`](../ops).
 
 ## Statsd
 
-`quorate serve --statsd HOST:PORT` sends the metrics by UDP, every ten seconds and at shutdown. Each name is `quorate.`,
-the name listed below, and the label values: `quorate.raft_term.n1`. Characters that statsd does not allow
-become `_`. With `--statsd-tags` labels are sent as tags, for DogStatsD and the CloudWatch agent.
+`quorate serve --statsd HOST:PORT` sends the metrics by UDP, every ten seconds and at shutdown. Each statsd name
+consists of the prefix `quorate.`, the metric name listed below, and the label values, as in `quorate.raft_term.n1`.
+Characters that statsd does not allow become `_`. With `--statsd-tags`, labels are sent as tags, for DogStatsD and the
+CloudWatch agent.
 
-Counters are sent as increments, and only when they change; those in seconds are sent as gauges. For a histogram,
-statsd gets the number of new observations, `…_count`, and their mean, `…_mean`.
+Counters are sent as increments, and only when they change; counters that measure seconds are sent as gauges. For a
+histogram, statsd gets the number of new observations, `…_count`, and their mean, `…_mean`.
 
 If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 
@@ -61,7 +62,7 @@ An embedded cluster has no client or network metrics, and has disk metrics only 
 
 ## All metrics
 
-Every metric has the label `node`, the id of the member. In an embedded cluster it is empty for the process and
+Every metric has the label `node`, the id of the member. In an embedded cluster this label is empty for the process and
 event loop metrics, which all members share.
 """
 
