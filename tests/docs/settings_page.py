@@ -20,8 +20,8 @@ HEAD = """\
 
 ## Settings of `quorate serve`
 
-Every setting can be a flag (`--data-dir`), an environment variable (`QUORATE_DATA_DIR`) or a line of the file that
-`--config` names (`data-dir`). A flag overrides a variable, which overrides the file.
+Every setting can be a flag (`--data-dir`), an environment variable (`QUORATE_DATA_DIR`) or a line (`data-dir`) in
+the file passed to `--config`. A flag overrides a variable, which overrides the file.
 `quorate config show`, with the same flags, prints the effective settings and where each comes from. Unknown keys in the
 file and out-of-range values are rejected. The file may be at most 64 KiB. Like key files and allow-lists, it may have a
 byte-order mark and Windows line endings.
@@ -30,7 +30,7 @@ Relative paths, including those in the file, are resolved against the daemon's w
 directory. `quorate config show` prints absolute paths.
 
 Give all members the same settings. For client sessions (`max-sessions`, `session-…`, `reply-bytes`), every member uses
-the current leader's values, so values that differ would change with each leader.
+the current leader's values. If these settings differ between members, the effective values change with the leader.
 
 | setting | default | |
 |---|---|---|
@@ -39,8 +39,8 @@ the current leader's values, so values that differ would change with each leader
 CONFIG = """
 ## Settings of embedded clusters
 
-`LocalCluster(config=Config(...))` takes these. All are integers. `LocalCluster` has shorter defaults for the first
-two: 300 and 50.
+`LocalCluster(config=Config(...))` takes the following settings, all integers. `LocalCluster` overrides two of the
+defaults below: it uses 300 for `election_timeout_ms` and 50 for `heartbeat_interval_ms`.
 
 | setting | default | |
 |---|---|---|

@@ -21,7 +21,7 @@ def test_documented_example_is_a_valid_trace(tmp_path):
 def test_every_checked_event_and_field_is_documented():
     table = TEXT.split("## Events")[1].split("## Reading")[0]
     described = dict(re.findall(r"^\| `(\w[\w-]*)` \|(.*)$", table, re.MULTILINE))
-    state = set(re.findall(r"`(\w+)`", table.split("The fields of a state:")[1]))
+    state = set(re.findall(r"`(\w+)`", table.split("A node's state has these fields:")[1]))
 
     for event, checks in reading._FIELDS.items():
         fields = set(re.findall(r"`([\w-]+)`", described[event]))
