@@ -176,7 +176,7 @@ class TakesNoSnapshots(UsageError):
     """
 
     def __init__(self, machine: str) -> None:
-        super().__init__(f"{machine} has no methods snapshot() and restore(chunks); a backup needs them")
+        super().__init__(f"{machine} has no methods snapshot() and restore(chunks); a backup needs both")
         self.machine = machine
 
 
@@ -189,7 +189,7 @@ class NotKeyValue(UsageError):
 
     def __init__(self, machine: str) -> None:
         super().__init__(
-            f"this cluster runs {machine}, not the key-value store; use propose with the commands of {machine}"
+            f"this cluster runs {machine}, not the key-value store; use propose() with the commands of {machine}"
         )
         self.machine = machine
 

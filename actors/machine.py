@@ -69,7 +69,7 @@ def make_machine(factory: object) -> StateMachine:
     if not _has(machine, "apply"):
         raise InvalidConfig("machine", factory, _EXPECTED_CLASS)
     if _is_async(machine, "apply"):
-        raise InvalidConfig("machine", factory, f"{_EXPECTED_CLASS} that is not async: it is never awaited")
+        raise InvalidConfig("machine", factory, f"{_EXPECTED_CLASS} that is not async, because Quorate never awaits it")
     for pair in _IN_PAIRS:
         there = [method for method in pair if _has(machine, method.partition("(")[0])]
         if len(there) == 1:
@@ -77,10 +77,12 @@ def make_machine(factory: object) -> StateMachine:
             lacks = pair[1 - pair.index(has)]
             raise InvalidConfig("machine", factory, f"a class that defines both {has} and {lacks}, or neither")
     if _is_async(machine, "read"):
-        raise InvalidConfig("machine", factory, "a class whose read is not async: it is never awaited")
+        raise InvalidConfig("machine", factory, "a class whose read is not async, because Quorate never awaits it")
     if _is_async(machine, "snapshot") or _is_async(machine, "restore"):
         raise InvalidConfig(
-            "machine", factory, "a class whose snapshot and restore are not async: they are never awaited"
+            "machine",
+            factory,
+            "a class whose snapshot and restore methods are not async, because Quorate never awaits them",
         )
     return machine
 

@@ -78,7 +78,7 @@ class KeyFileError(TransportError):
     def __init__(self, path: object, why: str) -> None:
         if _looks_like_key(path):
             path = "***"
-            why = "give the path of the key file, not the key: others can see it here, so create a new one"
+            why = "expected the path of a key file, not the key itself; the key is now exposed, so create a new one"
         super().__init__(f"{path}: {why}")
         self.path = path
 
@@ -89,8 +89,8 @@ class KeyFileExposed(KeyFileError):
     def __init__(self, path: object, mode: int) -> None:
         super().__init__(
             path,
-            f"this secret key is readable by other users (mode {mode:03o}); chmod 600 it, or create a new one "
-            "(a file owned by root may be 640 or 440, if this process belongs to its group)",
+            f"this secret key is readable by other users (mode {mode:03o}); chmod 600 it, or create a new key "
+            "(a file owned by root may be 640 or 440, if this process belongs to the file's group)",
         )
 
 
@@ -123,7 +123,9 @@ class NoBoardKey(KeyFileError):
 
     def __init__(self, path: object, board: str) -> None:
         super().__init__(
-            path, f"it has no key for the board {board}; add the line that quorate boards create generated for it"
+            path,
+            f"this file has no key for the board {board}; "
+            "add the line that quorate boards create generated for that board",
         )
 
 
@@ -291,8 +293,8 @@ class WrongLoop(UsageError):
 
     def __init__(self, how: str) -> None:
         super().__init__(
-            f"an AsyncClient belongs to the event loop in which it is created, and this one was {how}; create it in a "
-            "coroutine, and use it in coroutines of the same loop"
+            f"an AsyncClient belongs to the event loop in which it is created, and this client was {how}; create it "
+            "in a coroutine, and use it in coroutines of the same loop"
         )
 
 

@@ -74,7 +74,9 @@ class DamagedBackup(StorageError):
     """
 
     def __init__(self, file: Path, offset: int, reason: str, remedy: str = "try another copy") -> None:
-        super().__init__(f"{file} is damaged at offset {offset}, or not a backup: {reason}. It was not used: {remedy}")
+        super().__init__(
+            f"{file} is damaged at offset {offset}, or not a backup: {reason}. The file was not used: {remedy}"
+        )
         self.file = file
         self.offset = offset
         self.reason = reason

@@ -73,7 +73,7 @@ class MachineFailed(StorageError):
 
     def __init__(self, error: Exception) -> None:
         super().__init__(
-            f"the state machine has failed: {describe(error)}; specify the machine that the cluster runs, in the "
+            f"the state machine has failed: {describe(error)}; specify the state machine that the cluster runs, in the "
             "version that applied these commands"
         )
 
@@ -107,7 +107,7 @@ def import_snapshot(
         snapshot = source.snapshot
         if node in snapshot.configuration.members:
             raise NotImportable(
-                f"{node!r} is a member in this snapshot, and would lose its votes and acknowledgements by "
+                f"{node!r} is a member in this snapshot, and would forget its votes and acknowledged entries by "
                 "starting from another directory: use a new id, or remove that member and take a new snapshot; to make "
                 "a new cluster, use quorate restore"
             )

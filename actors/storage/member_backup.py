@@ -125,8 +125,8 @@ def stored_by(directory: Path) -> tuple[str, Snapshot]:
     node, snapshot = found.identity.node, _described(found)
     if node not in snapshot.configuration.members:
         raise NothingToBackUp(
-            f"{node!r} is not a member according to its own log, so its data may be far out of date: name a member's "
-            "directory, or use quorate backup and quorate restore if no other directory is left"
+            f"{node!r} is not a member according to its own log, so its data may be far out of date: use a current "
+            "member's directory, or use quorate backup and quorate restore if no other directory is left"
         )
     return node, snapshot
 

@@ -41,7 +41,7 @@ class DirectoryInTheWay(StorageError):
     def __init__(self, directory: Path, found: str = "") -> None:
         super().__init__(
             f"{directory} exists and is not an empty directory{found and f': it holds {found}'}; existing files are "
-            "never overwritten: name another directory, or move this one away"
+            "never overwritten: choose another directory, or move this one away"
         )
         self.directory = directory
 

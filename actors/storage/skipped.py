@@ -91,7 +91,9 @@ def _entry_of(found: Recovered, receipts: Sequence[str]) -> Entry:
         )
     index = int(number)
     if restored.snapshot is not None and restored.snapshot.index >= index:
-        raise CannotSkip(f"{member} has a snapshot after entry {index}, so it is too late to skip that entry")
+        raise CannotSkip(
+            f"{member} already has a snapshot that includes entry {index}, so it is too late to skip that entry"
+        )
     entry = next((each for each in restored.entries if each.index == index and each.kind == COMMAND), None)
     if entry is None:
         raise CannotSkip(
@@ -114,7 +116,7 @@ def _check_receipts(found: Recovered, entry: Entry, receipts: Sequence[str], wit
     if missing:
         raise CannotSkip(
             f"no receipt from {', '.join(missing)}, which may have applied entry {entry.index}; add the receipt from "
-            f"its log, or --without {missing[0]} if it is lost or never received the entry"
+            f"its log output, or pass --without {missing[0]} if that member is lost or never received the entry"
         )
 
 

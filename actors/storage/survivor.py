@@ -58,7 +58,9 @@ def check_place(survivor: Path, directory: Path) -> None:
     """
     check_is_vacant(directory)
     if directory.resolve().is_relative_to(survivor.resolve()):
-        raise InvalidConfig("directory", str(directory), f"outside {survivor}, which may be deleted after the recovery")
+        raise InvalidConfig(
+            "directory", str(directory), f"outside {survivor}, because that directory may be deleted after the recovery"
+        )
 
 
 def recover(

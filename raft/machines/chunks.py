@@ -35,5 +35,7 @@ def _checked(chunks: "Iterable[bytes]") -> "Iterator[bytes]":
         raise TypeError(f"snapshot() must return bytes or an iterable of bytes, not {type(chunks).__name__}") from None
     for chunk in iterator:
         if not isinstance(chunk, KINDS):
-            raise TypeError(f"snapshot() must return bytes or an iterable of bytes, not of {type(chunk).__name__}")
+            raise TypeError(
+                f"snapshot() must return bytes or an iterable of bytes, not an iterable of {type(chunk).__name__}"
+            )
         yield chunk

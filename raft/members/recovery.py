@@ -101,4 +101,4 @@ def found_new_cluster_with_a_backup(
 
 def _check_cluster(cluster: int, old: Configuration) -> None:
     if type(cluster) is not int or not 1 <= cluster <= MAX_INCARNATION or cluster == old.cluster:
-        raise InvalidConfig("cluster", cluster, "a number from 1 to 2**64 - 1 that is not the old cluster's")
+        raise InvalidConfig("cluster", cluster, "a number from 1 to 2**64 - 1 that is not the old cluster's id")

@@ -141,7 +141,7 @@ def recover(disk) -> Recovered:
     end = found.segments[-1].number, found.end[0]
     found.was_closed = found.torn_tail is None and was_closed(disk, identity.incarnation, ballot.number, end)
     if log.entries and log.entries[-1].term > ballot.term:
-        raise DamagedStorage(BALLOT, 0, f"its term {ballot.term} is older than the log's")
+        raise DamagedStorage(BALLOT, 0, f"its term {ballot.term} is older than the log's last term")
     if log.entries and log.entries[0].index > log.base[0] + 1:
         raise damaged(found.segments[0].number, HEADER_BYTES, f"entry {log.base[0] + 1} is missing")
     newest = _snapshots(disk, found, log)

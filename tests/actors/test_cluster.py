@@ -182,10 +182,10 @@ class AsyncRestore(SavedOnly):
         (None, "a class with a method apply(command)"),
         (5, "a class with a method apply(command)"),
         (NoMachine, "a class with a method apply(command)"),
-        (AsyncMachine, "a class with a method apply(command) that is not async: it is never awaited"),
+        (AsyncMachine, "a class with a method apply(command) that is not async, because Quorate never awaits it"),
         (SavedOnly, "a class that defines both snapshot() and restore(chunks), or neither"),
         (RestoredOnly, "a class that defines both restore(chunks) and snapshot(), or neither"),
-        (AsyncRestore, "a class whose snapshot and restore are not async: they are never awaited"),
+        (AsyncRestore, "a class whose snapshot and restore methods are not async, because Quorate never awaits them"),
     ],
 )
 def test_invalid_machine_error_says_what_is_expected(machine, wanted):

@@ -114,7 +114,7 @@ def test_backup_and_restore_report_the_machines_exception(tmp_path, logged):
             cluster.backup(tmp_path / "another", T)
         assert cluster.propose(b"add drying", T) == 2
 
-    with pytest.raises(MachineFailed, match=r"ValueError: none today \(\S+ in snapshot\); specify the machine"):
+    with pytest.raises(MachineFailed, match=r"ValueError: none today \(\S+ in snapshot\); specify the state machine"):
         restore(tmp_path / "backup", tmp_path / "restored", {"n1": ""}, machine=Numbered)
     assert not (tmp_path / "restored").exists()
     Numbered.is_broken = False
@@ -166,7 +166,7 @@ def test_each_snapshot_problem_is_reported_once(logged):
 
     wrong = "snapshot() of a fresh machine raises TypeError: snapshot() must return bytes or an iterable of bytes, not "
     told = {
-        Text: f"{wrong}of str",
+        Text: f"{wrong}an iterable of str",
         Nothing: f"{wrong}NoneType",
         Different: "after restore(), snapshot() returns different bytes from those restored",
         Impatient: "restore() raises AssertionError: ",

@@ -251,7 +251,7 @@ def test_restore_leaves_the_state_of_an_ordinary_custom_machine_unchanged(words,
 
 def test_restore_with_the_wrong_machine_fails_and_creates_no_files(tmp_path):
     file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
-    with pytest.raises(MachineFailed, match="specify the machine that the cluster runs"):
+    with pytest.raises(MachineFailed, match="specify the state machine that the cluster runs"):
         restore(file, tmp_path / "new", ONE, machine=Tickets)
     assert list(tmp_path.iterdir()) == [file]
 

@@ -116,7 +116,7 @@ def test_target_inside_the_survivor_directory_is_rejected(made, tmp_path):
     before = files_of(survivor)
     (tmp_path / "link").symlink_to(survivor)
 
-    refused(run("recover", survivor, survivor / "new", "--yes"), 2, f"new'; it must be outside {survivor}, which")
+    refused(run("recover", survivor, survivor / "new", "--yes"), 2, f"new'; it must be outside {survivor}, because")
     refused(run("recover", survivor, tmp_path / "link" / "new"), 2, "it must be outside")
     with pytest.raises(InvalidConfig, match="it must be outside"):
         recover(survivor, survivor / "new", {"n1": ""})
@@ -139,7 +139,7 @@ def test_recover_rejects_a_running_member(made, tmp_path):
 def test_custom_state_machine_is_never_mistaken_for_the_key_value_store(made, tmp_path):
     """The store would answer every command as malformed, and the new cluster be empty."""
     survivor = made / "queue" / "n1"
-    refused(run("recover", survivor, tmp_path / "new", "--yes"), 2, "specify the machine that the cluster runs")
+    refused(run("recover", survivor, tmp_path / "new", "--yes"), 2, "specify the state machine that the cluster runs")
     assert list(tmp_path.iterdir()) == []
     queue = ("--machine", "examples.fifo_queue:FifoQueue")
     ran = run("recover", survivor, tmp_path / "new", "--yes", *queue)

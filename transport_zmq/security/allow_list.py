@@ -135,7 +135,7 @@ class AllowList:
         if self._grants and not text.strip():
             raise KeyFileError(
                 self.path,
-                "it is empty, possibly because of a full disk; to deny everyone, leave a comment line in it",
+                "the file is empty, possibly because of a full disk; to deny everyone, leave a comment line in it",
             )
         self.is_shared = bool(mode & stat.S_IWGRP)
         self._grants = grants

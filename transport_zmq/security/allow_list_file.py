@@ -27,7 +27,7 @@ class KeyOfAnother(KeyFileError):
     """The key is already listed under another name."""
 
     def __init__(self, path: object, owner: str, name: str) -> None:
-        super().__init__(path, f"this key belongs to {owner}; revoke it first if it should belong to {name}")
+        super().__init__(path, f"this key belongs to {owner}; revoke it first if you want to assign it to {name}")
 
 
 def allow(path: Path, name: str, roles: Iterable[str], key: str) -> None:

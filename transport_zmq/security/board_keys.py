@@ -56,7 +56,7 @@ class BoardKeys:
         if self._keys and not text.strip():
             raise KeyFileError(
                 self.path,
-                "it is empty, possibly because of a full disk; to list no boards, leave a comment line in it",
+                "the file is empty, possibly because of a full disk; to list no boards, leave a comment line in it",
             )
         keys: dict[str, bytes] = {}
         for number, line in enumerate(text.splitlines(), 1):

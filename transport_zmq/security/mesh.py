@@ -143,7 +143,7 @@ def _check(members: Mapping[str, Mapping[str, Any]], joins: bool) -> None:
     places = [member["address"] for member in members.values()]
     for place in places:
         if places.count(place) > 1:
-            raise MeshError(f"{place} is the address of several members; give each its own")
+            raise MeshError(f"{place} is the address of several members; give each its own address")
     if len({place.partition(":")[0] for place in places}) > 1:
         raise MeshError("some members speak UDP and others ESP-NOW: use --channel for all boards, or for none")
     try:

@@ -24,7 +24,7 @@ CASES = {
         2,
         ["b in peers is a board, but listen-udp and board-keys are not", "boards --help"],
     ),
-    "a board without a key": (2, ["board-keys: it has no key for the board b", "quorate boards create"]),
+    "a board without a key": (2, ["board-keys: this file has no key for the board b", "quorate boards create"]),
     "a board that would need data": (2, ["c in peers is a board", "add it to witnesses"]),
     "keys of boards that others may read": (2, ["this secret key is readable by other users (mode 644)"]),
     "the port for members in use": (4, ["cannot listen on 127.0.0.1:", "Address already in use"]),
