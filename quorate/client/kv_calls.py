@@ -486,7 +486,7 @@ class AsyncKeyValueCalls:
 
     async def delete_prefix(self, prefix: bytes | str, timeout: float = 5.0, *, allow_empty: bool = False) -> int:
         """Delete all keys that start with `prefix`, and return how many there were."""
-        return await kv_operations.delete_prefix(self, as_bytes("key", prefix), allow_empty, timeout)
+        return await kv_operations.delete_prefix(self, as_bytes("prefix", prefix), allow_empty, timeout)
 
     async def cas(
         self,
@@ -539,7 +539,7 @@ class AsyncKeyValueCalls:
         consistency: str = LINEARIZABLE,
     ) -> Page:
         """Return a page of the keys that start with `prefix`."""
-        start = as_bytes("key", prefix)
+        start = as_bytes("prefix", prefix)
         return await self.range(
             start, kv_ranges.after_prefix(start), limit=limit, timeout=timeout, consistency=consistency
         )
@@ -707,7 +707,7 @@ class AsyncKeyValueCalls:
                 "given if there is no prefix, and omitted if there is one",
             )
         is_prefix = key is None
-        watched = as_bytes("key", prefix if is_prefix else key)
+        watched = as_bytes("prefix", prefix) if is_prefix else as_bytes("key", key)
         kv_history.changes(watched, is_prefix, 1 if start is None else start)  # validates before anything is sent
         deadline = Deadline(timeout)
         current = await self._revision(deadline.left_s)

@@ -98,7 +98,7 @@ class Listing:
             return
         event = await self._changes.next(timeout)
         if event is None:
-            raise Unavailable("no member sent the changes between two pages of keys", timeout, {})
+            raise Unavailable("no member sent the changes made while the mirror was listing its keys", timeout, {})
         self.revision = event.revision
         if event.value is None:
             self.keys.pop(event.key, None)
@@ -124,7 +124,7 @@ class BaseMirror:
         on_item: Callable[[Item], object] | None = None,
     ) -> None:
         self._calls = calls
-        self._prefix = as_bytes("key", prefix)
+        self._prefix = as_bytes("prefix", prefix)
         self._page_size = page_size
         self._on_item = on_item
         self._values: dict[bytes, bytes] = {}

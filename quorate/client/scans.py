@@ -38,7 +38,7 @@ class Pager:
         if prefix is not None:
             if start is not None or end is not None:
                 raise OutOfBounds("prefix", "given with start or end", "omitted when scanning a range")
-            start = as_bytes("key", prefix)
+            start = as_bytes("prefix", prefix)
             end = after_prefix(start)
         self.revision = 0
         self._calls = calls

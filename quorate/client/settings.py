@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from actors.lists import parts
 from actors.paths import with_home
 from actors.tracing.client import ClientTracing
-from raft.errors import InvalidConfig
+from raft.errors import InvalidConfig, QuorateError
 from transport_zmq.errors import KeyFileError
 from transport_zmq.security.keys import KeyPair, is_key
 from transport_zmq.sockets.address import Address
@@ -45,17 +45,35 @@ def settings_from(
 ) -> Settings:
     """Validate the arguments of `Client`, which documents them."""
     # The variables describe one cluster. A program that names its endpoints may mean another, with other keys or none.
+    variables: dict[str, str] = {}
     if endpoints is None:
-        endpoints = environment.endpoints()
-        keys = environment.key_file() if keys is None else keys
-        server_keys = server_keys or environment.server_keys()
+        endpoints, variables["endpoints"] = environment.endpoints(), environment.ENDPOINTS
+        if keys is None:
+            keys, variables["keys"] = environment.key_file(), environment.KEY_FILE
+        if not server_keys:
+            server_keys, variables["server_keys"] = environment.server_keys(), environment.SERVER_KEY
     if machine is not None and not callable(machine):
         raise InvalidConfig("machine", type(machine), "the state machine's class, not an instance of it")
     if tracing is not None and not hasattr(tracing, "follow"):
         raise InvalidConfig("tracing", tracing, "a ClientTracing or None")
-    addresses = _endpoints(endpoints)
-    pair = _key_pair(keys)
-    return Settings(addresses, machine, pair, _server_keys(server_keys, len(addresses), pair), tracing)
+    with _naming(variables.get("endpoints")):
+        addresses = _endpoints(endpoints)
+    with _naming(variables.get("keys")):
+        pair = _key_pair(keys)
+    with _naming(variables.get("server_keys")):
+        public_keys = _server_keys(server_keys, len(addresses), pair, variables.get("keys"))
+    return Settings(addresses, machine, pair, public_keys, tracing)
+
+
+@contextmanager
+def _naming(variable: str | None) -> Iterator[None]:
+    """Prefix an error's message with the environment variable, if any, that supplied the invalid value."""
+    try:
+        yield
+    except QuorateError as error:
+        if variable is not None:
+            error.args = (f"{variable}: {error}",)
+        raise
 
 
 def _endpoints(endpoints: object) -> list[str]:
@@ -78,21 +96,22 @@ def _key_pair(keys: object) -> KeyPair | None:
     return KeyPair.load(Path(path))
 
 
-def _server_keys(server_keys: object, endpoints: int, keys: KeyPair | None) -> list[str]:
+def _server_keys(server_keys: object, endpoints: int, keys: KeyPair | None, keys_variable: str | None) -> list[str]:
     if not isinstance(server_keys, Iterable):
         raise InvalidConfig("server_keys", server_keys, "a public key or a list of public keys")
     given: list[Any] = (server_keys.split() or [""]) if isinstance(server_keys, str) else list(server_keys)
     if keys is None and not given:
         return []
     if keys is None or len(given) not in (1, endpoints):
+        client_key = "`keys`" if keys_variable is None else f"`keys` or {keys_variable}"
         raise InvalidConfig(
             "server_keys",
             given,
-            f"one public key for each of {endpoints} endpoints or one for all, given together with `keys`",
+            f"one public key per endpoint ({endpoints} in total) or one for all, given together with {client_key}",
         )
     for key in given:
         if not isinstance(key, str) or not is_key(key):
-            raise InvalidConfig("server_keys", key, "public keys of nodes, each with 40 characters of Z85")
+            raise InvalidConfig("server_keys", key, "the nodes' public keys, each 40 characters of Z85")
     return given * endpoints if len(given) == 1 else given
 
 

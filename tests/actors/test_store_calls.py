@@ -180,6 +180,15 @@ def test_delete_prefix_deletes_more_keys_than_fit_into_one_entry(any_level):
     assert any_level.delete_prefix("", T, allow_empty=True) == 2
 
 
+def test_prefix_of_the_wrong_type_is_reported_as_the_prefix(cluster):
+    calls = (cluster.mirror, cluster.delete_prefix, cluster.prefix, cluster.scan, lambda bad: cluster.watch(prefix=bad))
+    for call in calls:
+        with pytest.raises(OutOfBounds, match="the prefix is int"):
+            call(3)
+    with pytest.raises(OutOfBounds, match="the prefix is NoneType"):
+        cluster.mirror(None)
+
+
 def test_delete_prefix_that_fails_halfway_does_not_claim_to_have_had_no_effect(cluster, monkeypatch):
     put_many(cluster, [f"a/{number}" for number in range(1001)])
     delete_batch = kv_operations._delete_batch

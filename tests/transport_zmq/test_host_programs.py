@@ -330,6 +330,25 @@ def test_client_without_endpoints_reads_the_variables_of_the_command_line(secure
 
 
 @pytest.mark.parametrize(
+    ("variable", "value", "error", "message"),
+    [
+        ("QUORATE_ENDPOINTS", "no-port", ValueError, "'no-port' is not an address"),
+        ("QUORATE_CLIENT_KEY_FILE", "missing.key", KeyFileError, r".*missing\.key"),
+        ("QUORATE_SERVER_KEY", "x" * 40, InvalidConfig, ".* together with `keys` or QUORATE_CLIENT_KEY_FILE"),
+    ],
+)
+def test_error_names_the_environment_variable_that_caused_it(monkeypatch, variable, value, error, message):
+    monkeypatch.setenv(variable, value)
+    with pytest.raises(error, match=f"^{variable}: {message}"):
+        Client()
+
+
+def test_invalid_argument_is_not_blamed_on_an_environment_variable():
+    with pytest.raises(InvalidConfig, match=r"^keys is"):
+        Client(keys=7)
+
+
+@pytest.mark.parametrize(
     "arguments",
     [{"keys": 7}, {"server_keys": None}, {"machine": object()}, {"tracing": True}, {"endpoints": [("db1", 7201)]}],
     ids=lambda arguments: next(iter(arguments)),
