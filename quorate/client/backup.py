@@ -61,7 +61,7 @@ async def _take_copy(
         if not request.found_busy_member:
             raise
         advice = "wait for other backups to finish, or allow a longer timeout"
-        raise Unavailable("no member was free to send a backup", error.timeout_s, error.attempts, advice) from None
+        raise Unavailable("no member was available to send a backup", error.timeout_s, error.attempts, advice) from None
     return node, Snapshot(index, term, stamp_ms, Configuration.decode(configuration))
 
 

@@ -94,7 +94,9 @@ class BaseLease:
 
     def _renewer(self) -> LeaseKeepalive:
         if self._keepalive is None:
-            raise InvalidConfig("keep_alive", False, "True in the call to `grant`, to use `lost` and `wait_lost`")
+            raise InvalidConfig(
+                "keep_alive", False, "True in the call to `grant` if you want to use `lost` or `wait_lost`"
+            )
         return self._keepalive
 
     def _warn_if_dropped(self) -> Self:

@@ -259,7 +259,7 @@ class LocalCore:
         if change.part == REMOVED and id not in self.nodes:
             raise UnknownNode(id, self.nodes.ids)
         if id in self.nodes and change.witness not in (None, self.nodes[id].witness):
-            raise InvalidChange(id, "a witness cannot become a full member, nor the reverse; remove it first")
+            raise InvalidChange(id, "a witness cannot become a full member, or vice versa; remove the node first")
 
     def _prepared(self, change: Change, new: list[str]) -> Change:
         """Return a membership change with its incarnation filled in; start a new member and record it in `new`."""

@@ -167,7 +167,7 @@ class _Bounded:
             ValueError: the request is too long.
         """
         if self._left <= 0:
-            raise ValueError(f"a request must have at most {MAX_REQUEST_BYTES} bytes")
+            raise ValueError(f"a request must be at most {MAX_REQUEST_BYTES} bytes")
         line: bytes = self._file.readline(min(limit, self._left) if limit >= 0 else self._left)
         self._left -= len(line)
         return line

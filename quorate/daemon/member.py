@@ -496,7 +496,9 @@ def _beginning(settings: Settings, stored: Identity | None) -> Configuration | N
         return None
     if not settings.peers:
         raise MissingSetting(
-            "peers", f"{settings.data_dir} is new, so list all members of the new cluster, or --join a running one"
+            "peers",
+            f"the data directory {settings.data_dir} is new, so list all members of the new cluster, "
+            "or --join a running one",
         )
     full = [id for id, address in settings.peers.items() if is_board(address) and id not in settings.witnesses]
     if full:

@@ -87,13 +87,15 @@ class Option(NamedTuple):
 def member_id(text: str) -> str:
     if 1 <= len(text) <= MAX_ID_LENGTH and text.isprintable() and not set(text) & set(" ,="):
         return text
-    raise Unreadable(f"1 to {MAX_ID_LENGTH} characters, without spaces, commas and '='", text)
+    raise Unreadable(f"1 to {MAX_ID_LENGTH} characters, without spaces, commas or '='", text)
 
 
 def path(text: str) -> Path:
     """Parse a path. If a secret key was passed instead of its file's path, the error never shows the key."""
     if is_key(text) and not _PLAIN_PATH.fullmatch(text):
-        raise Unreadable("the path of the key file, not the key: this key is now exposed, so create a new one", "***")
+        raise Unreadable(
+            "the path of the key file, not the key itself (that key is now exposed, so create a new one)", "***"
+        )
     if not text or "\0" in text:
         raise Unreadable("a path", text)
     found = with_home(text)
@@ -118,7 +120,9 @@ def address(text: str) -> Address:
 def optional_board_keys(text: str) -> Path | None:
     """Parse the path of the board key file; None for an empty string. A key passed by mistake is never shown."""
     if BOARD_KEY.fullmatch(text):
-        raise Unreadable("the path of the file, not a key: this key is now exposed, so create a new one", "***")
+        raise Unreadable(
+            "the path of the key file, not the key itself (that key is now exposed, so create a new one)", "***"
+        )
     return optional_path(text)
 
 
@@ -180,7 +184,9 @@ def peers(text: str, read: Callable[[str], str] = reachable) -> dict[str, str]:
                 raise Unreadable("", text)
             member_id(id)
         except Unreadable:
-            raise Unreadable(f"a list name=host:port,name=host:port,…, but one entry is {part!r}", text) from None
+            raise Unreadable(
+                f"a list of the form name=host:port,name=host:port,…, but one entry is {part!r}", text
+            ) from None
         if id in found:
             raise Unreadable(f"a list without duplicates, but {id} appears twice", text)
         found[id] = where
@@ -199,7 +205,7 @@ def hosts(text: str) -> tuple[str, ...]:
     names = tuple(parts(text))
     if all(name == ANY or _HOST.fullmatch(name) for name in names):
         return names
-    raise Unreadable("host names without http:// and port, for example status.example, or * for any", text)
+    raise Unreadable("host names without http:// or a port, for example status.example, or * for any", text)
 
 
 def flag(text: str) -> bool:

@@ -177,8 +177,9 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
     if values["witness"] and peers and not values["join"] and values["name"] not in values["witnesses"]:
         raise ConflictingSettings(
             ("witness", "peers"),
-            f"witness ({given['witness'].source}) is for a member that joins, but peers ({given['peers'].source}) "
-            "bootstraps a new cluster; list its witnesses in the witnesses option, the same on all members",
+            f"witness ({given['witness'].source}) is for joining an existing cluster, but peers "
+            f"({given['peers'].source}) bootstraps a new cluster; list its witnesses in the witnesses option, "
+            "identically on all members",
         )
     if values["witnesses"] and peers:
         try:
@@ -195,7 +196,7 @@ def _check_boards(values: Mapping[str, Any], given: Mapping[str, Given]) -> None
         raise InvalidSetting(
             "peers",
             given["peers"].text,
-            f"a list in which {values['name']}, this member, has an address without {BOARD}: it is not a board",
+            f"a list in which this member ({values['name']}) has no {BOARD} in its address, as it is not a board",
             given["peers"].source,
         )
     needed = {"listen-udp": values["listen_udp"], "board-keys": values["board_keys"]}

@@ -42,7 +42,7 @@ def read(file: Path) -> dict[str, str]:
         with open(file, "rb") as opened:
             content = opened.read(MAX_FILE_BYTES + 1)
         if len(content) > MAX_FILE_BYTES:
-            raise SettingsFileError(file, f"a settings file must have at most {MAX_FILE_BYTES:,} bytes")
+            raise SettingsFileError(file, f"a settings file must be at most {MAX_FILE_BYTES:,} bytes")
         text = decoded(content)
         _check_is_flat(file, text)
         found = tomllib.loads(text, parse_float=str)  # each option parses the text, as it does for a flag
@@ -65,7 +65,7 @@ def _check_is_flat(file: Path, text: str) -> None:
     for bracket in re.findall(r"[\[{\]}]", bare):
         depth = depth + 1 if bracket in "[{" else max(depth - 1, 0)
         if depth > MAX_NESTED:
-            raise SettingsFileError(file, f"arrays and tables must be nested at most {MAX_NESTED} deep")
+            raise SettingsFileError(file, f"arrays and tables must be nested at most {MAX_NESTED} levels deep")
     for word in re.findall(r"[^=,\[\]{}\n]+", bare):
         if word.count(".") > MAX_DOTS:
             raise SettingsFileError(file, f"a name must have at most {MAX_DOTS} dots; option names contain none")
@@ -83,8 +83,8 @@ def _as_text(key: str, value: Any, file: Path) -> str:
             if _looks_like_setting(id, address):
                 raise SettingsFileError(
                     file,
-                    f"the line {id} = … is below [{key}], where it names a member; move it above [{key}], to the other "
-                    f'settings (if a member has this name, write {key} = "{id}=HOST:PORT,…")',
+                    f"the line {id} = … is below [{key}], so it is read as a member; move it above [{key}], "
+                    f'to the other settings (if a member has this name, write {key} = "{id}=HOST:PORT,…")',
                 )
         return ",".join(f"{id}={address}" for id, address in value.items())
     if key in LISTS and isinstance(value, list):

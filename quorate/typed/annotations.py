@@ -151,7 +151,7 @@ class Kinds:
         origin, parts = get_origin(annotation), get_args(annotation)
         text = written(annotation)
         if not is_whole and marks_of(annotation):
-            raise InvalidMachine(f"Since in {text} marks only a part of a value; put it around the whole annotation")
+            raise InvalidMachine(f"Since in {text} marks only a part of a value; apply Since to the whole annotation")
         if origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS:
             return self.of(parts[0], is_whole)
         if hasattr(annotation, "__supertype__"):  # NewType
@@ -320,7 +320,7 @@ def _model(cls: Any) -> tuple[Named, list[_Member]]:
         raise InvalidMachine(f"{cls.__name__} has extra or private attributes, which would be lost; make them fields")
     if cls.model_config.get("use_enum_values"):
         raise InvalidMachine(
-            f"with use_enum_values, {cls.__name__} holds values instead of enum members; turn that off"
+            f"with use_enum_values, {cls.__name__} holds values instead of enum members; turn that option off"
         )
     if not cls.__pydantic_complete__ and not cls.model_rebuild(raise_errors=False):
         raise InvalidMachine(f"the annotations of {cls.__name__} cannot be resolved; call its model_rebuild() first")

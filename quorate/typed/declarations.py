@@ -102,7 +102,7 @@ def query(method: Any = None, /, *, since: int = 1) -> Any:
 
 def _marked(method: Any, mark: Mark) -> Any:
     if type(mark.since) is not int or mark.since < 1:
-        raise InvalidMachine(f"since is {mark.since!r}; it must be a version, 1 or more")
+        raise InvalidMachine(f"since is {mark.since!r}; it must be a version number, 1 or more")
 
     def decorate(function: Any) -> Any:
         if not inspect.isfunction(function):

@@ -182,7 +182,7 @@ def _refusal(data: bytes) -> Refusal:
             return Refusal(code, details)
         for each in level:
             _, *_ = msgpack.unpackb(each, ext_hook=defer)
-    raise ValueError(f"refusals are nested more than {_MAX_NESTED_REFUSALS} deep")
+    raise ValueError(f"errors are nested more than {_MAX_NESTED_REFUSALS} levels deep")
 
 
 unpack: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_extended)

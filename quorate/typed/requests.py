@@ -215,7 +215,7 @@ class Declared:
         machine = self._machine
         raise self._without_result(
             problem,
-            f"the client has version {machine.version} of {machine.__name__}, and needs the class that the members run",
+            f"the client has version {machine.version} of {machine.__name__}, but needs the same class as the members",
         )
 
     def answer_or_none(self, data: bytes | None) -> Any:

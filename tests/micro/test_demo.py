@@ -91,7 +91,7 @@ def test_micropython_is_found_on_path_or_else_in_the_checkout(tmp_path, monkeypa
 @pytest.mark.parametrize(
     ("line", "complaint"),
     [
-        ("echo micropython 1 24", "is MicroPython 1.24; name version 1.25 or newer"),
+        ("echo micropython 1 24", "is MicroPython 1.24; select version 1.25 or newer"),
         ("echo cpython 3 13", "is not MicroPython"),
         ("exit 1", "is not MicroPython"),
     ],

@@ -183,7 +183,7 @@ def test_backup_beyond_the_limit_blames_the_other_backups(tmp_path, closing, mon
     for number in range(backups.MAX_BACKUPS):
         node.port._backups.begin(b"%d" % number, lambda error, result: None)
 
-    with pytest.raises(Unavailable, match="no member was free .* wait for other backups to finish") as caught:
+    with pytest.raises(Unavailable, match="no member was available .* wait for other backups to finish") as caught:
         client.cluster.backup(tmp_path / "backup", 3)
 
     assert "majority" not in str(caught.value)

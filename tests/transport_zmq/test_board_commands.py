@@ -114,7 +114,7 @@ def test_boards_for_a_running_cluster_wait_to_be_added(files):
         (["../d=192.168.1.14"], "must be ID=HOST"),
         (["d=0.0.0.0"], "must be ID=HOST"),
         (["d=a4:cf:12:0b:5e:04"], "must be ID=HOST"),
-        (["d=192.168.1.14", "--channel", "6"], "must be like a=a4:cf:12:0b:5e:01"),
+        (["d=192.168.1.14", "--channel", "6"], "must be ID=MAC, for example a=a4:cf:12:0b:5e:01"),
         (["d=a4:cf:12:0b:5e:04", "--channel", "6"], "use --channel for all boards, or for none"),
         (["d=a4:cf:12:0b:5e:04", "--channel", "6", "--server", "n1=192.168.1.2"], "servers do not support ESP-NOW"),
         ([], "name at least one board"),

@@ -192,7 +192,7 @@ def test_client_endpoints_tolerate_spaces_and_trailing_commas():
 @pytest.mark.parametrize("line", ['listen = "127.0.0.1:1"', 'LOG_LEVEL = "info"', "snapshot-entries = 5000"])
 def test_setting_below_the_peers_table_is_not_parsed_as_a_member(tmp_path, line):
     path = write(tmp_path, f'name = "n1"\ndata-dir = "d"\n[peers]\nn1 = "h:1"\n{line}\n')
-    with pytest.raises(SettingsFileError, match=r"is below \[peers\], where it names a member; move it above"):
+    with pytest.raises(SettingsFileError, match=r"is below \[peers\], so it is read as a member; move it above"):
         settings(path)
 
 

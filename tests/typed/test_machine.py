@@ -430,7 +430,7 @@ def test_old_client_reports_an_unknown_result(decorate, error, then, now, result
     old, new = version(1, then)._typed.calls["do"], version(2, now)()
     what = {ResultNotKept: "the command was applied", NotAnswerable: "the query cannot be answered"}[error]
     with pytest.raises(
-        error, match=f"^{what}.*: this client {problem}; the client has version 1 of Jobs, and needs the class"
+        error, match=f"^{what}.*: this client {problem}; the client has version 1 of Jobs, but needs the same class"
     ):
         old.answer((new.apply if decorate is command else new.read)(old.encode((), {})))
 

@@ -69,7 +69,7 @@ def cluster(folder: Path | None) -> Iterator[str]:
             client.put(b"begin", b"", START_S)
         yield endpoints
     except RaftError as error:
-        raise BenchmarkFailed(f"the cluster does not answer: {error}") from None
+        raise BenchmarkFailed(f"the cluster is not responding: {error}") from None
     finally:
         for daemon in daemons:
             daemon.kill()
@@ -126,7 +126,7 @@ def measure(
             failures[name] = failures.get(name, 0) + count
     p50_s, p99_s = histogram.percentile_s(50), histogram.percentile_s(99)
     if p50_s is None or p99_s is None:
-        raise BenchmarkFailed(f"no answers within {seconds} seconds: {failures or 'too slow'}")
+        raise BenchmarkFailed(f"no request succeeded within {seconds} seconds: {failures or 'too slow'}")
     rate = sum(sum(count for _, count in each["buckets"]) / each["elapsed_s"] for each in found)
     return Measured(outstanding, round(rate, 1), round(p50_s * 1000, 3), round(p99_s * 1000, 3), failures)
 

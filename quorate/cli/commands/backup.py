@@ -67,9 +67,7 @@ def command(
     """
     *directories, name = places
     if len(directories) > 1:
-        raise click.UsageError(
-            "too many arguments; name one DIRECTORY and one FILE, or for a running cluster only FILE"
-        )
+        raise click.UsageError("too many arguments; give DIRECTORY and FILE, or only FILE for a running cluster")
     if directories:
         context = click.get_current_context()
         if any(context.get_parameter_source(option) is ParameterSource.COMMANDLINE for option in CLIENT_OPTIONS):

@@ -34,7 +34,9 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
     except ValueError:
         depths = []
     if not depths or not all(1 <= depth <= MAX_PIPELINE_DEPTH for depth in depths):
-        raise click.BadParameter(f"{text!r} must be numbers from 1 to {MAX_PIPELINE_DEPTH}, like 1,64,512")
+        raise click.BadParameter(
+            f"{text!r} must be numbers from 1 to {MAX_PIPELINE_DEPTH}, separated by commas, like 1,64,512"
+        )
     return depths
 
 

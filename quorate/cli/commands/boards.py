@@ -150,5 +150,5 @@ def _by_radio(text: str, channel: int, witnesses: tuple[str, ...]) -> tuple[str,
         if not names_a_folder(member_id(id)):
             raise Unreadable("", text)
     except (Unreadable, ValueError):
-        raise click.UsageError(f"with --channel, {text!r} must be like a=a4:cf:12:0b:5e:01") from None
+        raise click.UsageError(f"with --channel, {text!r} must be ID=MAC, for example a=a4:cf:12:0b:5e:01") from None
     return id, NewMember(address, f"espnow:{channel}", is_witness=id in witnesses)

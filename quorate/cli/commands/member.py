@@ -198,7 +198,7 @@ def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout:
     if found.node is None:
         raise Unavailable("the new node could not be reached", timeout, {endpoint: str(found.problem)}, _AT_NEW_NODE)
     if found.node["id"] != id:
-        raise InvalidChange(id, f"the node at {endpoint} is {found.node['id']}")
+        raise InvalidChange(id, f"the node at {endpoint} has a different id, {found.node['id']}")
     return found.node
 
 

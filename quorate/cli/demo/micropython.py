@@ -38,12 +38,12 @@ def find(given: str | None = None, fetched: Path = FETCHED) -> str:
         missing = "MicroPython was not found" if given is None else f"{given} is not an executable"
         raise NoMicroPython(
             f"{missing}; install version {oldest} or newer (on Debian 13: apt install micropython), "
-            "or name one with --micropython PATH"
+            "or give its path with --micropython PATH"
         )
     version = _version(found)
     if version is None or version < OLDEST:
         is_what = "not MicroPython" if version is None else f"MicroPython {'.'.join(map(str, version))}"
-        raise NoMicroPython(f"{found} is {is_what}; name version {oldest} or newer with --micropython PATH")
+        raise NoMicroPython(f"{found} is {is_what}; select version {oldest} or newer with --micropython PATH")
     return os.path.abspath(found)  # each board has its own working directory
 
 

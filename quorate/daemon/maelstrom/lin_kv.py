@@ -31,7 +31,7 @@ def command_in(body: dict[str, Any]) -> bytes:
             return kv_commands.put(key, _encoded(body["value"]))
         return kv_commands.cas(key, _encoded(body["from"]), _encoded(body["to"]))
     except KeyError as missing:
-        raise Failure(MALFORMED_REQUEST, f"a {body['type']} needs {missing.args[0]!r}") from None
+        raise Failure(MALFORMED_REQUEST, f"a {body['type']} request needs the field {missing.args[0]!r}") from None
     except OutOfBounds as error:
         raise Failure(MALFORMED_REQUEST, f"{error}, when encoded as JSON") from None
     except RecursionError:

@@ -119,7 +119,7 @@ class RequestHandler:
                 return ask()
             except _Refused as refusal:
                 if not deadline.left_s:
-                    raise Failure(TEMPORARILY_UNAVAILABLE, f"{refusal}; it had no effect") from None
+                    raise Failure(TEMPORARILY_UNAVAILABLE, f"{refusal}; the request had no effect") from None
             gevent.sleep(pause.take_s())
 
     # Reads, which any node serves (contract L1)

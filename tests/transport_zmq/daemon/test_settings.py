@@ -152,7 +152,7 @@ def test_config_file_can_be_set_by_environment_variable(tmp_path):
     [
         ("name", "", "1 to 64 characters"),
         ("name", "a" * 65, "1 to 64 characters"),
-        ("name", "a,b", "without spaces, commas and '='"),
+        ("name", "a,b", "without spaces, commas or '='"),
         ("data-dir", "", "a path"),
         ("listen", "127.0.0.1", "host:port"),
         ("listen", "127.0.0.1:65536", "host:port"),
@@ -168,7 +168,7 @@ def test_config_file_can_be_set_by_environment_variable(tmp_path):
         ("peers", "n2=h:1", "a list that includes this member, as n1=HOST:PORT"),
         ("peers", ",".join(f"m{i}=h:1" for i in range(65)), "at most 64 members"),
         ("advertise", "0.0.0.0:1", "others can connect to"),
-        ("http-hosts", "http://status.example", "without http:// and port"),
+        ("http-hosts", "http://status.example", "without http:// or a port"),
         ("join", "maybe", "true or false"),
         ("sync", "sometimes", "always, never, or interval(ms)"),
         ("election-timeout-ms", "9", "an integer from 10 to 3,600,000"),
@@ -333,7 +333,7 @@ def test_board_key_given_instead_of_its_path_is_not_echoed():
         settled(board_keys=key, listen_udp="127.0.0.1:7400")
 
     assert key not in str(caught.value)
-    assert "not a key" in str(caught.value)
+    assert "not the key" in str(caught.value)
 
 
 def test_path_with_the_length_of_a_key_is_accepted():
