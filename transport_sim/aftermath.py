@@ -55,7 +55,9 @@ class Aftermath:
             leads = other.starts and other.node.leads(host.node.term)
             if leads and other.node.log.term_at(index) == host.node.log.term_at(index):
                 raise InvariantError(
-                    "D6", f"{host.id} stops on a log conflict, although leader {other.id} has all its committed entries"
+                    "D6",
+                    f"{host.id} stops on a log conflict, "
+                    f"although leader {other.id} has all the entries that {host.id} has committed",
                 )
 
     def _restart(self, host: Host) -> None:

@@ -237,7 +237,9 @@ class Neighbour:
             strange = [command for command in own if not command.startswith(OWN)]
             if strange:
                 raise InvariantError(
-                    "M9", f"{host.id} of the {self._origin} cluster has {strange[0]!r}, a command of the first cluster"
+                    "M9",
+                    f"{host.id} of the {self._origin} cluster has {strange[0]!r}, "
+                    "a command of the first cluster that it should not have inherited",
                 )
         self._first.situations.reach(f"{self._origin}-beside-old")
         if self._oldest_backup is not None:

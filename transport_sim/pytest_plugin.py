@@ -150,7 +150,7 @@ def _settings(item: pytest.Item) -> Settings:
         settings = Settings(*marker.args, **marker.kwargs)
     except TypeError:
         raise pytest.UsageError(
-            f"{item.nodeid}: the marker {MARKER} takes seeds, nodes, faults and seconds; "
+            f"{item.nodeid}: the marker {MARKER} takes the arguments seeds, nodes, faults and seconds; "
             f"it was given {marker.args}, {marker.kwargs}"
         ) from None
     if type(settings.seeds) is not int or settings.seeds < 1:

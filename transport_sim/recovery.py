@@ -264,7 +264,9 @@ def _check_outcomes(host: Host, told: list[RecordingClient], at_most_once: list[
     for one in told:
         for command, position in one.acknowledged:
             if times[command] != 1:
-                raise InvariantError("S5", f"acknowledged {command!r} was applied {times[command]} times on {host.id}")
+                raise InvariantError(
+                    "S5", f"the acknowledged command {command!r} was applied {times[command]} times on {host.id}"
+                )
             if not isinstance(position, int) or host.machine.commands[position - 1] != command:
                 raise InvariantError("S5", f"{command!r} got {position!r}, the result of another command")
         for command in one.refused:

@@ -225,7 +225,10 @@ class Locked(Tickets):
 
 @pytest.mark.parametrize(
     ("marker", "told"),
-    [("seed=3", "takes seeds, nodes, faults and seconds"), ("seeds=0", "seeds is 0; it must be an integer, 1 or more")],
+    [
+        ("seed=3", "takes the arguments seeds, nodes, faults and seconds"),
+        ("seeds=0", "seeds is 0; it must be an integer, 1 or more"),
+    ],
 )
 def test_invalid_marker_is_reported(tmp_path, marker, told):
     ran = run_pytest(tmp_path, code=PASSING.replace("seeds=3, nodes=3, seconds=4", marker))

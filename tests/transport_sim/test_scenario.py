@@ -124,7 +124,10 @@ def test_request_to_a_stopped_node_is_a_script_error():
 
 
 def test_final_check_detects_a_lost_acknowledged_write():
-    with pytest.raises(InvariantError, match="S5: acknowledged b'never proposed'") as caught, Scenario() as cluster:
+    with (
+        pytest.raises(InvariantError, match="S5: the acknowledged command b'never proposed'") as caught,
+        Scenario() as cluster,
+    ):
         cluster.elect("n1")
         cluster.acknowledged.append((b"never proposed", 1))
     assert "n1 is leader of term" in caught.value.__notes__[0]

@@ -167,7 +167,8 @@ def test_checker_detects_a_node_that_stored_an_unsupported_level(place):
         else:
             host.disk.snapshots.append((Snapshot(1, 1, 0, above), b""))
         with pytest.raises(
-            InvariantError, match="M10: n2 stops on unsupported feature level 2, but has stored data of that level"
+            InvariantError,
+            match="M10: n2 stops on unsupported feature level 2, but has already stored data of that level",
         ):
             cluster._cluster.levels.stopped(host, 2)
         del host.disk.entries[host.node.log.last_index :], host.disk.snapshots[:]

@@ -126,7 +126,8 @@ def test_checker_detects_a_member_stopping_on_a_spurious_log_conflict():
         cluster.node("n2").log.confirm = confirm
 
         with pytest.raises(
-            InvariantError, match="n2 stops on a log conflict, although leader n3 has all its committed entries"
+            InvariantError,
+            match="n2 stops on a log conflict, although leader n3 has all the entries that n2 has committed",
         ):
             aftermath.check()
 

@@ -40,7 +40,7 @@ class Chains:
         if self._at.setdefault((entry.index, entry.term), extended) != extended:
             raise InvariantError(
                 "S3",
-                f"the log of {owner} up to entry {entry.index} of term {entry.term} differs from another member's",
+                f"the log of {owner} up to entry {entry.index} of term {entry.term} differs from another member's log",
             )
         return extended
 

@@ -72,7 +72,9 @@ class CommittedLog:
     def add(self, entry: Entry, chain: int, term: int) -> None:
         """Append an entry that the leader of `term` committed, and check that log time does not decrease."""
         if entry.stamp_ms < self._stamp_ms:
-            raise InvariantError("C1", f"log time decreases from {self._stamp_ms} ms at entry {len(self.chains)}")
+            raise InvariantError(
+                "C1", f"log time decreases from {self._stamp_ms} ms to an earlier time at entry {len(self.chains)}"
+            )
         self._stamp_ms = entry.stamp_ms
         if entry.kind == COMMAND:
             self._sessions.read(entry, self.memberships.newest.feature_level)

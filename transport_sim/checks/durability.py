@@ -159,7 +159,7 @@ class Durability:
             if not membership.is_that_of(write.install.configuration):
                 raise InvariantError(
                     "N4",
-                    f"the snapshot of entry {index} has {write.install.configuration!r}, "
+                    f"the snapshot of entry {index} has the configuration {write.install.configuration!r}, "
                     f"but the log has {membership!r}",
                 )
             state.disk_memberships = MembershipHistory(index, membership)
@@ -236,7 +236,9 @@ class Durability:
             is_quorum(holders, voter_sets) and all(any(id in full for id in half) for half in voter_sets)
             for voter_sets in in_force
         ):
-            raise InvariantError("S8", f"committed entry {index} is durable only on {holders}, under {membership!r}")
+            raise InvariantError(
+                "S8", f"committed entry {index} is durable only on {holders}, which is not enough under {membership!r}"
+            )
         self._check_leader_completeness(index)
 
     def _holds(self, id: str, index: int) -> bool:
@@ -273,7 +275,9 @@ class Durability:
             ]
             if is_quorum([voter for voter in grant if not self._lost_power(voter, index)], voter_sets):
                 raise InvariantError(
-                    "S8", f"{id} could be elected without the committed entry {index}, under {configuration!r}"
+                    "S8",
+                    f"{id} could be elected without the committed entry {index}, "
+                    f"under the configuration {configuration!r}",
                 )
 
     def _would_count(self, configuration: Membership, voter: Host) -> bool:

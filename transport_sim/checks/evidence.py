@@ -216,7 +216,8 @@ class Evidence:
         if not membership.is_that_of(snapshot.configuration):
             raise InvariantError(
                 "N4",
-                f"{host.id} has a snapshot at {snapshot.index} with {snapshot.configuration!r}, not {membership!r}",
+                f"{host.id} has a snapshot at {snapshot.index} with the configuration {snapshot.configuration!r}, "
+                f"not {membership!r}",
             )
 
 
@@ -233,9 +234,9 @@ def _check_matches(host: Host, run: _Run) -> None:
             continue
         bound = node.configuration.incarnations.get(member)
         if progress.match_index > term.acknowledged.get(member, 0):
-            promise, why = "R2", f"has not acknowledged in term {node.term}"
+            promise, why = "R2", f"has not acknowledged that index in term {node.term}"
         elif bound and progress.match_index > term.acknowledged_by.get((member, bound), 0):
-            promise, why = "M6", "has acknowledged only with another disk"
+            promise, why = "M6", "has acknowledged that index only with another disk"
         else:
             continue
         raise InvariantError(promise, f"{host.id} records match index {progress.match_index} for {member}, which {why}")
@@ -259,7 +260,8 @@ def _check_vote(host: Host, run: _Run, log_end: tuple[int, int]) -> None:
     theirs = run.candidates.get((node.vote, node.term))
     if theirs is not None and theirs < min(run.log_end, log_end):
         raise InvariantError(
-            "S4", f"{host.id} votes for {node.vote}, whose last (term, index) {theirs} is behind its own {log_end}"
+            "S4",
+            f"{host.id} votes for {node.vote}, whose last (term, index) {theirs} is behind the voter's own {log_end}",
         )
 
 

@@ -32,5 +32,5 @@ def check_campaign_slot(host: Host, down: str) -> None:
         raise InvariantError(
             "E13",
             f"{host.id} plans to campaign too soon after the lease promises expire, "
-            f"leaving no slot for {', '.join(ahead)}",
+            f"leaving no slot for {', '.join(ahead)} to campaign first",
         )

@@ -301,7 +301,9 @@ class Checker:
         log = host.node.log
         pending = sum(entry.size_bytes for entry in state.entries[log.appliable_index :] if entry is not None)
         if log.pending_bytes != pending:
-            raise InvariantError("R7", f"{host.id} counts {log.pending_bytes} pending bytes, but has {pending}")
+            raise InvariantError(
+                "R7", f"{host.id} counts {log.pending_bytes} pending bytes, but has {pending} in its log"
+            )
 
     def _check_base(self, host: Host, state: CheckerState) -> None:
         """Check a log whose prefix was dropped, by compaction or by installing a snapshot."""
@@ -364,7 +366,7 @@ class Checker:
         votes = votes_for(host, state)
         counted_by = in_force(state)
         if not any(is_quorum(votes, voter_sets) for voter_sets in counted_by):
-            raise InvariantError("E2", f"{host.id} leads term {term} with only the votes of {votes}")
+            raise InvariantError("E2", f"{host.id} leads term {term} with only the votes of {votes}, not a quorum")
         if host.node.log.last_term != term:
             raise InvariantError("R3", f"{host.id} leads term {term} without a no-op of that term")
         self._durability.elected(host, Election(votes, counted_by, state.chain), self._log.terms)
@@ -380,7 +382,9 @@ class Checker:
             return
         heard = [voter for voter in self._states if now - state.echoes.get(voter, 0) <= grace_ms or voter == host.id]
         if not is_quorum(heard, state.membership.voter_sets):
-            raise InvariantError("E5", f"{host.id} still leads term {state.leads}, but is in contact only with {heard}")
+            raise InvariantError(
+                "E5", f"{host.id} still leads term {state.leads}, but is in contact only with {heard}, not a quorum"
+            )
 
     def _check_commit(self, host: Host, state: CheckerState, led: int | None) -> None:
         log = host.node.log

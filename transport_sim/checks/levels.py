@@ -63,7 +63,8 @@ class Levels:
         stored += [snapshot.configuration.feature_level for snapshot, _ in host.disk.snapshots]
         if any(held >= level for held in stored):
             raise InvariantError(
-                "M10", f"{host.id} stops on unsupported feature level {level}, but has stored data of that level"
+                "M10",
+                f"{host.id} stops on unsupported feature level {level}, but has already stored data of that level",
             )
 
     def _follow_commit(self, host: Host) -> None:

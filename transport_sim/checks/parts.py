@@ -113,7 +113,9 @@ def check_finishes_removal(host: Host, state: CheckerState) -> None:
         before.cluster and before.may_lead(host.id, incarnation) and before.voter_sets != memberships.newest.voter_sets
     )
     if is_leaving and memberships.newest_index > host.node.log.commit_index and not host.node.eligibility.may_campaign:
-        raise InvariantError("M5", f"{host.id} does not campaign, although {before!r} may still be in force")
+        raise InvariantError(
+            "M5", f"{host.id} does not campaign, although {before!r} may still be in force and makes it a voter"
+        )
 
 
 def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout_ms: int) -> None:
@@ -125,7 +127,9 @@ def check_new_voters_answer(host: Host, state: CheckerState, index: int, timeout
     heard = [id for id in after.voters if id == host.id or state.echoes.get(id, since_ms - 1) >= since_ms]
     if not is_quorum(heard, (after.voters,)) or all(id in after.witnesses for id in heard):
         raise InvariantError(
-            "M17", f"{host.id} changes the voters to {after.voters}, but is in contact only with {heard}"
+            "M17",
+            f"{host.id} changes the voters to {after.voters}, but is in contact only with {heard}, "
+            "not a quorum with a full voter",
         )
 
 

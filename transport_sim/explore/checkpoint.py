@@ -92,7 +92,7 @@ def read(file: Path) -> Checkpoint:
     try:
         bounds = Bounds.of_object(header["bounds"])
     except InvalidBounds as error:
-        raise Unusable(file, f"it was written by another version: {error}") from None
+        raise Unusable(file, f"it was written by another version of Quorate: {error}") from None
     shares, at = [], end
     for length in header["shares"]:
         shares.append(body[at : at + length])

@@ -28,7 +28,7 @@ def check_commit(committed: Log, members: Sequence[Member]) -> None:
     """Check that a new commit is durable on a majority (S8)."""
     holders = [member.id for member in members if member.stored[: len(committed)] == committed]
     if 2 * len(holders) <= len(members):
-        raise InvariantError("S8", f"committed entry {len(committed)} is durable only on {holders}")
+        raise InvariantError("S8", f"committed entry {len(committed)} is durable only on {holders}, not a quorum")
 
 
 def check_disks(committed: Log, members: Sequence[Member]) -> None:

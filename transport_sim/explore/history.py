@@ -100,7 +100,9 @@ class History:
         for one in self.elected:
             if one.term > led and one.log[: len(log)] != log:
                 raise InvariantError(
-                    "S4", f"entry {len(log)}, committed in term {led}, is missing from the leader of term {one.term}"
+                    "S4",
+                    f"entry {len(log)}, committed in term {led}, "
+                    f"is missing from the log of the leader of term {one.term}",
                 )
         committed_in = self.committed_in + (led,) * (len(log) - known)
         return replace(self, committed=log, committed_in=committed_in)

@@ -82,7 +82,7 @@ class Paths:
                 if step.said == said:
                     break
             else:
-                raise InvalidPath(number, f"there is no step {said!r}")
+                raise InvalidPath(number, f"there is no step {said!r} from the current state")
             yield step
             if step.after is None:
                 return

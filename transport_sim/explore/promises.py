@@ -116,7 +116,7 @@ def _check_bounds(member: Member, node: Node) -> None:
         raise InvariantError(
             "S7",
             f"{id} has applied {log.applied_index} and committed {log.commit_index} entries, "
-            f"of {log.last_index} in its log and {log.durable_index} on its disk",
+            f"but has {log.last_index} in its log and {log.durable_index} on its disk",
         )
     for position in range(log.last_index):
         if log.entry(position + 1).index != position + 1:

@@ -108,7 +108,7 @@ def _paths(header: Mapping[str, Any]) -> Paths:
 def _path(header: Mapping[str, Any]) -> list[Any]:
     path = header.get("path")
     if not isinstance(path, list):
-        raise InvalidPath(0, "the trace has no path")
+        raise InvalidPath(0, "the trace has no path of steps to replay")
     return path
 
 

@@ -36,7 +36,7 @@ def read_history(path: Path | str, model: str) -> list[Operation]:
         while line := file.readline(MAX_LINE_BYTES + 1):
             number += 1
             if len(line) > MAX_LINE_BYTES:
-                raise InvalidHistory(number, "line", "it is too long", f"at most {MAX_LINE_BYTES:,} bytes")
+                raise InvalidHistory(number, "line", "it is too long", f"at most {MAX_LINE_BYTES:,} bytes are allowed")
             if number == 1:
                 try:
                     line = without_mark(line)
@@ -107,5 +107,5 @@ def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) < len(pairs):
         twice = Counter(name for name, _ in pairs).most_common(1)[0][0]
-        raise _NotStrict(f"{twice!r} occurs twice in one object")
+        raise _NotStrict(f"the key {twice!r} occurs twice in one object")
     return fields

@@ -89,7 +89,7 @@ def validate(operations: Sequence[Operation], model: str) -> None:
     if len(operations) > MAX_OPERATIONS:
         line = operations[MAX_OPERATIONS].line
         raise InvalidHistory(
-            line, "line", "too many operations", f"at most {MAX_OPERATIONS:,}; split the history by key"
+            line, "line", "too many operations", f"at most {MAX_OPERATIONS:,} are allowed; split the history by key"
         )
     for operation in operations:
         validate_operation(operation, model)
@@ -137,10 +137,12 @@ def _check_consistency(operation: Operation) -> None:
         raise InvalidHistory(line, "consistency", f"a {operation.op} cannot be {consistency}", bound)
     if age is not None and consistency != STALE:
         raise InvalidHistory(
-            line, "age", f"a {consistency} {operation.op} has no age", "only a stale get has one; omit the field"
+            line, "age", f"a {consistency} {operation.op} has no age", "only a stale get has an age; omit the field"
         )
     if age is not None and (not _is_time(age) or age < 0):
-        raise InvalidHistory(line, "age", f"{_shown(age)} is not a valid age", "seconds, 0 or more, or null if unknown")
+        raise InvalidHistory(
+            line, "age", f"{_shown(age)} is not a valid age", "expected seconds, 0 or more, or null if unknown"
+        )
 
 
 def _check_values(operation: Operation, model: str) -> None:
@@ -159,21 +161,21 @@ def _check_values(operation: Operation, model: str) -> None:
             line,
             "result",
             "the operation has a result but no end time",
-            "null if there was no answer; otherwise add the end",
+            "the result must be null if there was no answer; otherwise add the end time",
         )
     if operation.end is None:
         return
     if op in (PUT, APPEND):
         _must_be_null(operation, "result")
     elif op == CAS and not isinstance(result, bool):
-        raise InvalidHistory(line, "result", f"{_shown(result)} is not a result of cas", "true or false")
+        raise InvalidHistory(line, "result", f"{_shown(result)} is not a valid result of cas", "expected true or false")
     elif op == DELETE and result is not None and not isinstance(result, bool):
-        bound = "true or false, whether the key existed, or null if unknown"
-        raise InvalidHistory(line, "result", f"{_shown(result)} is not a result of delete", bound)
+        bound = "expected true or false, whether the key existed, or null if unknown"
+        raise InvalidHistory(line, "result", f"{_shown(result)} is not a valid result of delete", bound)
     elif op == GET and result is not None and model == LIST:
         if not isinstance(result, (list, tuple)):
             raise InvalidHistory(
-                line, "result", f"{_shown(result)} is not a list", "an array, or null for an absent key"
+                line, "result", f"{_shown(result)} is not a list", "expected an array, or null for an absent key"
             )
         frozen(result)
     elif op in (GET, ADD) and result is not None:
@@ -212,7 +214,7 @@ def _check_processes(operations: Iterable[Operation]) -> None:
                 "start",
                 f"process {operation.process} starts this operation at {operation.start}, during its operation on line "
                 f"{before.line}, which ends at {before.end}",
-                "a process executes one operation at a time; use a different number for each client",
+                "a process executes one operation at a time; use a different process number for each client",
             )
         if operation.end is not None:
             latest[operation.process] = operation

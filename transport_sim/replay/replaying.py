@@ -66,13 +66,14 @@ class Recipe:
         )
         for name, is_good, wanted in checks:
             if not is_good:
-                raise MalformedTrace(file, 1, f"{name!r} of the header must be {wanted}")
+                raise MalformedTrace(file, 1, f"field {name!r} of the header must be {wanted}")
         if fields.get("simulator") != SIMULATOR_VERSION:
             raise MalformedTrace(
                 file,
                 1,
-                "another release of Quorate recorded this trace, and its seed produces a different run in this one; "
-                "replay or shrink it with that release, or view it with `quorate sim explain`",
+                "another release of Quorate recorded this trace, "
+                "and its seed produces a different run in this release; "
+                "replay or shrink it with the original release, or view it with `quorate sim explain`",
             )
         return cls(
             fields["seed"],

@@ -122,7 +122,10 @@ class LockUsers:
         if len(others) >= self._permits:
             raise InvariantError("C10", f"{hold} acquired a lock that is held by {', '.join(map(str, others))}")
         if self._permits == 1 and hold.token <= self._highest_token:
-            raise InvariantError("C10", f"{hold} acquired the lock after a holder with token {self._highest_token}")
+            raise InvariantError(
+                "C10",
+                f"{hold} acquired the lock after a holder with token {self._highest_token}, but tokens must increase",
+            )
         self._highest_token = max(self._highest_token, hold.token)
 
     def _turn_ended(self, host: Host) -> None:

@@ -96,12 +96,14 @@ class MirrorClient(RealClient):
         if event.revision <= newest:
             raise InvariantError("C8", f"a mirror yields {event} after an event for that key at revision {newest}")
         if event.previous != self._replayed.get(event.key):
-            raise InvariantError("C8", f"a mirror yields {event} after the value {self._replayed.get(event.key)!r}")
+            raise InvariantError(
+                "C8", f"a mirror yields {event}, whose previous value should be {self._replayed.get(event.key)!r}"
+            )
         self._newest[event.key] = event.revision
         if event.value is not None:
             self._replayed[event.key] = event.value
         elif self._replayed.pop(event.key, None) is None:
-            raise InvariantError("C8", f"a mirror yields {event}, but never yielded that key")
+            raise InvariantError("C8", f"a mirror yields {event}, but never yielded that key before this deletion")
 
     def _check_copy(self, mirror: AsyncMirror) -> None:
         found = dict(mirror.data)
@@ -109,4 +111,4 @@ class MirrorClient(RealClient):
         if found not in expected:
             raise InvariantError("C8", f"at revision {mirror.revision} a mirror has {found} instead of {expected[:1]}")
         if mirror.synced and self._replayed != found:
-            raise InvariantError("C8", f"the events of a mirror add up to {self._replayed}, but it has {found}")
+            raise InvariantError("C8", f"the events of a mirror add up to {self._replayed}, but the mirror has {found}")

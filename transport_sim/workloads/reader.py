@@ -59,7 +59,7 @@ class Readings:
                     raise InvariantError(
                         "L2" if consistency == LEASE else "L1",
                         f"a {consistency} read at {host.id} sees {result} commands, "
-                        f"but {seen} were acknowledged before it began",
+                        f"but {seen} were acknowledged before the read began",
                     )
             elif not isinstance(error, (ReadFailed, OutcomeUnknown)):
                 raise InvariantError("L1", f"a read at {host.id} failed with {error!r}")

@@ -332,7 +332,7 @@ def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: s
         if name == "keys" and state.is_level_5:
             rest = rest[-len(section) :]  # the history's details are checked through the watchers of restored replicas
         if not rest.startswith(section) or (name == "keys" and rest != section):
-            raise InvariantError("N4", f"a snapshot {which} has the wrong {name}, at revision {state.revision}")
+            raise InvariantError("N4", f"a snapshot {which} has the wrong {name} section, at revision {state.revision}")
         rest = rest[len(section) :]
 
 

@@ -126,7 +126,7 @@ class State:
                 return self, ("no lease", lease)
             case ("revoke", lease):
                 return self._end(lease), ("done", lease in self.leases)
-        raise ValueError(f"{command!r} is not a command")
+        raise ValueError(f"{command!r} is not a command of the key-value store")
 
     def expire(self, now_ms: int) -> State:
         """Return the state without the leases that have expired by this log time, removing the earliest first."""

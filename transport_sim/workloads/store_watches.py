@@ -91,7 +91,7 @@ class CheckedWatcher:
         elif (result.outcome, result.value) == (COMPACTED, state.first_kept) and start < state.first_kept:
             pass
         elif not (self._flags & PREVIOUS and pending and self._lacks_previous(pending[0], since, result)):
-            raise self._violation(f"gets {result} instead of the changes")
+            raise self._violation(f"gets {result} instead of the changes it is watching for")
 
     def _changes(self, pending: list[Event]) -> list[tuple[Any, ...]]:
         if not self._flags & DETAILED:
@@ -126,7 +126,7 @@ class WakingWatcher(CheckedWatcher):
     def __call__(self) -> Result | None:
         result = super().__call__()
         if self._is_compacted(result) and self._waiting_since == self._replica.replacements:
-            raise self._violation("is compacted while it waits")
+            raise self._violation("is compacted while it waits: its next revision was discarded")
         self._waiting_since = self._replica.replacements
         return result
 
@@ -140,7 +140,7 @@ class WakingWatcher(CheckedWatcher):
         """Check that the watcher has missed nothing, and that its client could resume if it lost this member."""
         self._check(None)
         if self._is_compacted(self._new_watcher()()):
-            raise self._violation("got no progress response, and could not resume")
+            raise self._violation("got no progress response, and could not resume on another member")
 
     def _is_compacted(self, result: Result | None) -> bool:
         # A watch from revision 1 is also refused once a change has been made without a revision.

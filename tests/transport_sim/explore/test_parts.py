@@ -226,7 +226,9 @@ def test_conflicting_elections_and_commits_are_detected():
         history._after_commit("n2", (A, B), None)
     with pytest.raises(InvariantError, match="R2: follower n2 commits entry 3"):
         history._after_commit("n2", (A, C, C), None)
-    with pytest.raises(InvariantError, match="S4: entry 3, committed in term 1, is missing from the leader of term 2"):
+    with pytest.raises(
+        InvariantError, match="S4: entry 3, committed in term 1, is missing from the log of the leader of term 2"
+    ):
         history._after_commit("n2", (A, C, C), 1)
     assert history._after_election("n2", 3, (A, C)).elected[-1] == Elected(3, "n2", (A, C))
     assert history._after_commit("n1", (A, C, C), 2).committed_in == (1, 2, 2)

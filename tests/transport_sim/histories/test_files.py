@@ -110,10 +110,10 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         ({**PUT, "end": None, "result": True}, "result", "the operation has a result but no end time"),
         ({**GET, "value": "a"}, "value", "expected null for a get"),
         ({**GET, "result": 5}, "result", "5 is not a string"),
-        ({**CAS, "result": None}, "result", "None is not a result of cas; true or false"),
-        ({**CAS, "result": 1}, "result", "1 is not a result of cas"),
+        ({**CAS, "result": None}, "result", "None is not a valid result of cas; expected true or false"),
+        ({**CAS, "result": 1}, "result", "1 is not a valid result of cas"),
         ({**CAS, "expected": 1}, "expected", "1 is not a string"),
-        ({**without(PUT, "value"), "op": "delete", "result": "a"}, "result", "'a' is not a result of delete"),
+        ({**without(PUT, "value"), "op": "delete", "result": "a"}, "result", "'a' is not a valid result of delete"),
         ({**PUT, "consistency": "stale"}, "consistency", "a put cannot be stale"),
         (
             {**GET, "consistency": "eventual"},
@@ -122,7 +122,7 @@ def test_stale_reads_are_written_with_their_age(tmp_path):
         ),
         ({**GET, "consistency": ["stale"]}, "consistency", "is not a consistency level"),
         ({**GET, "age": 1}, "age", "a linearizable get has no age"),
-        ({**GET, "consistency": "stale", "age": -1}, "age", "-1 is not a valid age; seconds, 0 or more"),
+        ({**GET, "consistency": "stale", "age": -1}, "age", "-1 is not a valid age; expected seconds, 0 or more"),
     ],
 )
 def test_invalid_line_is_reported_with_its_number_and_field(tmp_path, line, field, text):
