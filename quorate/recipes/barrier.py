@@ -97,7 +97,7 @@ class AsyncBarrier:
     def lost(self) -> bool:
         """Whether this party has entered, but the others may count it as having left."""
         keepalive = self._keepalive
-        return keepalive is not None and keepalive.lost
+        return keepalive is not None and keepalive.lost and self._keepalive is keepalive  # leaving also ends the lease
 
     async def enter(self, timeout: float | None = None) -> bool:
         """Enter and wait for all parties. On timeout, leave again and return False."""

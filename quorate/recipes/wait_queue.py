@@ -10,6 +10,7 @@ The key is named after its lease, which distinguishes it from users' keys under 
 from __future__ import annotations
 
 from functools import partial
+from typing import NamedTuple
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
@@ -32,6 +33,13 @@ NEWCOMER_S = 5.0  # a client that has waited longer stays in the queue even if n
 FALLBACK_POLL_S = 1.0  # the polling interval of a client whose watch was refused
 
 
+class _Hold(NamedTuple):
+    """One acquisition."""
+
+    keepalive: LeaseKeepalive
+    token: int
+
+
 class WaitQueue:
     """One client's reusable entry in a queue, whose first `permits` entries are the holders."""
 
@@ -42,7 +50,7 @@ class WaitQueue:
         self._ttl = ttl
         self._permits = permits
         self._keepalive: LeaseKeepalive | None = None
-        self._is_holder = False
+        self._hold: _Hold | None = None  # copy it before use: another thread may release at any moment
         self._token = 0
         self._callers = Callers(self.name, calls.loop)
         self._begun_s = 0.0  # when this client began waiting
@@ -50,19 +58,22 @@ class WaitQueue:
     @property
     def is_held(self) -> bool:
         """Whether this client is certain to be a holder."""
-        return self._is_holder and not self.keepalive.lost
+        hold = self._hold
+        return hold is not None and not hold.keepalive.lost
 
     @property
     def is_lost(self) -> bool:
         """Whether this client became a holder, but its key is gone or its lease may have expired."""
-        return self._is_holder and self.keepalive.lost
+        hold = self._hold
+        return hold is not None and hold.keepalive.lost and self._hold is hold  # a release also ends the lease
 
     @property
     def keepalive(self) -> LeaseKeepalive:
         """The keepalive of the entry's lease. Raises `NotHeld` if this client is not in the queue."""
-        if self._keepalive is None:
+        keepalive = self._keepalive
+        if keepalive is None:
             raise NotHeld(self.name)
-        return self._keepalive
+        return keepalive
 
     @property
     def key(self) -> bytes:
@@ -72,9 +83,10 @@ class WaitQueue:
     @property
     def token(self) -> int:
         """The fencing token, which is the entry's position. Raises `NotHeld` unless this client is a holder."""
-        if not self._is_holder:
+        hold = self._hold
+        if hold is None:
             raise NotHeld(self.name)
-        return self._token
+        return hold.token
 
     async def wait(self, value: bytes, timeout: float | None, caller: object) -> bool:
         """Join the queue with `value` as the key's value, and wait to become a holder. Implements `Lock.acquire`.
@@ -86,21 +98,22 @@ class WaitQueue:
             return False
         self._begun_s = now_s()
         try:
-            while not self._is_holder:
+            while self._hold is None:
                 try:
                     if self._keepalive is None:
                         await self._enter(value, requests)
-                    self._is_holder = await self._become_holder(waiting, requests)
+                    if await self._become_holder(waiting, requests):
+                        self._hold = _Hold(self.keepalive, self._token)
                 except (LeaseExpired, PlaceLost):
                     await self._give_up(0.0)  # and rejoin at the back of the queue
                 except (Unavailable, OutcomeUnknown):
                     if waiting is not None and self._keepalive is None:
                         raise  # this client never joined the queue
-                if waiting is not None and not self._is_holder and not waiting.left_s:
+                if waiting is not None and self._hold is None and not waiting.left_s:
                     await self._give_up(seconds_of(requests))  # an entry left behind would fail the next try-lock
                     return False
         finally:
-            if not self._is_holder:
+            if self._hold is None:
                 keepalive, self._keepalive = self._keepalive, None
                 self._callers.leave()
                 if keepalive is not None:
@@ -113,9 +126,9 @@ class WaitQueue:
 
     async def leave(self, timeout: float) -> None:
         """Give up the entry, or raise `NotHeld`. If the cluster does not respond in time, the lease expires instead."""
-        if not self._is_holder:
+        if self._hold is None:
             raise NotHeld(self.name)
-        self._is_holder = False
+        self._hold = None
         keepalive, self._keepalive = self.keepalive, None
         try:
             await keepalive.stop(timeout)
@@ -124,10 +137,8 @@ class WaitQueue:
 
     def check(self) -> None:
         """Raise `NotHeld` unless this client became a holder, and `PlaceLost` if it `is_lost`."""
-        if not self._is_holder:
-            raise NotHeld(self.name)
-        if self.keepalive.lost:
-            raise PlaceLost(self.name)
+        if not self.is_held:
+            raise PlaceLost(self.name) if self.is_lost else NotHeld(self.name)
 
     async def _enter(self, value: bytes, deadline: Deadline | None) -> None:
         keepalive = await LeaseKeepalive.begin(self._calls, self._ttl, seconds_of(deadline))

@@ -1,13 +1,27 @@
 """What holders know about their keys, and how recipe objects behave when they are tried, shared or dropped."""
 
 import gc
+import itertools
 
 import gevent
 import pytest
 
-from quorate import AlreadyHeld, Barrier, Counter, Election, InvalidConfig, Lock, PlaceLost, Semaphore, StoreFull
+from quorate import (
+    AlreadyHeld,
+    Barrier,
+    Counter,
+    Election,
+    InvalidConfig,
+    Lock,
+    NotHeld,
+    PlaceLost,
+    Semaphore,
+    StoreFull,
+)
 from quorate.client import held_keys, lease_keepalive
 from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.recipes.barrier import AsyncBarrier
+from quorate.recipes.wait_queue import WaitQueue
 from tests.actors.clusters import T, wait_until
 
 LONG = 1000  # a ttl with which no renewal happens during a test
@@ -43,6 +57,65 @@ def watched(monkeypatch):
 
     monkeypatch.setattr(AsyncKeyValueCalls, "watch", watch)
     return prefixes
+
+
+# Concurrent release
+
+
+def outcome_with_thread_switch(monkeypatch, kind, call, step, other_thread):
+    """Call `call`, and run `other_thread` just after its `step`th read of an attribute of a `kind` object.
+
+    Return the result or the type of the exception, and whether the switch happened.
+    """
+    caller, reads, switches = gevent.getcurrent(), itertools.count(), []
+
+    def read(instance, name):
+        value = object.__getattribute__(instance, name)
+        if gevent.getcurrent() is caller and next(reads) == step:
+            switches.append(name)
+            other_thread()
+        return value
+
+    with monkeypatch.context() as patch:
+        patch.setattr(kind, "__getattribute__", read, raising=False)
+        try:
+            return call(), bool(switches)
+        except (NotHeld, PlaceLost) as error:
+            return type(error), bool(switches)
+
+
+@pytest.mark.parametrize("waits_again", [False, True])
+@pytest.mark.parametrize("name", ["held", "lost", "token", "check"])
+def test_lock_reports_its_state_from_before_or_after_a_concurrent_release(cluster, monkeypatch, name, waits_again):
+    lock, rival, waiters = Lock(cluster, "x", ttl=LONG), Lock(cluster, "x", ttl=LONG), []
+
+    def release():
+        lock.release(T)
+        if waits_again:
+            assert rival.acquire(T)
+            waiters.append(gevent.spawn(lock.acquire, T))
+            wait_until(lambda: lock._queue._token > rival.token)
+
+    assert lock.acquire(T)
+    for step in itertools.count():
+        allowed = {"held": (True, False), "lost": (False,), "token": (lock.token, NotHeld), "check": (None, NotHeld)}
+        call = lock.check if name == "check" else lambda: getattr(lock, name)
+        outcome, has_switched = outcome_with_thread_switch(monkeypatch, WaitQueue, call, step, release)
+        assert outcome in allowed[name]
+        if not has_switched:
+            break
+        if waits_again:
+            rival.release(T)
+        assert waiters.pop().get() if waits_again else lock.acquire(T)
+    lock.release(T)
+    assert step > 0
+
+
+def test_barrier_is_not_lost_because_another_thread_leaves_it(cluster, monkeypatch):
+    barrier = acquired(Barrier, cluster)
+    lost, has_switched = outcome_with_thread_switch(monkeypatch, AsyncBarrier, lambda: barrier.lost, 0, barrier.leave)
+    assert has_switched
+    assert lost is False
 
 
 # Deleted keys
