@@ -35,6 +35,7 @@ from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import MODEL, Host
+from transport_sim.world.machine import Answer, addressed
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource
@@ -96,6 +97,7 @@ class Scenario:
         compare_ms: the interval between state comparisons; 0 to compare by entry count only.
         machine: creates the state machine, see `Application`; None for a built-in, versioned machine that only records
             commands.
+        sets_up: whether leaders propose the machine's setup commands, such as the default quota of `KeyValue`.
         settings: overrides for `Config`.
 
     Attributes:
@@ -121,6 +123,7 @@ class Scenario:
         may_move: bool = False,
         machine: Callable[[], Any] | Sequence[Callable[[], Any]] | None = None,
         compare_ms: int = 0,
+        sets_up: bool = False,
         **settings: int,
     ) -> None:
         ids = [f"n{number}" for number in range(1, nodes + spares + 1)]
@@ -147,7 +150,7 @@ class Scenario:
             storage=storage,
             may_move=may_move,
             compare_ms=compare_ms,
-            application=Application(machine),
+            application=Application(machine, sets_up=sets_up),
         )
         self.story: list[str] = []
         self._cluster = Cluster(RandomSource(seed), setting)
@@ -456,11 +459,13 @@ class Scenario:
 
     # Requests
 
-    def propose(self, at: str | None = None, size: int = 0) -> PendingRequest:
-        """Propose a unique command to the leader, or to the member `at`."""
+    def propose(self, at: str | None = None, size: int = 0, payload: bytes | None = None) -> PendingRequest:
+        """Propose a unique command to the leader, or to the member `at`. The state machine applies its `payload`."""
         host = self._at(at)
         self._proposed += 1
         command = b"command %d" % self._proposed + b"." * size
+        if payload is not None:
+            command = addressed(f"script-{self._proposed}", payload)
         outcome = PendingRequest(f"command {self._proposed} at {host.id}")
 
         def reply(error: Exception | None, result: object) -> None:
@@ -468,10 +473,12 @@ class Scenario:
             if isinstance(error, ProposalRefused):
                 self.refused.append(command)
             elif error is None:
-                if not isinstance(result, Reply) or result.outcome != APPLIED or not isinstance(result.value, int):
+                value = result.value if isinstance(result, Reply) and result.outcome == APPLIED else None
+                position = value.position if payload is not None and isinstance(value, Answer) else value
+                if not isinstance(position, int):
                     raise InvariantError("S5", f"{command!r} got {result!r}, the result of another entry")
-                self.acknowledged.append((command, result.value))
-                self._acknowledged_position = max(self._acknowledged_position, result.value)
+                self.acknowledged.append((command, position))
+                self._acknowledged_position = max(self._acknowledged_position, position)
             outcome.settle(error, result)
 
         return self._asked(outcome, host.propose(plain(command), reply))

@@ -57,4 +57,11 @@ UPGRADES = (
         "        usual = min(told, key=told.count)\n        has_majority = True\n",
         "tests/transport_sim/test_scenarios_machines.py",
     ),
+    in_core(
+        "only the leader of the first term sets up a new cluster",
+        "members/machine_setup",
+        "= node.term, True, None",
+        "= node.term, node.term == 1, None",
+        "tests/transport_sim/test_scenarios_setup.py",
+    ),
 )

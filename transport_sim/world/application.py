@@ -34,6 +34,7 @@ class Application:
         invariant: called with a node's machine after each batch that changed it; raises or returns False if violated.
         at_end: like `invariant`, but called for every member once all faults are healed and all logs are equal.
         of_users: whether a user wrote the machine or the clients.
+        sets_up: whether leaders propose the machine's setup commands, if their release has that feature.
 
     Raises:
         InvalidConfig: `make` does not return a state machine.
@@ -53,8 +54,10 @@ class Application:
         invariant: Callable[[Any], object] | None = None,
         at_end: Callable[[Any], object] | None = None,
         of_users: bool = False,
+        sets_up: bool = False,
     ) -> None:
         self.of_users = of_users
+        self.sets_up = sets_up
         self.stopwatch = Stopwatch()
         self.journal: Journal | None = None
         self.follows_levels = False

@@ -215,6 +215,8 @@ class Host:
         self.machine = world.application.machine(self.id, version=world.programs.machine(self.id))
         if isinstance(self.machine, SnapshotMachine):
             self.machine.trouble = self._snapshot
+        if world.application.sets_up and world.programs.has_setup(self.id):
+            self.machine.use_setup()
         wanted = world.wanted_limits.get(self.id)
         machine = WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted)
         if isinstance(machine, SessionMachine):

@@ -151,6 +151,14 @@ class Machine:
         self._versions = versions
         self.use_version = self._use_version
 
+    def use_setup(self) -> None:
+        """Let the inner machine set up a new cluster, see `raft.members.machine_setup`."""
+        self.__quorate_setup__ = self._setup_command
+
+    def _setup_command(self, level: int, is_first: bool) -> bytes | None:
+        payload = self.inner.__quorate_setup__(level, is_first)
+        return None if payload is None else addressed("setup-0", payload)
+
     def _use_level(self, level: int) -> None:
         self.inner.__quorate_level__(level)
         if self._journal is not None:

@@ -13,6 +13,8 @@ from raft.features import BASE_LEVEL
 LATEST = 5
 """The highest feature level in a simulation; it may exceed the level that the real release supports."""
 
+SETUP_LEVEL = 5
+"""The feature level of the first release whose leaders set up a new cluster's state machine."""
 
 MACHINES = 3
 """The highest version of the state machine in a simulation."""
@@ -57,6 +59,10 @@ class InstalledReleases:
     def machine(self, id: str) -> int:
         """Return the newest state machine version in this host's release."""
         return self._machines.get(id, 1)
+
+    def has_setup(self, id: str) -> bool:
+        """Whether this host's release sets up the state machine of a new cluster."""
+        return self.config(id).feature_level >= SETUP_LEVEL
 
     def older_config(self, level: int) -> Config | None:
         """Return the config of a release that does not support `level`, or None if there is none."""
