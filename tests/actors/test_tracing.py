@@ -302,7 +302,7 @@ def test_collector_failure_is_reported_once_per_outage(collector, logged, caplog
     assert lost.startswith(f"WARNING dropping traces until the collector at {collector.url}/v1/traces accepts them: ")
     assert "Bad Request" in lost
     assert again == f"INFO the collector at {collector.url}/v1/traces accepts traces again\n"
-    assert not caplog.records
+    assert {record.name for record in caplog.records} == {"quorate"}  # OpenTelemetry itself logs nothing
 
 
 @pytest.fixture
@@ -332,7 +332,7 @@ def test_failing_collector_blocks_neither_shutdown_nor_the_log(collector, caplog
 
     wait_until(lambda: not sending_threads())
     assert collector.requests == 2
-    assert not caplog.records
+    assert {record.name for record in caplog.records} == {"quorate"}  # OpenTelemetry itself logs nothing
 
 
 @pytest.mark.real_time  # the thread that sends lives in it
