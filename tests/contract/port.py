@@ -101,6 +101,22 @@ class Cluster(ABC):
             self.sleep(LOOK_S)
         return result
 
+    def write_until(self, condition, what):
+        """Keeps writing until the logs are compacted as `condition` expects.
+
+        Waiting is not enough: after a snapshot that a stall made slow, members defer the next one by log index (N9).
+        """
+        client = self.client()
+
+        def holds():
+            if condition():
+                return True
+            for _ in range(SNAPSHOT_ENTRIES // 4):
+                client.put("filler", "", T)
+            return False
+
+        self.wait_until(holds, what)
+
     # Clients
 
     @abstractmethod

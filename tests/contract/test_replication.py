@@ -118,7 +118,7 @@ def test_member_behind_the_compacted_log_catches_up_by_snapshot(cluster, key):
     last_index = cluster.look()[down].last_index
     cluster.kill(down)
     written = write_many(cluster, key)
-    cluster.wait_until(
+    cluster.write_until(
         lambda: all(one.first_index > last_index + 1 for one in cluster.look().values()), "what it needs is in no log"
     )
 
@@ -137,7 +137,7 @@ def test_logs_stay_short_under_sustained_load(cluster, key):
     def lengths():
         return [one.last_index - one.first_index + 1 for one in cluster.look().values()]
 
-    cluster.wait_until(lambda: max(lengths()) <= 2 * (SNAPSHOT_ENTRIES + TAIL_ENTRIES), "all logs were cut off")
+    cluster.write_until(lambda: max(lengths()) <= 2 * (SNAPSHOT_ENTRIES + TAIL_ENTRIES), "all logs were cut off")
 
 
 @pytest.mark.contract("S4", "S6")

@@ -47,7 +47,7 @@ def test_retry_after_snapshots_and_full_restart_returns_the_original_result(clus
     for number in range(2 * (SNAPSHOT_ENTRIES + TAIL_ENTRIES)):
         client.put(f"{key} {number}", "fills the log", T)
     cluster.wait_until_level()
-    cluster.wait_until(
+    cluster.write_until(
         lambda: all(one.first_index > asked_at for one in cluster.look().values()), "the command was cut off everywhere"
     )
 

@@ -6,11 +6,13 @@ import pytest
 
 from actors.client import in_time
 from actors.storage.backup_file import BackupWriter
-from quorate import LEARNER, Change, Client, InvalidChange, LocalCluster, UnknownNode
+from quorate import LEARNER, Change, Client, Config, InvalidChange, LocalCluster, UnknownNode
 from tests.threads import in_a_thread
 from tests.transport_zmq.front_ends import InAsyncio
 from tests.transport_zmq.nodes import T
 from tests.transport_zmq.served import ServedNode, cluster, endpoints_of, leading
+
+STEADY = Config(election_timeout_ms=3000, heartbeat_interval_ms=50)  # a transfer fails after one election timeout
 
 
 def administer(admin, configuration, backup, *new_member):
@@ -38,10 +40,10 @@ class Blocking:
 
 @pytest.mark.parametrize("kind", [Client, InAsyncio])
 def test_admin_calls_work_over_the_network(kind, closing, tmp_path):
-    nodes = cluster(closing, tmp_path)
+    nodes = cluster(closing, tmp_path, config=STEADY)
     client = closing(kind(endpoints_of(nodes)))
     admin = client.cluster if kind is Client else Blocking(client)
-    joining = closing(ServedNode("n4", tmp_path, {}, advertise="127.0.0.1:0"))
+    joining = closing(ServedNode("n4", tmp_path, {}, advertise="127.0.0.1:0", config=STEADY))
     joining.start(None)
     incarnation = int(client.status_of(joining.port.address, T).node["incarnation"], 16)
     with pytest.raises(InvalidChange, match="incarnation"):

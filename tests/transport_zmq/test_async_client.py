@@ -14,7 +14,7 @@ from raft.machines.session_table import SessionLimits
 from tests.transport_zmq.front_ends import InAsyncio
 from tests.transport_zmq.keyring import Keyring
 from tests.transport_zmq.machines import CountingStore
-from tests.transport_zmq.nodes import wait_until
+from tests.transport_zmq.nodes import T, wait_until
 from tests.transport_zmq.served import cluster, endpoints_of, leading
 from transport_zmq import AsyncClient, ClientClosed, Unauthorized, WrongLoop
 from transport_zmq.errors import NotAdmitted
@@ -46,15 +46,15 @@ def restart(nodes):
 def test_512_concurrent_calls_are_batched_and_each_applied_once(tmp_path, closing):
     nodes = cluster(closing, tmp_path, machine=CountingStore)
     front = closing(InAsyncio(endpoints_of(nodes), machine=CountingStore))
-    front.put("k", "0")
+    front.put("k", "0", T)
     statistics = front.client._core._network.statistics
     before = statistics.frames_sent
 
     async def count():
-        return await asyncio.gather(*[front.client.propose(b"+total") for _ in range(512)])
+        return await asyncio.gather(*[front.client.propose(b"+total", T) for _ in range(512)])
 
     async def read():
-        return await asyncio.gather(*[front.client.get("total") for _ in range(512)])
+        return await asyncio.gather(*[front.client.get("total", T) for _ in range(512)])
 
     counted = front.run(count())
     assert sorted(int(result.value) for result in counted) == list(range(1, 513))
