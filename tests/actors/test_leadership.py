@@ -90,7 +90,7 @@ def test_both_joint_voter_sets_must_agree():
     assert leadership.leader() == "n1"
 
 
-def test_majority_follows_the_leaders_current_configuration():
+def test_quorum_comes_from_the_leaders_current_configuration():
     leadership = watch(("n1", 1, "leader", "n1"), members=("n1",))
     seen = leadership.version
 

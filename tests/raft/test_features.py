@@ -355,7 +355,7 @@ def test_node_refuses_to_start_on_an_encoding_from_a_newer_version():
         Node("a", at_level(1), config_of(2), Restored(1, None, log))
 
 
-def test_a_snapshot_holds_the_level_as_of_its_last_entry():
+def test_snapshot_records_the_feature_level_at_its_last_index():
     member = old_follower(by_hand=True)
     member.hear(Append("b", 2, 2, 1, 3, (brings(3, 2, at_level(2)),)))
 

@@ -163,7 +163,7 @@ def test_new_clusters_writes_survive_the_return_of_the_old_cluster():
 
 
 @pytest.mark.contract("M6", "M9")
-def test_a_survivor_restored_from_a_copy_leads_as_its_new_incarnation():
+def test_member_recovered_from_a_copy_leads_with_a_new_incarnation():
     before = Restored(4, "c", LOG, incarnation=999)
     write = found_new_cluster_and_lose_what_others_held("a", CONFIGURATION_BEFORE, before, NEW)
     node = start(Restored(write.term, write.vote, LOG + write.entries, incarnation=999, cluster=NEW))

@@ -370,7 +370,7 @@ class Host:
         return self._ask(ProposeAll([data], _Replies(reply)))
 
     def read(self, consistency: str, reply: Reply, query: Query | None = None) -> bool:
-        """Read the number of applied commands, or send a query to the machine; return False if the node is down."""
+        """Query the state machine, by default for the number of applied commands; return False if the node is down."""
         if self.actor is not None:
             self._world.coverage.asked_to_read(self, consistency)
         reply = self._watched("read", consistency, self._world.audit.read(self, consistency, reply))
