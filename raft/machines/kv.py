@@ -46,7 +46,7 @@ from .kv_outcomes import NO_LEASE as NO_LEASE
 from .kv_outcomes import Result as Result
 from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, UNLIMITED, UNSET, size_of
 from .kv_ranges import Order
-from .kv_view import UNCOUNTED, View, revision_in
+from .kv_view import FIRST_SUFFIX, UNCOUNTED, View, revision_in
 from .kv_watchers import Watcher
 
 TYPE_CHECKING = False
@@ -66,7 +66,6 @@ _ENCODED_DONE = _CODES[DONE]
 # The first command of a new cluster: a transaction without operations, which every release can apply.
 _FIRST_COMMAND = kv_transactions.encode([(kv_transactions.ABSENT, b"quorate.new-cluster", None)], [], [])
 _MAX_PUT_BYTES = KEY_OVERHEAD_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES
-_FIRST_SUFFIX = FIRST_REVISION.to_bytes(8, "big")
 
 
 class KeyValue:
@@ -524,7 +523,7 @@ class KeyValue:
                 values.update(zip(keys, held))
                 key_bytes += (KEY_OVERHEAD_BYTES - 8) * len(keys) + sum(map(len, keys)) + sum(map(len, held))
                 if history.first == FIRST_REVISION + 1 and not has_uncounted:
-                    has_uncounted = any(value.endswith(_FIRST_SUFFIX) for value in held)
+                    has_uncounted = any(value.endswith(FIRST_SUFFIX) for value in held)
             self.revision = history.next - 1
         else:
             for keys, found, _ in decode_runs(chunks, 0, 0):

@@ -15,9 +15,7 @@ if TYPE_CHECKING:
 
     # A key and its new value; None if it was deleted.
     Change = tuple[bytes, bytes | None]
-    # A change, and the first revision of its transaction (0 if that was not recorded).
-    Kept = tuple[bytes, bytes | None, int]
-    # A revision, a key, its new and its previous value, and the transaction as in `Kept`.
+    # A revision, a key, its new and its previous value, and the first revision of its transaction (0 if not recorded).
     Record = tuple[int, bytes, bytes | None, bytes | None, int]
 
 MAX_CHANGES = 8192
@@ -106,28 +104,39 @@ class History:
         self.is_detailed = is_detailed
         self.transaction = 0
         self.index = WatchIndex()
-        self._kept: list[Kept] = []  # from `first` on
+        # One item per change from `first` on. Separate lists are cheaper to measure, trim and copy than one of tuples.
+        self._keys: list[bytes] = []
+        self._values: list[bytes | None] = []
+        self._transactions: list[int] = []
         self._previous: list[bytes | None] = []  # from `first_previous` on
         self._bytes = 0
         self._previous_bytes = 0
-        self._recent_bytes = 0  # of the changes since `checkpoint`
+        self._older_bytes = 0  # the part of `_bytes` that precedes `checkpoint`
+        self._due = self._due_bytes = 0  # no checkpoint or trimming is due while `next` and `_bytes` are below these
         self._horizon = first  # clients that are behind this revision need a progress response
 
     @staticmethod
     def restored(
-        first: int, kept: "list[Kept]", previous: "list[bytes | None]", checkpoint: int, summaries: "list[Summary]"
+        first: int,
+        changes: "list[Change]",
+        transactions: "list[int]",
+        previous: "list[bytes | None]",
+        checkpoint: int,
+        summaries: "list[Summary]",
     ) -> "History":
         """Return a detailed history with these contents. `previous` belongs to the last changes."""
         history = History(first, True)
-        history.next = first + len(kept)
+        history.next = first + len(changes)
         history.first_previous = history.next - len(previous)
         history.checkpoint = checkpoint
         history.summaries = summaries
-        history._kept = kept
+        history._keys = [key for key, _ in changes]
+        history._values = [value for _, value in changes]
+        history._transactions = transactions
         history._previous = previous
-        history._bytes = _size(kept)
-        history._previous_bytes = sum(map(len, filter(None, previous)))
-        history._recent_bytes = _size(kept[checkpoint - first :])
+        history._bytes = history._oldest_bytes(len(changes))
+        history._previous_bytes = _total_bytes(previous)
+        history._older_bytes = history._oldest_bytes(checkpoint - first)
         history._trim_summaries()
         return history
 
@@ -137,7 +146,7 @@ class History:
             self.is_detailed = True
             # Checkpoints were not replicated until now, so members may have made them at different revisions.
             self.checkpoint = self._horizon = self.first
-            self._recent_bytes = self._bytes
+            self._older_bytes = self._due = 0
 
     def add(self, key: bytes, value: "bytes | None", previous: "bytes | None" = None) -> None:
         """Add a change, and pass it to its watchers. If that exceeds the limits, trim a batch of the oldest changes."""
@@ -153,17 +162,15 @@ class History:
         else:
             transaction = 0
             self.first_previous = self.next
-        self._kept.append((key, value, transaction))
-        size_bytes = OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
-        self._bytes += size_bytes
-        self._recent_bytes += size_bytes
+        self._keys.append(key)
+        self._values.append(value)
+        self._transactions.append(transaction)
+        self._bytes += OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
         if self.index.watchers:
             for watcher in self.index.matching(key):
                 watcher.on_change((revision, key, value, previous, transaction))
-        if 2 * self._recent_bytes >= MAX_BYTES or 2 * (self.next - self.checkpoint) >= MAX_CHANGES:
-            self._make_checkpoint()
-        if self._bytes > MAX_BYTES or self.next - self.first > MAX_CHANGES:
-            self._trim()
+        if self.next >= self._due or self._bytes >= self._due_bytes:
+            self._enforce_limits()
 
     def wake_all(self) -> None:
         """Release and wake all watchers, because the store is changing in a way that this history does not record."""
@@ -172,11 +179,11 @@ class History:
 
     def items(self) -> "list[Change]":
         """Return all retained changes, oldest first."""
-        return [(key, value) for key, value, _ in self._kept]
+        return list(zip(self._keys, self._values))
 
     def transactions(self) -> "list[int]":
         """Return the transaction of each retained change."""
-        return [transaction for _, _, transaction in self._kept]
+        return list(self._transactions)
 
     def previous_values(self) -> "list[bytes | None]":
         """Return the previous values from `first_previous` on."""
@@ -184,12 +191,13 @@ class History:
 
     def matching(self, key: bytes, is_prefix: bool, revision: int) -> "Iterator[Record]":
         """Yield the changes to a key or prefix from `revision` on, which must be `first` or later."""
-        kept = self._kept
-        for at in range(revision - self.first, len(kept)):
-            changed, value, transaction = kept[at]
+        keys = self._keys
+        for at in range(revision - self.first, len(keys)):
+            changed = keys[at]
             if changed.startswith(key) if is_prefix else changed == key:
                 offset = self.first + at - self.first_previous
-                yield self.first + at, changed, value, self._previous[offset] if offset >= 0 else None, transaction
+                previous = self._previous[offset] if offset >= 0 else None
+                yield self.first + at, changed, self._values[at], previous, self._transactions[at]
 
     def may_have_trimmed(self, key: bytes, is_prefix: bool, revision: int) -> bool:
         """Return whether a key or prefix may have changed from `revision` up to `first`, the trimmed part."""
@@ -214,12 +222,20 @@ class History:
     def __getstate__(self) -> "dict[str, object]":
         return dict(self.__dict__, index=WatchIndex())  # nobody waits on a copy
 
+    def _enforce_limits(self) -> None:
+        """Make a checkpoint and trim the history if either is due, and note when to check again."""
+        if 2 * (self._bytes - self._older_bytes) >= MAX_BYTES or 2 * (self.next - self.checkpoint) >= MAX_CHANGES:
+            self._make_checkpoint()
+        if self._bytes > MAX_BYTES or self.next - self.first > MAX_CHANGES:
+            self._trim()
+        self._due = min(self.checkpoint + MAX_CHANGES // 2, self.first + MAX_CHANGES + 1)
+        self._due_bytes = min(self._older_bytes + MAX_BYTES // 2, MAX_BYTES + 1)
+
     def _make_checkpoint(self) -> None:
         if self.is_detailed:
-            keys = [key for key, _, _ in self._kept[self.checkpoint - self.first :]]
-            self.summaries.append(summarize(self.checkpoint, keys))
+            self.summaries.append(summarize(self.checkpoint, self._keys[self.checkpoint - self.first :]))
         self.checkpoint = self.next
-        self._recent_bytes = 0
+        self._older_bytes = self._bytes
         self._trim_summaries()
         for watcher in self.index.watchers:
             watcher.on_checkpoint(self)
@@ -237,15 +253,19 @@ class History:
                 self._horizon = summary.first
         del self.summaries[: len(self.summaries) - count]
 
+    def _oldest_bytes(self, count: int) -> int:
+        """Return the size of the oldest `count` changes."""
+        return OVERHEAD_BYTES * count + sum(map(len, self._keys[:count])) + _total_bytes(self._values[:count])
+
     def _trim(self) -> None:
-        kept = self._kept
-        count = max(len(kept) - _LEFT_CHANGES, 0)
-        self._bytes -= _size(kept[:count])
-        while self._bytes > _LEFT_BYTES:
-            key, value, _ = kept[count]
-            self._bytes -= OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
+        count = max(len(self._keys) - _LEFT_CHANGES, 0)
+        freed_bytes = self._oldest_bytes(count)
+        while self._bytes - freed_bytes > _LEFT_BYTES:
+            freed_bytes += OVERHEAD_BYTES + len(self._keys[count]) + len(self._values[count] or b"")
             count += 1
-        del kept[:count]
+        del self._keys[:count], self._values[:count], self._transactions[:count]
+        self._bytes -= freed_bytes
+        self._older_bytes -= freed_bytes
         self.first += count
         self._trim_previous(self.first, MAX_PREVIOUS_BYTES)
 
@@ -253,7 +273,7 @@ class History:
         """Drop the previous values before `revision`, and more until at most `left_bytes` remain."""
         values = self._previous
         count = max(revision - self.first_previous, 0)
-        self._previous_bytes -= sum(map(len, filter(None, values[:count])))
+        self._previous_bytes -= _total_bytes(values[:count])
         while self._previous_bytes > left_bytes:
             self._previous_bytes -= len(values[count] or b"")
             count += 1
@@ -261,6 +281,5 @@ class History:
         self.first_previous += count
 
 
-def _size(kept: "list[Kept]") -> int:
-    keys, values = [change[0] for change in kept], [change[1] for change in kept]
-    return OVERHEAD_BYTES * len(kept) + sum(map(len, keys)) + sum(map(len, filter(None, values)))
+def _total_bytes(values: "list[bytes | None]") -> int:
+    return sum(map(len, filter(None, values)))

@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .kv_history import Change, Kept
+    from .kv_history import Change
     from .snapshot_reader import Reader
 
 _UNKNOWN, _BEGINS, _CONTINUES = 0, 1, 2
@@ -63,14 +63,16 @@ def decode(reader: "Reader", first: int, changes: "list[Change]") -> History:
     next = first + len(changes)
     if not (first <= checkpoint <= next and first <= first_previous <= next and count <= kv_history.MAX_SUMMARIES):
         raise MalformedCommand("the details of the history do not match its changes")
-    kept: list[Kept] = []
+    transactions: list[int] = []
     transaction = 0
-    for (key, value), mark in zip(changes, reader.take(len(changes))):
+    for revision, mark in enumerate(reader.take(len(changes)), first):
         if mark != _CONTINUES:
-            transaction = first + len(kept) if mark == _BEGINS else 0
-        kept.append((key, value, transaction))
+            transaction = revision if mark == _BEGINS else 0
+        transactions.append(transaction)
     previous = [_previous(reader) for _ in range(first_previous, next)]
-    return History.restored(first, kept, previous, checkpoint, [_summary(reader) for _ in range(count)])
+    return History.restored(
+        first, changes, transactions, previous, checkpoint, [_summary(reader) for _ in range(count)]
+    )
 
 
 def _previous(reader: "Reader") -> "bytes | None":

@@ -14,17 +14,18 @@ revisions never begins with two zero bytes (see `kv_commands.encode_pairs`). The
 Numbers have 8 bytes and are big-endian. The revision of the store is that of the last change in the history.
 """
 
-import struct
-
 from . import kv_commands, kv_history_details
-from .kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES, MalformedCommand, key_field, value_field
+from .kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES, MalformedCommand
 from .kv_history import History
 from .kv_leases import Lease, Leases
+from .kv_view import FIRST_SUFFIX, UNCOUNTED
 from .snapshot_reader import MalformedSnapshot, Reader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
+
+    from .kv_view import Stored
 
     # A key, its value, the revision of its last change, and its lease or 0.
     Item = tuple[bytes, bytes, int, int]
@@ -42,7 +43,7 @@ def encode(
     first: int,
     changes: "list[tuple[bytes, bytes | None]]",
     count: int,
-    items: "Iterable[Item]",
+    blocks: "Iterable[Iterable[Stored]]",
     quota_bytes: "int | None" = None,
     details: "Iterable[bytes]" = (),
 ) -> "Iterator[bytes]":
@@ -53,19 +54,30 @@ def encode(
         yield _numbers(id, ttl_ms, until_ms) + (b"" if quota_bytes is None else bytes([is_implicit]))
     yield _numbers(first, len(changes))
     for key, value in changes:
-        yield key_field(key) + (b"\x00" if value is None else b"\x01" + value_field("value", value))
+        change = b"\x00" if value is None else b"\x01" + len(value).to_bytes(4, "big") + value
+        yield len(key).to_bytes(2, "big") + key + change
     yield from details
     yield _numbers(count)
-    pack = struct.pack
+    yield from _item_pieces(blocks)
+
+
+def _item_pieces(blocks: "Iterable[Iterable[Stored]]") -> "Iterator[bytes]":
+    """Encode the items. A stored value already ends with its revision, so it is written as it is."""
+    piece_bytes = kv_commands.PIECE_BYTES
     parts: list[bytes] = []
     size = 0
-    for key, value, revision, lease in items:
-        parts += (len(key).to_bytes(2, "big"), key, len(value).to_bytes(4, "big"), value, pack(">QQ", revision, lease))
-        size += len(key) + len(value)
-        if size >= kv_commands.PIECE_BYTES:
-            yield b"".join(parts)
-            parts = []
-            size = 0
+    for block in blocks:
+        for key, held, lease in block:
+            if held.endswith(UNCOUNTED):
+                held = held[:-8] + FIRST_SUFFIX
+            key_bytes, value_bytes = len(key), len(held) - 8
+            lease_field = lease.to_bytes(8, "big") if lease else _NO_LEASE
+            parts += (key_bytes.to_bytes(2, "big"), key, value_bytes.to_bytes(4, "big"), held, lease_field)
+            size += key_bytes + value_bytes
+            if size >= piece_bytes:
+                yield b"".join(parts)
+                parts = []
+                size = 0
     if parts:
         yield b"".join(parts)
 

@@ -13,14 +13,15 @@ if TYPE_CHECKING:
 
     from .kv_ranges import Order
 
-    # A key, its value, the revision of its last change, and its lease or 0.
-    Item = tuple[bytes, bytes, int, int]
-    # A block of keys, each with its value and revision suffix.
-    Block = Iterable[tuple[bytes, bytes]]
+    # Consecutive keys, and their values with revision suffixes.
+    Block = tuple[list[bytes], list[bytes]]
+    # A key, its value with the revision suffix, and its lease or None.
+    Stored = tuple[bytes, bytes, int | None]
 
 
 UNCOUNTED = bytes(8)
 """The suffix of a value that was stored before the store started counting revisions."""
+FIRST_SUFFIX = FIRST_REVISION.to_bytes(8, "big")
 
 
 def revision_in(held: bytes) -> int:
@@ -52,13 +53,11 @@ class View:
     def pairs(self) -> "Iterator[tuple[bytes, bytes]]":
         """Return all keys and values, sorted by key. Call either this or `items` once, before the store changes."""
         # Lazily, since a block's values may be large.
-        return ((key, held[:-8]) for block in self._begin() for key, held in block)
+        return ((key, held[:-8]) for keys, found in self._begin() for key, held in zip(keys, found))
 
-    def items(self, leases: "dict[bytes, int]") -> "Iterator[Item]":
-        """Return all keys with their values, revisions and leases, sorted; `leases` maps keys to their leases."""
-        return (
-            (key, held[:-8], revision_in(held), leases.get(key, 0)) for block in self._begin() for key, held in block
-        )
+    def items(self, leases: "dict[bytes, int]") -> "Iterator[Iterable[Stored]]":
+        """Return all keys with their stored values and leases, sorted, in blocks; `leases` maps keys to leases."""
+        return (zip(keys, found, map(leases.get, keys)) for keys, found in self._begin())
 
     def _begin(self) -> "Iterator[Block]":
         blocks = self._blocks()
@@ -71,14 +70,14 @@ class View:
         next(order)
         self._views.append(self)
         try:
-            yield ()
+            yield [], []
             for keys in order:
                 found: list[Any] = list(map(values.get, keys))
                 if kept:
                     found = list(map(kept.pop, keys, found))
                 if keys:
                     self._last_read = keys[-1]
-                yield zip(keys, found)
+                yield keys, found
         finally:
             self._views.remove(self)
 

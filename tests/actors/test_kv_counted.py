@@ -536,7 +536,8 @@ def test_unordered_keys_are_restored_in_order():
     store.restore(b"\x00" + bytes([len(name)]) + name + b"\x00\x00\x00\x01v" for name in names)
 
     assert [item[0] for item in range_of(store)[1]] == sorted(set(names))
-    store.restore([b"".join(kv_snapshot.encode(0, [], 2, [], 1100, [(name, b"", 1, 0) for name in names]))])
+    items = [(name, (1).to_bytes(8, "big"), None) for name in names]
+    store.restore([b"".join(kv_snapshot.encode(0, [], 2, [], 1100, [items]))])
     assert [item[0] for item in range_of(store)[1]] == sorted(set(names))
 
 

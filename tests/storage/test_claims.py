@@ -65,7 +65,8 @@ def test_backup_with_counters_near_overflow_is_rejected(numbers, tmp_path):
 @pytest.mark.parametrize("machine", [[], ["--machine", "actors:KeyValue"]])
 @pytest.mark.parametrize(("revision", "lease"), [(MAXIMUM, 0), (1, MAXIMUM)])
 def test_store_with_counters_near_overflow_is_rejected(revision, lease, machine, tmp_path):
-    content = b"".join(kv_snapshot.encode(lease, [], revision, [], 1, [(b"key", b"value", 1, 0)]))
+    item = (b"key", b"value" + (1).to_bytes(8, "big"), None)
+    content = b"".join(kv_snapshot.encode(lease, [], revision, [], 1, [[item]]))
     write_backup(tmp_path / "file", Snapshot(5, 1, 1, Configuration(("a",))), [bytes(8), content])
     ran = CliRunner().invoke(
         cli, ["restore", "--members", "n1", str(tmp_path / "file"), str(tmp_path / "new"), *machine]
