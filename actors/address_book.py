@@ -150,8 +150,11 @@ class AddressBook:
         """Record a node's reported address and whether it is a leader; return whether hints may have changed."""
         if not address or (sender not in self._reports and len(self._reports) >= MAX_PEERS):
             return False
-        before = self._report(sender)
         reports = self._reports.setdefault(sender, {})
+        is_repeated = next(reversed(reports.values()), None) == (address, incarnation, cluster)
+        if is_repeated and (not leads or self._led_as.get(sender) == incarnation):
+            return False  # true of nearly every frame
+        before = self._report(sender)
         reports.pop(incarnation, None)
         reports[incarnation] = Report(address, incarnation, cluster)
         if len(reports) > KEPT_REPORTS:
