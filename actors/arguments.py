@@ -15,7 +15,7 @@ _MAX_S = sys.float_info.max
 
 def checked_timeout(timeout: object) -> float:
     """Return a timeout in seconds, or raise `InvalidConfig` if it is negative or not a finite number."""
-    if isinstance(timeout, (int, float)) and not isinstance(timeout, bool) and 0 <= timeout <= _MAX_S:
+    if isinstance(timeout, (float, int)) and type(timeout) is not bool and 0 <= timeout <= _MAX_S:
         return timeout
     raise InvalidConfig("timeout", timeout, "a number of seconds, 0 or more")
 

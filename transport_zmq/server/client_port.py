@@ -16,7 +16,7 @@ batch leave together, in one frame per client.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import groupby
@@ -34,9 +34,7 @@ from actors.tracing.context import TraceContext
 from raft.driver.requests import Backup, ProposeAll, ReadAll
 from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed
 from raft.machines import result_codec
-from raft.machines.kv_quota import PREFIX as QUOTA_PREFIX
 from raft.machines.protocols import StateMachine
-from raft.machines.session_commands import HEADER_BYTES, SESSION
 from raft.machines.session_table import SessionLimits
 from transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, Unauthorized
 from transport_zmq.refusal import (
@@ -88,8 +86,8 @@ from .backups import Backups
 from .client_session import Caller, Encode, Pending
 from .node_info import greeting, report, ways
 from .translation import (
+    BATCHABLE_COMMAND,
     CONSISTENCIES,
-    UNCHECKED_BYTES,
     Translator,
     farewell,
     message_of,
@@ -108,7 +106,6 @@ SWEEP_S = 1.0  # interval between checks for requests whose clients have timed o
 LATE_SWEEP_S = 5.0  # the interval when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
 
-_IN_SESSION = bytes([SESSION])  # the prefix of a command in a session
 _IMMEDIATE_KINDS = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
 _OF_DAEMON = (LOG_LEVEL, DUMP)
 _OF_BACKUP = (BACKUP, PIECE)
@@ -308,8 +305,7 @@ class ClientPort:
         self._context = None
         self._drawn = set() if self.tracing is None else self.tracing.draw(request.number for request in requests)
         try:
-            # `groupby` is lazy, so a preceding `CONTEXT` is handled before a request's key is computed.
-            for kind, group in groupby(requests, self._batchable_kind):
+            for kind, group in self._groups(requests):
                 together = list(group) if kind and has_capacity else []
                 if together and self._may_begin(caller, together):
                     with suppress(RaftError):  # fall back to one request at a time
@@ -338,6 +334,15 @@ class ClientPort:
             self._put(messages)  # these requests already count as pending
             self._sweep_alarm.set()
 
+    def _groups(self, requests: list[Request]) -> Iterable[tuple[int, Iterable[Request]]]:
+        """Group consecutive requests by `_batchable_kind`. A pipeline's frame of commands is checked in bulk."""
+        if len(requests) > 1 and not self._drawn:
+            kinds, _, _, arguments = zip(*requests, strict=True)
+            if set(kinds) == {PROPOSE} and all(map(BATCHABLE_COMMAND.fullmatch, arguments)):
+                return [(PROPOSE, requests)]
+        # `groupby` is lazy, so a preceding `CONTEXT` is handled before a request's key is computed.
+        return groupby(requests, self._batchable_kind)
+
     def _batchable_kind(self, request: Request) -> int:
         """Return a request's kind if consecutive requests of this kind can be batched, else 0.
 
@@ -345,9 +350,9 @@ class ClientPort:
         """
         kind, number, _, argument = request
         if kind == PROPOSE:
-            is_usual = argument[:1] == _IN_SESSION and self._context is None and number not in self._drawn  # type: ignore[index]
-            is_usual = is_usual and not argument.startswith(QUOTA_PREFIX, HEADER_BYTES)  # type: ignore[union-attr, arg-type]
-            return PROPOSE if is_usual and len(argument) <= UNCHECKED_BYTES else 0  # type: ignore[arg-type]
+            assert type(argument) is bytes
+            is_traced = self._context is not None or number in self._drawn
+            return PROPOSE if not is_traced and BATCHABLE_COMMAND.fullmatch(argument) else 0
         return kind if kind in (READ, READ_LEASE) else 0
 
     def _may_begin(self, caller: Caller, requests: list[Request]) -> bool:
@@ -547,7 +552,7 @@ class ClientPort:
             self._answer_error(caller, numbers, error, not caller.pending)
             return
         assert results is not None
-        encode, encoded, room_bytes = pending.encode, self._encoded, caller.room_bytes
+        encode, room_bytes = pending.encode, caller.room_bytes
         answers: list[Answer] = []
         for number, result in zip(numbers, results, strict=True):
             if room_bytes <= 0:
@@ -556,19 +561,19 @@ class ClientPort:
                 error = ReadFailed(UNREAD) if pending.is_read else OutcomeUnknown(UNREAD)
                 self._answer_error(caller, numbers[len(answers) :], error)
                 break
-            answer = encoded(encode, number, result)
+            try:
+                answer = encode(number, result)
+            except Exception as problem:  # a state machine may raise anything for a result that it cannot encode
+                answer = self._not_answerable(number, problem)
             answers.append(answer)
             if type(answer.value) is bytes:
                 room_bytes -= len(answer.value)
         self._answer(caller, answers, not caller.pending)
 
-    def _encoded(self, encode: Encode, number: int, result: Any) -> Answer:
-        try:
-            return encode(number, result)
-        except Exception as problem:  # a state machine may raise anything for a result that it cannot encode
-            error = NotAnswerable(f"{type(problem).__name__}: {text_of(problem)}")
-            self._network.statistics.count_error(error)
-            return of_error(number, error)
+    def _not_answerable(self, number: int, problem: Exception) -> Answer:
+        error = NotAnswerable(f"{type(problem).__name__}: {text_of(problem)}")
+        self._network.statistics.count_error(error)
+        return of_error(number, error)
 
     def _stop(self, pending: Pending, error: RaftError | None) -> None:
         """Cancel a watch that has seen no change, and answer its client."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from secrets import randbelow
 from typing import Any
@@ -16,6 +17,7 @@ from raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
     HEADER_BYTES,
+    SESSION,
     close,
     compare,
     expect_state,
@@ -52,6 +54,14 @@ BOARD_LEVEL = 3
 
 UNCHECKED_BYTES = 4096
 """A command up to this size is harmless to decode, so only larger ones are checked before they enter the log."""
+
+BATCHABLE_COMMAND = re.compile(
+    b"(?!.{%d}%b)" % (HEADER_BYTES, re.escape(kv_quota.PREFIX))  # does not set the quota,
+    + re.escape(bytes([SESSION]))  # belongs to a session,
+    + b".{0,%d}" % (UNCHECKED_BYTES - 1),  # and is small
+    re.DOTALL,
+)
+"""Matches a whole command that needs no check of its own before it enters the log."""
 
 _PLAIN = plain(b"")  # the prefix of a command without a session
 _LIMITS = set_limits(b"")
