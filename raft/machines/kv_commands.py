@@ -6,6 +6,8 @@ command has exactly one encoding, and trailing bytes are invalid. The store's co
 keys, each followed by its value.
 """
 
+import struct
+
 from .errors import OutOfBounds as OutOfBounds
 
 TYPE_CHECKING = False
@@ -116,8 +118,8 @@ def put_in(data: bytes) -> "tuple[bytes, bytes] | None":
     start = key_end + 4
     if (
         3 < key_end <= 3 + MAX_KEY_BYTES
-        and size - start <= MAX_VALUE_BYTES
-        and size == start + int.from_bytes(data[key_end:start], "big")
+        and 0 <= size - start <= MAX_VALUE_BYTES
+        and struct.unpack_from(">I", data, key_end)[0] == size - start
     ):
         return data[3:key_end], data[start:]
     return None

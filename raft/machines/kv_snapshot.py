@@ -65,15 +65,20 @@ def _item_pieces(blocks: "Iterable[Iterable[Stored]]") -> "Iterator[bytes]":
     """Encode the items. A stored value already ends with its revision, so it is written as it is."""
     piece_bytes = kv_commands.PIECE_BYTES
     parts: list[bytes] = []
-    size = 0
+    size = key_bytes = held_bytes = 0
+    key_length = value_length = b""
     for block in blocks:
         for key, held, lease in block:
             if held.endswith(UNCOUNTED):
                 held = held[:-8] + FIRST_SUFFIX
-            key_bytes, value_bytes = len(key), len(held) - 8
-            lease_field = lease.to_bytes(8, "big") if lease else _NO_LEASE
-            parts += (key_bytes.to_bytes(2, "big"), key, value_bytes.to_bytes(4, "big"), held, lease_field)
-            size += key_bytes + value_bytes
+            if len(key) != key_bytes:  # neighbours often have the same lengths
+                key_bytes = len(key)
+                key_length = key_bytes.to_bytes(2, "big")
+            if len(held) != held_bytes:
+                held_bytes = len(held)
+                value_length = (held_bytes - 8).to_bytes(4, "big")
+            parts += (key_length, key, value_length, held, lease.to_bytes(8, "big") if lease else _NO_LEASE)
+            size += key_bytes + held_bytes - 8
             if size >= piece_bytes:
                 yield b"".join(parts)
                 parts = []
