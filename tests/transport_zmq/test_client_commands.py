@@ -366,7 +366,7 @@ def test_status_and_member_commands_show_and_change_the_cluster(shell, nodes, tm
     assert "; check that it is running with this --client-listen" in shell("member", "add", "n4", *nowhere, code=3)
     asked = ("member", "add", "n4", "--client-endpoint", joining.port.address)
     assert "n4 does not know its own peer address; give it with --address" in shell(*asked, code=2)
-    assert "is n4" in shell("member", "add", "n5", *there, "--client-endpoint", joining.port.address, code=5)
+    assert "id, n4" in shell("member", "add", "n5", *there, "--client-endpoint", joining.port.address, code=5)
     added = shell("member", "add", "n4", "--learner", *there, "--client-endpoint", joining.port.address)
     assert added == "n4 is a learner\n"
     assert shell("member", "promote", "n4") == "n4 is a voter\n"

@@ -44,7 +44,7 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
     until(lambda: second.ask("/readyz") == (503, "not ready: it waits to be added to a cluster\n"))
 
     keys, server = KeyPair.load(tmp_path / "ann"), KeyPair.load(tmp_path / "n1").public
-    client = closing(Client(first.client_address, keys=keys, server_keys=server))
+    client = closing(Client(first.client_address, keys=keys, server_keys=server, discover=False))  # only n1 reloads
     client.put("k", "v", timeout=T)
     client.add("n2", second.address, int(second.status["incarnation"], 16), timeout=T)
 
