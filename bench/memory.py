@@ -32,6 +32,16 @@ INTERRUPTED = 130
 MIB = 1024 * 1024
 
 
+class FixedSizeStore(probe.CountingKeyValue):
+    """A store without revisions. The history of changes has its own limits, and filling it would hide a leak."""
+
+    def __quorate_level__(self, level: int) -> None:
+        pass
+
+    def __quorate_setup__(self, level: int, is_first: bool) -> None:
+        pass
+
+
 @dataclass(frozen=True)
 class Report:
     """The result of a run. `unknown` counts the commands with an unknown outcome."""
@@ -64,7 +74,7 @@ class Report:
 def measure(nodes: int, plan: Plan, show: Callable[[int], None]) -> Report:
     """Run the commands and record the curve. `show` is called at each point with the number completed."""
     config = Config(snapshot_entries=plan.snapshot_entries, snapshot_tail_entries=plan.snapshot_tail_entries)
-    with LocalCluster(nodes, machine=probe.CountingKeyValue, config=config) as cluster:
+    with LocalCluster(nodes, machine=FixedSizeStore, config=config) as cluster:
         cluster.wait_for_leader(LEADER_WITHIN_S)
         watch = Watch(cluster)
         answers = 0
