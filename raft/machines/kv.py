@@ -241,8 +241,9 @@ class KeyValue:
             # A subclass has reset the store in a command. Switch again, as a member that restores a snapshot would.
             self.__quorate_level__(self._entry_level)
         self._now_ms = now_ms
+        # Snapshots do not record an open transaction, and a subclass's own commands may not go through `apply`.
+        self._history.transaction = 0
         if self._leases.by_id:
-            self._history.transaction = 0
             for key in self._leases.expire(now_ms):
                 self._delete(key)
 

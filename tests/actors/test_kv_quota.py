@@ -132,3 +132,18 @@ def test_subclass_that_clears_itself_agrees_with_a_restored_replica(clear):
         replica.apply(Entry(2, 1, COMMAND, plain(kv_commands.put(b"a", b"1"))))
 
     assert b"".join(replayed.snapshot()) == b"".join(installed.snapshot())
+
+
+def test_subclass_with_its_own_write_agrees_with_a_restored_replica():
+    class Touching(KeyValue):
+        def apply(self, command):
+            return self._put(b"touched", b"") if command == b"touch" else super().apply(command)
+
+    replayed, installed = (SnapshotSessionMachine(Touching(), SessionLimits()) for _ in range(2))
+    replayed.apply(Entry(1, 1, COMMAND, plain(kv_commands.put(b"a", b"1"))))
+    installed.restore(replayed.snapshot())
+
+    for replica in (replayed, installed):
+        replica.apply(Entry(2, 1, COMMAND, plain(b"touch")))
+
+    assert b"".join(replayed.snapshot()) == b"".join(installed.snapshot())
