@@ -55,6 +55,8 @@ class MirrorClient(RealClient):
     async def _write(self, timeout: float) -> None:
         rng = self._rng
         self._writes += 1
+        if not rng.acts("command"):
+            return
         value = rng.pick((b"", b"%d" % self._writes))  # values repeat, so some changes show only in the revision
         with suppress(StoreFull, *_TRANSIENT):
             if self._writes <= PLAIN_WRITES:
@@ -69,6 +71,8 @@ class MirrorClient(RealClient):
         rng = self._rng
         while True:
             await self.loop.sleep(rng.unit() * 0.3)
+            if not rng.acts("read"):
+                continue
             self._replayed, self._newest = {}, {}
             with suppress(Compacted, *_TRANSIENT):
                 mirror = await self.calls.mirror(self._prefix, page_size=rng.pick((2, 3, 1000)))
