@@ -129,7 +129,7 @@ class Waiter:
         if self._wait is not None:
             yield self._member
         members = self._members()
-        leader = self._guide.leader()
+        leader = self._guide.first_reader()
         if leader in members:
             yield leader
         yield from [member for member in members if member != leader]

@@ -72,6 +72,10 @@ class LeaderTracker(ABC):
     def leader(self) -> str | None:
         """Return the id of the leader, or None if it is not known."""
 
+    def first_reader(self) -> str | None:
+        """Return the id of the member that reads and blocking queries try first, or None."""
+        return self.leader()
+
     async def wait(self, seen: int, timeout: float) -> bool:
         """Wait up to `timeout` seconds for `version` to differ from `seen`, and return whether it does."""
         if self.version == seen:
@@ -192,7 +196,7 @@ class Requester:
 
     def _readers(self, leader_last: bool) -> Iterator[str]:
         members = self._members()
-        leader = self.leadership.leader()
+        leader = self.leadership.leader() if leader_last else self.leadership.first_reader()
         if leader in members and not leader_last:
             yield leader
         yield from [member for member in members if member != leader]

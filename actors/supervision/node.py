@@ -21,6 +21,7 @@ from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, describe
 from actors.runtime.timers import GeventTimer
 from actors.tracing.ports import TracedMachine, TracedStorage
 from raft.config import Config
+from raft.driver.actor import Tick
 from raft.driver.deferred_responses import can_defer
 from raft.driver.server import server_actor
 from raft.machines.kv import KeyValue
@@ -138,6 +139,22 @@ class NodeActor(GeventActor):
         """The commit index, and the configuration as of that entry."""
         log = self._node.log
         return log.commit_index, log.configurations.at(log.commit_index)
+
+    @property
+    def commit_index(self) -> int:
+        """The index of the last entry that this node knows to be committed."""
+        return self._node.log.commit_index
+
+    def has_applied(self, index: int) -> bool:
+        """Whether the state machine reflects the entry at this index; False during a restore."""
+        return self._node.log.readable_index >= index
+
+    def announce_commit(self) -> None:
+        """Send the followers a delayed commit notice in the next batch, because one of them is waiting for it."""
+        leader = self._node.leading
+        if leader is not None and leader.commit_notice.due_ms is not None and not self.actor_stopped.is_set():
+            leader.commit_notice.hurry(self._node.now)
+            self.actor_inbox.put(Tick())
 
     @property
     def committed_on_disk(self) -> tuple[int, Configuration]:

@@ -16,7 +16,7 @@ from raft.membership import Configuration
 from raft.snapshot import Snapshot
 from transport_zmq.errors import BackupCutOff, NotUnderstood, PortOverloaded
 
-from .cluster_connections import ClusterConnections
+from .links import Links
 from .node_connection import NodeConnection, ReadPiece, Reply, TakeCopy
 
 
@@ -24,7 +24,7 @@ async def back_up(
     file: Path | BinaryIO,
     deadline: Deadline,
     requester: Requester,
-    links: ClusterConnections,
+    links: Links,
     loop: Loop,
     lock: Lock,
     *,
@@ -48,9 +48,7 @@ async def back_up(
         lock.release()
 
 
-async def _take_copy(
-    deadline: Deadline, requester: Requester, links: ClusterConnections
-) -> tuple[NodeConnection, Snapshot]:
+async def _take_copy(deadline: Deadline, requester: Requester, links: Links) -> tuple[NodeConnection, Snapshot]:
     """Have an up-to-date member copy its state; return the connection to it, and the copy's metadata."""
     await links.about(deadline)
     request = _BackupRequest(links)
@@ -88,7 +86,7 @@ async def _download(node: NodeConnection, writer: BackupWriter | StreamWriter, l
 class _BackupRequest:
     """Builds the backup request. A refusal becomes a retryable `ReadFailed` if another member might accept."""
 
-    def __init__(self, links: ClusterConnections) -> None:
+    def __init__(self, links: Links) -> None:
         self.found_busy_member = False
         self._links = links
         self._older: set[str] = set()  # refusals from members that run an older version

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO, Generic, TypeVar
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import SOON_S, Deadline, Pause
@@ -18,6 +18,7 @@ from actors.client.stale_read import StaleRead
 from actors.errors import NodeStopped, NotKeyValue, ResultNotKept, UnknownNode
 from actors.machine import declared_name
 from actors.runtime.loop import Loop, TimedOut
+from actors.tracing.client import ClientTracing
 from raft.changes import Change
 from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import InvalidCommand, RaftError, ReadFailed, TransferRefused
@@ -33,11 +34,14 @@ from transport_zmq.wire.client_codec import DUMP, LOG_LEVEL, STATUS
 
 from .cluster_connections import ClusterConnections
 from .dispatch import DaemonRequest
+from .links import Links
 from .member_list import Discovery
 from .settings import Settings
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
+
+L = TypeVar("L", bound=Links)
 
 TARGET_S = 2.0  # how long a new leader may need to learn which voters could take over
 
@@ -72,27 +76,22 @@ class EndpointStatus:
     problem: str | None
 
 
-class ClientCore:
-    """Implements `dispatch.Core` over the network.
+class LinkedCore(Generic[L]):
+    """Implements `dispatch.Core` over links to the members.
 
     Attributes:
         links: the connections to the members.
         decode: decodes a state machine result from bytes.
     """
 
-    def __init__(self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> None:
-        endpoints, machine, keys, server_keys, tracing = settings
-        ways = [(Address.parse(each), server_keys[index : index + 1]) for index, each in enumerate(endpoints)]
-        self.keys = keys
+    def __init__(self, machine: Any, loop: Loop, links: L, tracing: ClientTracing | None = None) -> None:
         self.closed = False
         self._loop = loop
         self._tracing = tracing
-        self._machine = None if machine is None else machine()
+        self._machine = machine
         self.is_key_value = isinstance(self._machine, KeyValue)
         self.decode: Callable[[bytes], Any] = getattr(self._machine, "decode_result", result_codec.decode)
-        security = None if keys is None else Security(keys, AllowList(None))
-        self._network = Network(security, resolve=resolve, loop=loop)
-        self.links = ClusterConnections(self._network, ways, discovery)
+        self.links = links
         self._client = Requester(self.links.members, self.links.submit, self.links)
         self._backup_lock = loop.lock()
         self._session: SessionClient | None = None
@@ -117,11 +116,9 @@ class ClientCore:
             self.links.leave(session)
         self.closed = True
         self.links.close()
-        self._network.leave()
 
     def end(self) -> None:
         """Release the remaining resources after `leave`. This may block briefly; any thread may call it."""
-        self._network.end()
 
     def check_open(self) -> None:
         """Raise `ClientClosed` after `leave`."""
@@ -333,6 +330,28 @@ class ClientCore:
             raise WrongMachine(str(about.machine), type(self._machine).__name__)
         self._is_checked = True
         return about
+
+
+class ClientCore(LinkedCore[ClusterConnections]):
+    """The core of a client, which connects to the members' client ports."""
+
+    def __init__(self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> None:
+        endpoints, machine, keys, server_keys, tracing = settings
+        ways = [(Address.parse(each), server_keys[index : index + 1]) for index, each in enumerate(endpoints)]
+        self.keys = keys
+        instance = None if machine is None else machine()  # first, because it may raise
+        security = None if keys is None else Security(keys, AllowList(None))
+        self._network = Network(security, resolve=resolve, loop=loop)
+        super().__init__(instance, loop, ClusterConnections(self._network, ways, discovery), tracing)
+
+    def leave(self) -> None:
+        """Also detach the network from the loop."""
+        super().leave()
+        self._network.leave()
+
+    def end(self) -> None:
+        """Wait for ZeroMQ's I/O thread to exit."""
+        self._network.end()
 
 
 def _in_doubt(error: Exception) -> Exception:

@@ -13,7 +13,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from actors.client.deadline import Deadline
-from actors.client.requester import LeaderTracker
 from actors.errors import NodeStopped, Unavailable
 from actors.runtime.loop import PendingResult
 from raft.driver.requests import Propose
@@ -24,6 +23,7 @@ from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.alarm import Alarm
 from transport_zmq.sockets.network import Network
 
+from .links import Links
 from .member_list import Discovery
 from .node_connection import About, NodeConnection
 
@@ -42,7 +42,7 @@ UNREACHABLE_S = 10.0  # how long a client that is being served keeps dialing a d
 MAX_DISCOVERED = 2 * MAX_MEMBERS  # leaves room for removed members whose connections are not closed yet
 
 
-class ClusterConnections(LeaderTracker):
+class ClusterConnections(Links):
     """The connections to all nodes that a client knows.
 
     A refused request is worth retrying when a node connects, disconnects, or reports that it is the leader.

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import repeat
 from operator import attrgetter
-from typing import Any
+from typing import Any, Protocol
 
 from actors.runtime.loop import Stop
 from actors.tracing.context import CURRENT
@@ -105,6 +105,11 @@ class About:
     members: Sequence[str] = ()
     commit_index: int = 0
 
+    @classmethod
+    def of(cls, told: dict[str, Any]) -> About:
+        """Read an answer to `HELLO`, ignoring unknown fields; raise `TypeError` if a required one is missing."""
+        return cls(**{name: told[name] for name in cls.__dataclass_fields__ if name in told})
+
 
 class TakeCopy(Backup):
     """Starts a backup. Only the connection that sends this request can fetch the copy, so it sets `connection`."""
@@ -119,6 +124,24 @@ class ReadPiece:
 
     def __init__(self, reply: Reply) -> None:
         self.reply = reply
+
+
+class Carrier(Protocol):
+    """What a `NodeConnection` needs from its `Channel`, which documents these members."""
+
+    unresolved: list[str]
+
+    @property
+    def connected(self) -> bool: ...
+
+    @property
+    def carries_bulk(self) -> bool: ...
+
+    def send(self, frame: bytes) -> bool: ...
+
+    def reconsider(self) -> None: ...
+
+    def close(self, linger_ms: int = 0) -> None: ...
 
 
 _Pending = tuple[int, Reply, float]
@@ -191,7 +214,7 @@ class NodeConnection:
         self._alarm = Alarm(CHECK_INTERVAL_S, self._check_pending, network.loop)
         self._late_alarm = Alarm(WAIT_S, self._check_pending, network.loop)
         self._keys: list[str | None] = [*server_keys] if server_keys else [None]
-        self._channel = Channel(address, network.resolve, lambda: self._keys, self._connect, network.loop)
+        self._channel = self._open_channel()
 
     @property
     def name(self) -> str:
@@ -384,6 +407,10 @@ class NodeConnection:
 
     # Responses
 
+    def _open_channel(self) -> Carrier:
+        network = self._network
+        return Channel(self.address, network.resolve, lambda: self._keys, self._connect, network.loop)
+
     def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
         def changed() -> None:
             on_change()
@@ -448,7 +475,7 @@ class NodeConnection:
         self._greeted = False
         if error is None:
             try:
-                self.about = About(**{name: told[name] for name in About.__dataclass_fields__ if name in told})
+                self.about = About.of(told)
                 self.member = self.about.member
                 self.is_elsewhere = False
                 if self.about.leader is not None:

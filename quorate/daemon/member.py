@@ -49,6 +49,7 @@ from .client_addresses import ClientAddresses, reachable
 from .disk_watch import DiskWatch
 from .errors import MAX_SHOWN, ConflictingSettings, MissingLibrary, MissingSetting
 from .event_history import ENDING, STARTED, EventHistory
+from .forwarding import Forwarding
 from .host_names import HostNames
 from .http import HttpServer
 from .logs import EventLog
@@ -130,6 +131,7 @@ class Member:
             LIMITS,
             self._client_addresses,
         )
+        self.forwarding = Forwarding(self._network, self._transport, self.clients, self._client_addresses)
         first = self._configuration
         self._storage = DirectoryStorage(
             settings.data_dir,
@@ -283,6 +285,7 @@ class Member:
             self._metrics.end()
         if self._http is not None:
             self._http.close()
+        self.forwarding.close()
         self.clients.close()
         self.clients.release()
         self._transport.release()
@@ -328,6 +331,7 @@ class Member:
         self._transport.feature_level = lambda: actor.feature_level
         self._transport.tracing = self.clients.tracing = tracing
         self.clients.open(actor, machine)
+        self.forwarding.actor = actor
         self.state.begin(actor, self.supervisor)
         self._streams.history.note(STARTED)
         return actor
@@ -341,6 +345,7 @@ class Member:
 
     def _after_turn(self) -> None:
         self._streams.notify()
+        self.forwarding.after_turn()
         now_s = time.monotonic()
         if now_s >= self._next_check_s:
             self._next_check_s = now_s + self.settings.election_timeout_ms / 1000 / CHECKS_PER_TIMEOUT

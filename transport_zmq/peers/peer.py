@@ -21,7 +21,7 @@ from transport_zmq.wire.limits import Limits
 
 @dataclass
 class Link:
-    """A pair of channels to one peer address, so that heartbeats never queue behind snapshot chunks."""
+    """A pair of channels to one peer address, so that heartbeats never queue behind snapshot chunks or calls."""
 
     channel: Channel
     snapshot_channel: Channel
@@ -41,6 +41,7 @@ class Peer:
     Attributes:
         links: the `Link` to each of the peer's addresses.
         answers_probes: whether the peer's release answers probes; known once the peer has sent a probe itself.
+        accepts_calls: whether the peer has sent or answered a probe since the last connect, which 0.1 never does.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class Peer:
         self.name = name
         self.links: dict[str, Link] = {}
         self.answers_probes = False
+        self.accepts_calls = False
         self._on_connected = on_connected
         self._network = network
         self._limits = limits
@@ -76,6 +78,12 @@ class Peer:
         """The address that answered a probe, or the connected address if the peer predates probes; else empty."""
         connected = (at for at, link in self._used.items() if link.channel.connected)
         return next((at for at in connected if at in self.proofs or not self.answers_probes), "")
+
+    @property
+    def call_link(self) -> Link | None:
+        """The link for forwarded calls, or None. There is only one, because a call must not arrive twice."""
+        links = [link for link in self._used.values() if link.channel.connected and link.snapshot_channel.connected]
+        return links[0] if len(links) == 1 else next((link for link in links if link.answered_by), None)
 
     @property
     def unresolved(self) -> list[str]:
@@ -102,6 +110,7 @@ class Peer:
         links = [link for link in self.links.values() if link.nonce == nonce != 0]
         for link in links:
             link.answered_by = incarnation
+            self.accepts_calls = True
         return bool(links)
 
     def greet(self, frame: bytes) -> None:
@@ -139,6 +148,7 @@ class Peer:
     def _link(self, address: Address) -> Link:
         def on_connected() -> None:
             link.nonce, link.answered_by = secrets.randbits(64) or 1, 0  # another process may listen there now
+            self.accepts_calls = False
             self._on_connected(self)
 
         link = Link(self._channel(address, on_connected), self._channel(address))

@@ -1,8 +1,8 @@
 """The ZeroMQ transport between members; implements `actors.ports.Transport`.
 
 All connections are one-way. A member sends through its own PUSH sockets and receives everything on one PULL socket. It
-has two channels (connections to the same port) to each peer: one for snapshot chunks and one for everything else, so
-that heartbeats never wait behind a snapshot.
+has two channels (connections to the same port) to each peer: one for snapshot chunks and forwarded calls, and one for
+everything else, so that heartbeats never wait behind bulk data.
 """
 
 from __future__ import annotations
@@ -23,19 +23,20 @@ from raft.features import BASE_LEVEL
 from raft.members.leader_loss import MemberDown
 from raft.membership import Configuration
 from raft.messages import Message
-from transport_zmq.refusal import CLUSTER, SENDER, TOO_LARGE, Refusal
+from transport_zmq.refusal import CLUSTER, FRAME_KIND, SENDER, TOO_LARGE, Refusal
 from transport_zmq.security.allow_list import PEER as PEER_ROLE
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.listener import Listener
 from transport_zmq.sockets.network import Network
 from transport_zmq.sockets.security import source_of
 from transport_zmq.statistics import NO_PEER, NODE_DOWN
-from transport_zmq.wire import contexts, probes
+from transport_zmq.wire import calls, contexts, probes
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.contexts import CONTEXTS
 from transport_zmq.wire.frame import PEER, Header, split
 from transport_zmq.wire.framing import Framer
 from transport_zmq.wire.limits import Limits
+from transport_zmq.wire.rows import OVERHEAD_BYTES
 from transport_zmq.wire.versions import version_at
 
 from .boards import Board, Boards
@@ -46,6 +47,9 @@ if TYPE_CHECKING:
 
 ASK_S = 5.0  # interval at which a tracing member asks its peers for trace contexts
 ONLY_WITNESS = "in a cluster with servers a board is a witness, and stores nothing"
+
+_CALL_KINDS = (calls.CALLS, calls.RESULTS)
+_OTHER_KINDS = (CONTEXTS, probes.ANSWER, *_CALL_KINDS)  # the frames that carry no Raft messages
 
 
 class PeerTransport:
@@ -73,6 +77,7 @@ class PeerTransport:
         elsewhere: the peers whose last frame carried another cluster's id.
         client_addresses: the client addresses that peers have sent, by id.
         tracing: the node's tracing, or None. Replace it when the node starts.
+        on_call: called with each `calls` frame from an authenticated peer; may raise `Refusal`. None refuses them all.
     """
 
     def __init__(
@@ -100,6 +105,7 @@ class PeerTransport:
         self.elsewhere: set[str] = set()
         self.client_addresses: dict[str, str] = {}
         self.tracing: MemberTracing | None = None
+        self.on_call: Callable[[Header, calls.Part], None] | None = None
         self._tracers: set[str] = set()  # peers that have asked for trace contexts since they connected
         self._ask_at_s = 0.0
         self._unpacker = MessageUnpacker(limits)
@@ -207,6 +213,27 @@ class PeerTransport:
                     peer.send(self._framer, to_send)
         finally:
             self._framer.forget()
+
+    def call_route(self, member: str) -> int:
+        """Return a number that identifies the current connection to a peer; 0 if calls cannot be sent to it."""
+        peer = self._peers.get(member)
+        link = peer.call_link if isinstance(peer, Peer) and peer.accepts_calls else None
+        return 0 if link is None else link.nonce
+
+    def send_call(self, kind: int, member: str, stream: int, commit_index: int, frame: bytes) -> bool:
+        """Send a frame of the client protocol to a peer, as `CALLS` or `RESULTS`; return whether it was queued.
+
+        Results are not queued behind a backlog, since their sender can hold them and apply backpressure.
+        """
+        peer = self._peers.get(member)
+        link = peer.call_link if isinstance(peer, Peer) else None
+        if link is None or (kind == calls.RESULTS and link.snapshot_channel.has_backlog):
+            return False
+        header = Header(kind, *self.signature(), self.member, member)
+        part_bytes = len(frame) if kind == calls.CALLS else self._limits.frame_bytes - OVERHEAD_BYTES
+        for each in calls.frames_of(header, stream, commit_index, frame, part_bytes):
+            link.snapshot_channel.send(each)
+        return True
 
     def keys_changed(self) -> None:
         """Close connections to and from peers whose keys were removed. Call after reloading the key files."""
@@ -342,7 +369,7 @@ class PeerTransport:
         if probe.sender == self.member and self.member in self._namesakes:
             self._namesakes[self.member].prove(probe.incarnation, incarnation)
         elif isinstance(peer, Peer) and incarnation:
-            peer.answers_probes = True
+            peer.answers_probes = peer.accepts_calls = True
             self._relink()
             header = Header(probes.ANSWER, cluster, incarnation, self.member, probe.sender, self.book.own)
             peer.greet(probes.answer(header, probe, self.book.proven()))
@@ -367,7 +394,10 @@ class PeerTransport:
                 self.book.hear(sender, header.address, header.incarnation, header.cluster)  # may not be sent again
                 return
             if header.kind != PEER:
-                (self._take_contexts if header.kind == CONTEXTS else self._take_answer)(header, body)
+                if header.kind in _CALL_KINDS:
+                    self._take_call(header, body)
+                else:
+                    (self._take_contexts if header.kind == CONTEXTS else self._take_answer)(header, body)
                 statistics.count_received(len(frame), 0)
                 return
             messages = self._unpacker.unpack(body, header)
@@ -391,6 +421,11 @@ class PeerTransport:
         except ActorDeadError:
             statistics.dropped[NODE_DOWN] += 1
 
+    def _take_call(self, header: Header, body: memoryview) -> None:
+        if self.on_call is None:
+            raise Refusal(FRAME_KIND, f"{header.kind}; this member does not serve forwarded calls")
+        self.on_call(header, calls.part_in(header.kind, body))
+
     def _take_contexts(self, _: Header, body: memoryview) -> None:
         for index, term, context in contexts.contexts_in(body):
             if self.tracing is not None:
@@ -404,7 +439,7 @@ class PeerTransport:
         grant = None if security is None else security.granted(frame, PEER_ROLE)
         header, body = split(frame.bytes)
         try:
-            header.check(header.kind if header.kind in (CONTEXTS, probes.ANSWER) else PEER, self.member, self._cluster)
+            header.check(header.kind if header.kind in _OTHER_KINDS else PEER, self.member, self._cluster)
         except Refusal as refusal:
             if refusal.reason == CLUSTER and header.sender in self._peers:
                 self.elsewhere.add(header.sender)

@@ -19,6 +19,8 @@ from raft.storage.fingerprint import EMPTY, extended
 from transport_zmq.errors import NotAnswerable, PortOverloaded
 from transport_zmq.sockets.alarm import Alarm
 
+from .client_session import ConnectionId
+
 PIECE_BYTES = 1024 * 1024  # minimum piece size, except for the last piece; pieces stay below twice this
 TURN_S = 0.002  # building a piece yields to the event loop after this long
 MAX_BACKUPS = 4  # concurrent backups; each one pins state that has since been overwritten
@@ -42,13 +44,13 @@ class Backups:
 
     def __init__(self, member: str) -> None:
         self._member = member
-        self._copies: dict[bytes, _Copy] = {}
+        self._copies: dict[ConnectionId, _Copy] = {}
         self._alarm = Alarm(EXPIRY_S, self._sweep)
 
     def __len__(self) -> int:
         return len(self._copies)
 
-    def begin(self, connection: bytes, reply: Reply) -> Reply:
+    def begin(self, connection: ConnectionId, reply: Reply) -> Reply:
         """Reserve a backup slot, dropping the connection's earlier backup; return the callback for the new one.
 
         Raises:
@@ -75,7 +77,7 @@ class Backups:
 
         return taken
 
-    def read(self, connection: bytes, reply: Reply) -> None:
+    def read(self, connection: ConnectionId, reply: Reply) -> None:
         """Send a client the next chunk of its backup."""
         copy = self._copies.get(connection)
         content = None if copy is None else copy.content
@@ -96,7 +98,7 @@ class Backups:
         if self._copies:
             self._alarm.set()
 
-    def _make(self, connection: bytes, copy: _Copy, content: Iterator[bytes], reply: Reply) -> None:
+    def _make(self, connection: ConnectionId, copy: _Copy, content: Iterator[bytes], reply: Reply) -> None:
         parts: list[bytes] = []
         size = 0
         until_s = time.monotonic() + TURN_S
@@ -126,7 +128,7 @@ class Backups:
             self._drop(connection, copy)
         reply(None, (data, end))
 
-    def _drop(self, connection: bytes, copy: _Copy) -> None:
+    def _drop(self, connection: ConnectionId, copy: _Copy) -> None:
         if self._copies.get(connection) is copy:
             del self._copies[connection]
 

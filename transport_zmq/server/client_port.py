@@ -31,7 +31,7 @@ from actors.errors import NodeStopped, TakesNoSnapshots
 from actors.supervision.node import NodeActor
 from actors.text import text_of
 from actors.tracing.context import TraceContext
-from raft.driver.requests import Backup, ProposeAll, ReadAll
+from raft.driver.requests import Backup, ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
 from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed
 from raft.machines import result_codec
 from raft.machines.protocols import StateMachine
@@ -83,7 +83,7 @@ from transport_zmq.wire.limits import REQUEST_VALUES, ClientLimits
 
 from .admission import AdmissionControl
 from .backups import Backups
-from .client_session import Caller, Encode, Pending
+from .client_session import Caller, ConnectionId, Encode, Pending, Send
 from .node_info import greeting, report, ways
 from .translation import (
     BATCHABLE_COMMAND,
@@ -111,6 +111,10 @@ _OF_DAEMON = (LOG_LEVEL, DUMP)
 _OF_BACKUP = (BACKUP, PIECE)
 _ADMIN_KINDS = (CHANGE, TRANSFER, *_OF_DAEMON, *_OF_BACKUP)  # a backup contains every client's session (contract A2)
 _OUT_OF_BAND_KINDS = frozenset((*_OF_DAEMON, *_OF_BACKUP))
+_LEADER_KINDS = frozenset((PROPOSE, CHANGE, TRANSFER, LEAVE))
+_LEADER_MESSAGES = (Propose, ChangeMembership, TransferLeadership)
+
+Forward = Callable[[Any], None]  # sends a message to the leader; the result of a proposal comes back encoded
 
 
 class ClientPort:
@@ -129,6 +133,7 @@ class ClientPort:
         set_log_level: sets the log level, unless passed None, and returns the current level. None without a daemon.
         dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
         tracing: the node's tracing, or None. Replace it when the node starts.
+        relay: returns how to reach the leader if clients cannot be redirected to it, and None otherwise.
     """
 
     def __init__(
@@ -144,6 +149,9 @@ class ClientPort:
         self.set_log_level: Callable[[str | None], str] | None = None
         self.dump: Callable[[], bytes] | None = None
         self.tracing: MemberTracing | None = None
+        self.relay: Callable[[], Forward | None] = lambda: None
+        self._forward: Forward | None = None  # from `relay`, for the current frame
+        self._is_released = False
         self._context: TraceContext | None = None  # trace context of the next request in the frame
         self._drawn: set[int] = set()  # requests in that frame sampled by this node, not by their client
         self._network = network
@@ -159,7 +167,7 @@ class ClientPort:
         self._machine: StateMachine | None = None
         self._translator = Translator(result_codec.encode)
         self._draining = False
-        self._callers: dict[bytes, Caller] = {}
+        self._callers: dict[ConnectionId, Caller] = {}
         self._admission = AdmissionControl(limits, network.statistics)
         self._described: dict[int, bytes] = {}  # this loop iteration's encoded node information, by request kind
         self._answered: dict[Caller, None] = {}  # ordered set of clients to flush after this iteration
@@ -175,6 +183,11 @@ class ClientPort:
         """The bound address, with the actual port. Valid after `listen`."""
         assert self._listener is not None, "the port is not open"
         return str(self._listener.address)
+
+    @property
+    def frame_bytes(self) -> int:
+        """The size of the largest frame that the port accepts."""
+        return self._limits.frame_bytes
 
     @property
     def connections(self) -> int:
@@ -198,6 +211,7 @@ class ClientPort:
             InsecureBind: there are no keys, and other machines could reach the port.
             CannotListen: the port is in use.
         """
+        self._is_released = False
         if self._listener is None:
             self._network.check_bind(self._listen)
             limits = self._limits
@@ -216,6 +230,22 @@ class ClientPort:
         self._machine = machine
         self._translator = Translator(getattr(machine, "encode_result", result_codec.encode))
         self._draining = False
+
+    def serve(self, connection: str, member: str, frame: bytes, send: Send) -> None:
+        """Serve a frame of requests from an authenticated member, which may do everything that an admin may.
+
+        Args:
+            connection: identifies the sequence in which the requests are numbered.
+            send: sends a frame of answers back.
+        """
+        try:
+            cluster, requests = self._requests_in(frame)
+            caller = self._callers.get(connection) or self._new_caller(connection, send)
+        except Refusal as refusal:
+            self._network.statistics.refuse(refusal.reason, refusal.detail, member)
+            return
+        self._forward = None  # forwarding again could go in circles
+        self._serve(caller, None, cluster, requests, len(frame), lambda: member)
 
     def drain(self, timeout: float) -> bool:
         """Refuse new requests, and wait up to `timeout` seconds for the pending ones to be answered.
@@ -266,6 +296,7 @@ class ClientPort:
     def release(self) -> None:
         """Close the port, and forget all clients."""
         self.close()
+        self._is_released = True
         if self._flush_soon is not None:
             self._flush_soon.stop()
             self._flush_soon = None
@@ -285,20 +316,37 @@ class ClientPort:
     def _receive(self, connection: bytes, frame: zmq.Frame) -> None:
         statistics = self._network.statistics
         try:
-            grant, cluster, requests = self._opened(frame)
-            caller = self._caller(connection, frame)
+            security = self._network.security
+            grant = None if security is None else security.granted(frame, CLIENT)
+            cluster, requests = self._requests_in(frame)
+            assert self._listener is not None
+            caller = self._callers.get(connection)
+            caller = caller or self._new_caller(connection, self._listener.send, descriptor_of(frame))
         except Refusal as refusal:
             statistics.refuse(refusal.reason, refusal.detail, source_of(frame))
             return
         statistics.count_received(len(frame), len(requests))
+        self._forward = self.relay() if any(request.kind in _LEADER_KINDS for request in requests) else None
+        self._serve(caller, grant, cluster, requests, len(frame), partial(source_of, frame))
+
+    def _serve(
+        self,
+        caller: Caller,
+        grant: Grant | None,
+        cluster: int,
+        requests: list[Request],
+        size: int,
+        source: Callable[[], str],
+    ) -> None:
+        statistics = self._network.statistics
         statistics.client_requests += len(requests)
         own = self._cluster
         if cluster and own and cluster != own:
-            statistics.refuse(CLUSTER, f"{cluster:x}, this is {own:x}", source_of(frame))
+            statistics.refuse(CLUSTER, f"{cluster:x}, this is {own:x}", source())
             self._answer_error(caller, [0], AnotherCluster())
             return
         now_s = time.monotonic()
-        has_capacity = self._admission.has_capacity(caller, len(requests), len(frame))
+        has_capacity = self._admission.has_capacity(caller, len(requests), size)
         messages: list[Any] = []
         budget = result_codec.Budget(self._limits.frame_values)
         budget.spend(REQUEST_VALUES * (len(requests) - 1))
@@ -306,7 +354,7 @@ class ClientPort:
         self._drawn = set() if self.tracing is None else self.tracing.draw(request.number for request in requests)
         try:
             for kind, group in self._groups(requests):
-                together = list(group) if kind and has_capacity else []
+                together = list(group) if kind and has_capacity and self._forward is None else []
                 if together and self._may_begin(caller, together):
                     with suppress(RaftError):  # fall back to one request at a time
                         messages.append(self._batch_message(caller, kind, together, now_s, budget))
@@ -327,7 +375,7 @@ class ClientPort:
                         else:
                             messages.append(self._message(caller, request, grant, now_s, has_capacity, budget))
                     except Refusal as refusal:
-                        statistics.refuse(refusal.reason, refusal.detail, source_of(frame))
+                        statistics.refuse(refusal.reason, refusal.detail, source())
                     except RaftError as error:
                         self._answer_error(caller, [request.number], error)
         finally:
@@ -392,32 +440,25 @@ class ClientPort:
             raise ReadFailed(UNREAD)
         return self._translator.encode(result)
 
-    def _opened(self, frame: zmq.Frame) -> tuple[Grant | None, int, list[Request]]:
-        """Return the client's permissions, the cluster id in the frame, and the frame's requests."""
+    def _requests_in(self, frame: zmq.Frame | bytes) -> tuple[int, list[Request]]:
+        """Return the cluster id in a frame, and the frame's requests."""
         if len(frame) > self._limits.frame_bytes:
             raise Refusal(TOO_LARGE, f"{len(frame)} bytes, at most {self._limits.frame_bytes}")
-        security = self._network.security
-        grant = None if security is None else security.granted(frame, CLIENT)
-        cluster, body = split(frame.bytes, REQUESTS)
-        return grant, cluster, self._reader.requests(body)
+        cluster, body = split(frame if isinstance(frame, bytes) else frame.bytes, REQUESTS)
+        return cluster, self._reader.requests(body)
 
-    def _caller(self, connection: bytes, frame: zmq.Frame) -> Caller:
-        caller = self._callers.get(connection)
-        if caller is None:
-            if len(self._callers) >= self._limits.clients:
-                raise Refusal(TOO_MANY_CLIENTS, f"{self._limits.clients} clients already have pending requests")
-            assert self._listener is not None
-            statistics, answer_bytes = self._network.statistics, self._limits.answer_bytes
-            send, descriptor = self._listener.send, descriptor_of(frame)
-            caller = Caller(connection, send, self._packer, statistics, answer_bytes, descriptor)
-            self._callers[connection] = caller
+    def _new_caller(self, connection: ConnectionId, send: Send, descriptor: int = -1) -> Caller:
+        if len(self._callers) >= self._limits.clients:
+            raise Refusal(TOO_MANY_CLIENTS, f"{self._limits.clients} clients already have pending requests")
+        caller = Caller(connection, send, self._packer, self._network.statistics, self._limits.answer_bytes, descriptor)
+        self._callers[connection] = caller
         return caller
 
     def _answer_at_once(self, caller: Caller, request: Request) -> None:
         """Answer a request that the client port can handle without the node."""
         kind, number, _, argument = request
         if kind == HELLO:
-            self._answer(caller, [Answer(number, DONE, self._once(HELLO, self._hello))])
+            self._answer(caller, [Answer(number, DONE, self._once(HELLO, self.hello))])
         elif kind == STATUS:
             self._answer(caller, [Answer(number, DONE, self._once(STATUS, self.status))])
         elif kind == LEAVE:
@@ -505,17 +546,24 @@ class ClientPort:
         if not has_capacity:
             self._admission.check(caller, size)
         is_read = kind in CONSISTENCIES or kind == WATCH
-        encode = self._translator.encoder(request)
+        is_forwarded = kind == PROPOSE and self._forward is not None
+        encode = of_reply if is_forwarded else self._translator.encoder(request)
         pending = Pending(caller, [number], is_read, encode, size, now_s + grace_ms / 1000)
         message = message_of(request, partial(self._on_reply, pending), actor, budget)
         if kind == WATCH:
             self._watches.begin(pending, actor, message)
         self._admission.begin(pending)
-        if self.tracing is not None and kind == PROPOSE and (context is not None or number in self._drawn):
+        is_traced = kind == PROPOSE and not is_forwarded and (context is not None or number in self._drawn)
+        if self.tracing is not None and is_traced:
             self.tracing.trace(message, context)
         return message
 
     def _put(self, messages: list[Any]) -> None:
+        if self._forward is not None:
+            for message in messages:
+                if isinstance(message, _LEADER_MESSAGES):
+                    self._forward(message)
+            messages[:] = [message for message in messages if not isinstance(message, _LEADER_MESSAGES)]
         if messages:
             assert self._actor is not None, "messages exist only while there is a node"
             try:
@@ -591,7 +639,7 @@ class ClientPort:
         self._answer(caller, [of_error(number, error) for number in numbers], is_last)
 
     def _answer(self, caller: Caller, answers: list[Answer], is_last: bool = False) -> None:
-        if self._listener is None:
+        if self._is_released:
             return
         if caller.answer(answers) or is_last:
             # Flush early: either the batch is full, or no other answer could be added to it.
@@ -652,9 +700,12 @@ class ClientPort:
     def _cluster(self) -> int:
         return 0 if self._actor is None else self._actor.cluster
 
-    def _hello(self) -> dict[str, Any]:
+    def hello(self) -> dict[str, Any]:
+        """Return the answer to `HELLO`."""
         actor = self._actor
         leader = None if actor is None or self._draining else actor.leader
+        if leader is not None and self.relay() is not None:
+            leader = self._member  # clients of all releases take this to mean: send your writes here
         limits = (None if actor is None else actor.session_limits) or self._session_limits
         about = greeting(self._member, leader, self._machine, limits, self._limits.frame_bytes)
         if actor is not None:

@@ -14,7 +14,8 @@ from transport_zmq.wire.limits import BATCH_ITEMS
 FRAME_BYTES = 256 * 1024  # a frame of answers is sent when it reaches this size
 SLOW_S = 10.0  # a client that reads nothing for this long loses its queued answers
 
-Send = Callable[[bytes, bytes], str]  # takes a connection and a frame; see `ClientListener.send`
+ConnectionId = bytes | str  # a ZeroMQ routing id, or a name for a member's requests
+Send = Callable[[Any, bytes], str]  # takes a connection and a frame; see `ClientListener.send`
 Encode = Callable[[int, Any], Answer]  # takes a request number and the node's reply
 
 
@@ -47,7 +48,7 @@ class Caller:
     """The server-side state of one client with pending requests or queued responses.
 
     Args:
-        connection: the client's ZeroMQ routing id.
+        connection: identifies the client; passed to `send`.
         answer_bytes: once this many bytes are queued, the client gets errors instead of results.
         descriptor: the client connection's file descriptor; -1 if unknown.
 
@@ -60,7 +61,7 @@ class Caller:
 
     def __init__(
         self,
-        connection: bytes,
+        connection: ConnectionId,
         send: Send,
         packer: RowPacker,
         statistics: Statistics,

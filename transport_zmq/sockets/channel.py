@@ -65,6 +65,11 @@ class Channel:
         return self._connection is not None and self._connection.carries_bulk
 
     @property
+    def has_backlog(self) -> bool:
+        """Whether frames are waiting for the peer to read earlier ones."""
+        return self._connection is not None and self._connection.has_backlog
+
+    @property
     def sends_bulk(self) -> bool:
         """Whether a large frame is still in flight to the peer."""
         return self._connection is not None and self._connection.sends_bulk

@@ -113,6 +113,11 @@ class Connection:
         return self._watchdog.carries_bulk
 
     @property
+    def has_backlog(self) -> bool:
+        """Whether ZeroMQ's own queue is full, so that frames wait here."""
+        return bool(self._queue)
+
+    @property
     def sends_bulk(self) -> bool:
         """Whether a large frame is still in flight to the peer."""
         return bool(self._queue) or (self.connected and self._watchdog.sends_bulk)

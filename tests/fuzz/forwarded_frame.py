@@ -1,0 +1,22 @@
+"""A frame on the peer port that wraps a frame of the client protocol."""
+
+from tests.fuzz import client_frame
+from transport_zmq.refusal import Refusal
+from transport_zmq.wire import calls
+from transport_zmq.wire.frame import Header, split
+
+
+def samples():
+    headers = [Header(kind, 7, 9, "n1", "n2") for kind in (calls.CALLS, calls.RESULTS)]
+    wrapped = client_frame.samples()[:4]
+    return [frame for header in headers for each in wrapped for frame in calls.frames_of(header, 5, 3, each, len(each))]
+
+
+def parse(data):
+    try:
+        header, body = split(data)
+        part = calls.part_in(header.kind, body)
+    except Refusal:
+        return False
+    assert 0 <= part.offset < part.offset + len(part.data) <= part.total <= calls.MAX_TOTAL_BYTES
+    return client_frame.parse(part.data)
