@@ -71,6 +71,7 @@ nav:
       - Overview: overview.md
   - Guides:
       - get-started.md
+      - member.md
       - clients.md
       - recipes.md
       - embedded.md
@@ -93,6 +94,7 @@ nav:
   - Reference:
       - Python API:
           - api/index.md
+          - api/member.md
           - api/clients.md
           - api/embedded.md
           - api/recipes.md

@@ -7,6 +7,7 @@
 
 Where to start:
 
+- `Member` and `AsyncMember` make this program one member of a cluster.
 - `LocalCluster` runs a cluster in this process. `Client` and `AsyncClient` connect to one started by `quorate serve`.
 - `Machine`, `command` and `query` define a replicated state machine, and `Simulation` tests it under faults.
 - `Lock`, `Semaphore`, `Election`, `Counter` and `Barrier` coordinate programs.
@@ -44,6 +45,8 @@ _EXPORTS = {
     "quorate.client.transactions": "Batch Outcome Transaction",
     "quorate.client.watches": "Event Watch",
     "quorate.cluster.local_cluster": "LocalCluster",
+    "quorate.member.async_member": "AsyncMember",
+    "quorate.member.member": "Member",
     "quorate.recipes.barrier": "AsyncBarrier Barrier",
     "quorate.recipes.counter": "AsyncCounter Counter",
     "quorate.recipes.election": "AsyncElection Election Leader",

@@ -33,6 +33,8 @@ from quorate.client.transactions import Transaction as Transaction
 from quorate.client.watches import Event as Event
 from quorate.client.watches import Watch as Watch
 from quorate.cluster.local_cluster import LocalCluster as LocalCluster
+from quorate.member.async_member import AsyncMember as AsyncMember
+from quorate.member.member import Member as Member
 from quorate.recipes.barrier import AsyncBarrier as AsyncBarrier
 from quorate.recipes.barrier import Barrier as Barrier
 from quorate.recipes.counter import AsyncCounter as AsyncCounter
@@ -111,6 +113,10 @@ from actors.storage.ownership import DirectoryInTheWay as DirectoryInTheWay
 from actors.storage.policy import InvalidPolicy as InvalidPolicy
 from actors.storage.real_disk import DirectoryInUse as DirectoryInUse
 from actors.storage.skipped import CannotSkip as CannotSkip
+from quorate.member.errors import MemberClosed as MemberClosed
+from quorate.member.errors import MemberFailed as MemberFailed
+from quorate.member.errors import MemberNotReady as MemberNotReady
+from quorate.member.errors import MemberNotStarted as MemberNotStarted
 from quorate.recipes.errors import AlreadyHeld as AlreadyHeld
 from quorate.recipes.errors import NotANumber as NotANumber
 from quorate.recipes.errors import NotHeld as NotHeld

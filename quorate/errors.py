@@ -26,6 +26,7 @@ _EXPORTS = {
     "actors.storage.policy": "InvalidPolicy",
     "actors.storage.real_disk": "DirectoryInUse",
     "actors.storage.skipped": "CannotSkip",
+    "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
     "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
     "quorate.typed.errors": (
         "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"

@@ -58,6 +58,7 @@ PATHS = {
     "docs": SYSTEM,
     "faults": SYSTEM,
     "helm": SYSTEM,
+    "member": SYSTEM,
     "micro": SYSTEM,
     "micropython": SYSTEM,
     "ops": SYSTEM,

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import math
 import sys
-import threading
 import time
 from collections import deque
 from typing import Any
@@ -18,7 +17,9 @@ from gevent import get_hub
 
 from actors.log import logger
 from actors.logging.stack import stack_of
-from actors.runtime.native_threads import NativeEvent
+from actors.runtime.native_threads import NativeEvent, original, start_thread
+
+from .gil_watch import GilWatch
 
 LIMIT_S = 0.05  # shorter blocks are ignored
 WARN_AFTER_S = 0.25  # longer blocks are logged; a busy host causes many shorter ones
@@ -32,9 +33,14 @@ MAX_BLOCKS = 50
 
 
 class LoopWatch:
-    """A watchdog that records when the creating thread's event loop is blocked. Runs until `close`."""
+    """A watchdog that records when the creating thread's event loop is blocked. Runs until `close`.
 
-    def __init__(self) -> None:
+    Args:
+        gil: also watches the other threads, if the loop shares its process with a host program.
+    """
+
+    def __init__(self, gil: GilWatch | None = None) -> None:
+        self._gil = gil
         self._since_s: float | None = None  # when the loop last stopped waiting; None while it waits
         self._stack = (0.0, "")  # (start time, stack) of the last sampled block
         self._blocks: deque[dict[str, Any]] = deque(maxlen=MAX_BLOCKS)
@@ -42,7 +48,7 @@ class LoopWatch:
         # times of recent reports
         self._reports_s: deque[float] = deque([-math.inf] * MAX_REPORTED_FUNCTIONS, maxlen=MAX_REPORTED_FUNCTIONS)
         self._blocked_s = -math.inf  # when the last block ended
-        self._thread_id = threading.get_ident()
+        self._thread_id = original("_thread", "get_ident")()
         self._over = NativeEvent()
         loop: Any = get_hub().loop
         # These two watchers bracket the loop's wait for IO; `ClusterClock` uses the same technique.
@@ -50,7 +56,7 @@ class LoopWatch:
         self._before_waiting.start(self._waits)
         self._after_waiting: Any = loop.check(ref=False, priority=loop.MAXPRI)
         self._after_waiting.start(self._runs)
-        threading.Thread(target=self._look, name="loop watch", daemon=True).start()
+        start_thread(self._look)  # a native thread, even if the host has monkey-patched `threading`
 
     def blocks(self) -> list[dict[str, Any]]:
         """Return the recent event loop stalls as JSON objects, oldest first: end time, duration and stack."""
@@ -99,8 +105,9 @@ class LoopWatch:
         self._reported[place] = (now_s, 0)
         self._reports_s.append(now_s)
         again = f", and {more:,} times before that" if more else ""
+        or_host = "" if self._gil is None else "; or another thread held the GIL meanwhile"
         logger.bind(lasted_ms=lasted_ms).warning(
-            "the event loop was blocked for {} ms{}, in {}", lasted_ms, again, stack
+            "the event loop was blocked for {} ms{}, in {}{}", lasted_ms, again, stack, or_host
         )
 
     # Called in the watcher thread
@@ -108,9 +115,11 @@ class LoopWatch:
     def _look(self) -> None:
         hanging_s = 0.0  # start time of the last block reported while still in progress
         looked_s, worked_s = time.monotonic(), time.process_time()
-        while not self._over.wait(self.interval_s(looked_s)):
+        while not self._over.wait(interval_s := self.interval_s(looked_s)):
             stood_s, looked_s = time.monotonic() - looked_s, time.monotonic()
             used_s, worked_s = time.process_time() - worked_s, time.process_time()
+            if self._gil is not None:
+                self._gil.look(looked_s, stood_s - interval_s)
             if stood_s > HANGS_S and used_s < stood_s / 10:
                 logger.warning(
                     "this process did not run for {:.0f} s: it or its host was suspended or starved of CPU", stood_s

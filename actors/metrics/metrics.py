@@ -1,4 +1,4 @@
-"""The public interface to the metrics of an embedded cluster."""
+"""The public interface to the metrics of a local cluster."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from prometheus_client import generate_latest
 from prometheus_client.core import Metric as Family
@@ -18,14 +18,18 @@ class _Families:
         self._registry = registry
 
     def collect(self) -> Iterator[Family]:
-        """Return the samples grouped by metric, as the Prometheus format requires."""
-        families: dict[str, Family] = {}
-        for reading in self._registry.read():
-            name, kind, meaning, *_ = reading.metric
-            if name not in families:
-                families[name] = Family(PREFIX + name.removesuffix("_total"), meaning, kind)
-            _add(families[name], reading)
-        return iter(families.values())
+        return iter(families(self._registry.read()))
+
+
+def families(readings: Iterable[Reading]) -> list[Family]:
+    """Return the samples grouped by metric, as the Prometheus format requires."""
+    found: dict[str, Family] = {}
+    for reading in readings:
+        name, kind, meaning, *_ = reading.metric
+        if name not in found:
+            found[name] = Family(PREFIX + name.removesuffix("_total"), meaning, kind)
+        _add(found[name], reading)
+    return list(found.values())
 
 
 def exposition(registry: Registry) -> str:

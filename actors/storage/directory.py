@@ -111,6 +111,12 @@ class DirectoryStorage:
         """The random id that the data directory got at creation; available after `load`."""
         return int(self._store.recovered.identity.incarnation)
 
+    def lock(self) -> RealDisk:
+        """Create and lock the directory, unless that has been done; raise `DirectoryInUse` if another node has it."""
+        if self._disk is None:
+            self._disk = RealDisk(self.directory)
+        return self._disk
+
     def load(self) -> Restored:
         """Return the durable state. A directory without a member's data is initialized for this member.
 
@@ -124,9 +130,7 @@ class DirectoryStorage:
         self._worker.join()
         self._is_closed.clear()
         self._has_failed = True  # until loading succeeds: never write to a directory that cannot be read
-        if self._disk is None:
-            self._disk = RealDisk(self.directory)
-        disk = self._disk
+        disk = self.lock()
         if store.exists(disk):
             # Check before repairing or deleting anything: the directory may belong to another member.
             read_identity(disk).check(self._node, self._is_witness)

@@ -56,7 +56,7 @@ def _in_cluster_thread(method: Callable[Concatenate[LocalCluster, P], T]) -> Cal
 
 
 class LocalCluster(KeyValueCalls):
-    """A cluster of members n1, n2, … in this process, for tests, demos and embedded use.
+    """A cluster of members n1, n2, … in this process, for tests, demos and single programs.
 
         with LocalCluster(3) as cluster:
             cluster.put("greeting", "hello")

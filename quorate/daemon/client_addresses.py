@@ -24,9 +24,11 @@ class ClientAddresses(Mapping[str, str]):
         transport: receives the addresses that other members announce.
     """
 
-    def __init__(self, member: str, listen: Address, configured: Mapping[str, str], transport: PeerTransport) -> None:
+    def __init__(
+        self, member: str, listen: Address | None, configured: Mapping[str, str], transport: PeerTransport
+    ) -> None:
         self._member = member
-        self._own = _announced(listen)
+        self._own = "" if listen is None else _announced(listen)
         self._configured = configured
         self._transport = transport
 

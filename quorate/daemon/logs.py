@@ -56,12 +56,20 @@ class EventLog:
     Args:
         level: one of `options.LOG_LEVELS`.
         problem: returns why a member is unreachable; empty if it is reachable.
+        spelled: see `Settings.spelled`.
 
     Attributes:
         level: the most detailed event level to observe.
     """
 
-    def __init__(self, level: str, problem: Callable[[str], str] = lambda id: "", directory: object = "") -> None:
+    def __init__(
+        self,
+        level: str,
+        problem: Callable[[str], str] = lambda id: "",
+        directory: object = "",
+        spelled: Callable[[str], str] = str,
+    ) -> None:
+        self._spelled = spelled
         self._directory = directory
         self._problem = problem
         self._members = ""  # the membership, as last logged
@@ -97,13 +105,16 @@ class EventLog:
                 which = f" of {self._directory}" if self._directory else ""
                 return "ERROR", f"the storage{which} has failed, and the node stops: {event.reason}"
             case Refused():
-                return "ERROR", on_refusal(event)
+                return "ERROR", self._spelled(on_refusal(event))
             case RefusalEnded():
                 return "INFO", "no longer refused; it takes part in bootstrapping the cluster"
             case Removed():
                 return "WARNING", f"{event.by} says: {REMOVED}"
             case AcknowledgedLost(replace=True):
-                return "ERROR", f"{event.follower} has lost entries that it had acknowledged; {ADD_AGAIN}"
+                return (
+                    "ERROR",
+                    f"{event.follower} has lost entries that it had acknowledged; {self._spelled(ADD_AGAIN)}",
+                )
             case AcknowledgedLost():
                 return "WARNING", f"{event.follower} has lost entries that it had acknowledged; resending them"
             case FollowerHealth(stuck=True):

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Any
+
 from actors.machine import import_machine, make_machine
 from actors.machine_trial import try_snapshots
 from raft.errors import InvalidConfig
+from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
 
 from .errors import InvalidSetting
+from .options import BY_NAME
 
 
 class MachineFactory:
@@ -16,14 +21,17 @@ class MachineFactory:
     Args:
         name: MODULE:NAME, see `actors.machine.import_machine`.
         source: where the name was given, for the error.
+        given: the class itself, in which case `name` is ignored.
 
     Raises:
         InvalidSetting: the class cannot be imported, or does not produce a state machine.
     """
 
-    def __init__(self, name: str, source: str) -> None:
+    def __init__(self, name: str, source: str, given: Callable[[], Any] | None = None) -> None:
+        if given is not None:
+            name, source = getattr(given, "__name__", repr(given)), "argument"
         try:
-            self._class = import_machine(name)
+            self._class = given or _imported(name)
             try_snapshots(self._class)
             self.make()
         except InvalidConfig as error:
@@ -34,3 +42,8 @@ class MachineFactory:
 
     def make(self) -> StateMachine:
         return make_machine(self._class)
+
+
+def _imported(name: str) -> Callable[[], Any]:
+    # `import_machine` extends `sys.path`, which an embedded member must leave alone.
+    return KeyValue if name == BY_NAME["machine"].default else import_machine(name)

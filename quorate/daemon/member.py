@@ -1,4 +1,7 @@
-"""The daemon's components: one node, its storage, and its peer, client and HTTP ports, on one gevent loop."""
+"""The parts of a member on one gevent loop: its node, its storage, and its peer, client and HTTP ports.
+
+Daemons and embedded members share the lifecycle: `launch`, `watch_loop`, then `shut_down` and `close`.
+"""
 
 from __future__ import annotations
 
@@ -9,18 +12,20 @@ import sys
 import time
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actors.client.deadline import Deadline
 from actors.debugging import insides
 from actors.debugging.flight_recorder import FlightRecorder
+from actors.debugging.gil_watch import GilWatch
 from actors.debugging.loop_watch import LoopWatch
 from actors.debugging.redaction import without_passwords
 from actors.log import logger
 from actors.logging.process_log import ProcessLog
 from actors.metrics.metrics import Metrics
 from actors.metrics.node import NodeMetrics
-from actors.metrics.prometheus import exposition
+from actors.runtime.gevent_actor import describe
 from actors.runtime.timers import MonotonicClock
 from actors.storage import first_limits
 from actors.storage.directory import DirectoryStorage
@@ -28,6 +33,7 @@ from actors.storage.ownership import check_may_begin, identity_of
 from actors.storage.policy import NEVER
 from actors.supervision.node import NodeActor
 from actors.supervision.supervisor import Supervisor, hand_over
+from raft.errors import StorageFailed
 from raft.events.observer import ESSENTIAL, SnapshotFailed
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
@@ -45,13 +51,13 @@ from transport_zmq.sockets.network import Network
 from transport_zmq.sockets.security import Security
 from transport_zmq.wire.limits import ClientLimits, Limits
 
+from . import crash_file
 from .client_addresses import ClientAddresses, reachable
 from .disk_watch import DiskWatch
 from .errors import MAX_SHOWN, ConflictingSettings, MissingLibrary, MissingSetting
 from .event_history import ENDING, STARTED, EventHistory
 from .forwarding import Forwarding
 from .host_names import HostNames
-from .http import HttpServer
 from .logs import EventLog
 from .machines import MachineFactory
 from .member_addresses import CHECKS_PER_TIMEOUT, MemberAddresses
@@ -65,18 +71,22 @@ if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
     from actors.tracing.spans import Spans
 
+    from .http import HttpServer
+
+READY_POLL_S = 0.05  # how often a member that is not ready checks again
 SEED_BITS = 30
 ANSWER_TIMEOUTS = 2  # a connected board answers within this many election timeouts
 LIMITS = SessionLimits()  # not configurable: these apply until an entry in the log sets the limits
-_DERIVED = ("config", "machine_source", "files")  # derived from other settings
+_DERIVED = ("config", "machine_source", "machine_class", "files")  # derived from other settings
 
 
-class Member:
+class MemberRuntime:
     """One cluster member, with its node, storage and ports.
 
     Args:
         on_down: called when the node has stopped, with the error that stopped it, or None.
         log: the process log; None if the caller manages logging.
+        has_metrics: collect metrics even if neither HTTP nor statsd is enabled.
 
     Raises:
         SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the tracing
@@ -88,17 +98,29 @@ class Member:
     Attributes:
         state: liveness, readiness and statistics.
         loop_watch: records event loop stalls; None until it is started.
+        actor: the node's actor; None before the start, and once the node is down.
+        after_turn: called on the loop after each batch, and when the node goes down. They must not block or raise.
+        failure: the error that stopped the node or the final flush; None if there was none.
+        metrics: None if nothing reads them.
     """
 
     def __init__(
-        self, settings: Settings, on_down: Callable[[BaseException | None], None], log: ProcessLog | None = None
+        self,
+        settings: Settings,
+        on_down: Callable[[BaseException | None], None],
+        log: ProcessLog | None = None,
+        has_metrics: bool = False,
     ) -> None:
         self.settings = settings
+        self.actor: NodeActor | None = None
+        self.after_turn: list[Callable[[], object]] = []
+        self.failure: BaseException | None = None
+        self._crash = b""  # the dump taken when the node failed
         self.loop_watch: LoopWatch | None = None
         self._log = log
         self._log_level = settings.log_level
         self._on_down = on_down
-        self._machines = MachineFactory(settings.machine, settings.machine_source)
+        self._machines = MachineFactory(settings.machine, settings.machine_source, settings.machine_class)
         stored = identity_of(settings.data_dir)
         if stored is None:
             check_may_begin(settings.data_dir, besides=settings.files)
@@ -126,7 +148,7 @@ class Member:
         self.clients = ClientPort(
             self._network,
             settings.name,
-            str(settings.client_listen),
+            None if settings.client_listen is None else str(settings.client_listen),
             ClientLimits.of(settings.config),
             LIMITS,
             self._client_addresses,
@@ -144,7 +166,7 @@ class Member:
         )
         self._next_check_s = 0.0  # when to next check the peers and the disk
         self._disk_watch = DiskWatch(settings.data_dir, lambda: self._storage.hangs_s)
-        self._actor: NodeActor | None = None
+        self._actor: NodeActor | None = None  # unlike `actor`, kept for the dump once the node is down
         self.supervisor = Supervisor(settings.name, self._spawn, lambda id: None)
         missing = self._addresses.missing
         self.state = State(settings, self._network.statistics, self._transport, missing, self._is_witness)
@@ -152,25 +174,34 @@ class Member:
         self.clients.set_log_level = self.set_log_level
         self.clients.dump = self.dump
         self._streams = Streams(self.clients.status)
-        log_of_events = EventLog(settings.log_level, self._addresses.problem, settings.data_dir)
+        log_of_events = EventLog(settings.log_level, self._addresses.problem, settings.data_dir, settings.spelled)
         self._observers = _Observers(self.supervisor, log_of_events, self._streams.history)
-        self._metrics = _metrics(settings)
-        if self._metrics is not None:
-            self._storage.fsyncs = self._metrics.of_disk(settings.name, settings.data_dir)
+        self.metrics = _metrics(settings, has_metrics)
+        if self.metrics is not None:
+            self._storage.fsyncs = self.metrics.of_disk(settings.name, settings.data_dir)
             figures = DaemonMetrics(self.state, self._network.statistics, self._transport, self.clients)
-            self._metrics.registry.add(settings.name, figures)
-        self._http = None
-        if settings.http is not None:
-            self._http = HttpServer(
-                settings.http,
-                self.state,
-                self.clients.status,
-                self._streams,
-                settings.http_peers.values(),
-                HostNames(names_of(settings)),
-                self._network.statistics,
-                None if self._metrics is None else partial(exposition, self._metrics.registry),
-            )
+            self.metrics.registry.add(settings.name, figures)
+        self._http = None if settings.http is None else self._http_server(settings.http)
+
+    @classmethod
+    def launch(
+        cls,
+        settings: Settings,
+        on_down: Callable[[BaseException | None], None],
+        log: ProcessLog | None = None,
+        has_metrics: bool = False,
+    ) -> MemberRuntime:
+        """Create a member, open its ports and start its node. If a step raises, everything is released again."""
+        runtime = cls(settings, on_down, log, has_metrics)
+        try:
+            if settings.is_embedded:
+                runtime._storage.lock()  # a second worker finds the port taken too, but this error says what to do
+            runtime.listen()
+            runtime.start()
+        except BaseException:
+            runtime.release()
+            raise
+        return runtime
 
     def listen(self) -> None:
         """Open all ports.
@@ -181,7 +212,8 @@ class Member:
         """
         self._transport.listen()
         self.clients.listen()
-        self._client_addresses.announce(self.clients.address)
+        if self.settings.client_listen is not None:
+            self._client_addresses.announce(self.clients.address)
         if self._http is not None:
             self._http.listen()
 
@@ -193,17 +225,48 @@ class Member:
             RaftError: the stored data is inconsistent.
         """
         self.supervisor.start()
-        if self._metrics is not None:
-            self._metrics.begin()
+        if self.metrics is not None:
+            self.metrics.begin()
         http = "off" if self._http is None else str(self._http.address)
         logger.info(
             "listening for members at {}, for clients at {}, HTTP {}",
             self._transport.address,
-            self.clients.address,
+            "off" if self.settings.client_listen is None else self.clients.address,
             http,
         )
         if self._boards is not None:
             logger.info("listening for boards at {} (UDP)", self._boards.address)
+
+    def watch_loop(self) -> None:
+        """Report from now on when the event loop is blocked or, in a host program, starved."""
+        self.loop_watch = LoopWatch(GilWatch() if self.settings.is_embedded else None)
+
+    def shut_down(self) -> None:
+        """Hand over leadership and stop the node within `stop_timeout_ms`, unless it has failed."""
+        timeout_s = self.settings.stop_timeout_ms / 1000
+        if self.failure is None and not self.end(timeout_s):
+            logger.warning("some requests were not answered within {:g} s", timeout_s)
+
+    def close(self) -> None:
+        """Release everything, and leave a crash dump if the node has failed. A failed flush becomes `failure`."""
+        if self.loop_watch is not None:
+            self.loop_watch.close()
+        try:
+            self.release()
+        except OSError as error:
+            self.failure = self.failure or error
+        if self._crash and (written := self.write_crash_dump()):
+            logger.info("wrote a crash dump to {}", written)
+
+    def write_crash_dump(self) -> Path | None:
+        """Write the dump taken when the node failed, or else a new one; return its path, or None if that fails."""
+        return crash_file.write(self.settings.data_dir, self._crash or self.dump())
+
+    def why_failed(self) -> str:
+        """Describe `failure` in one line."""
+        if isinstance(self.failure, StorageFailed):
+            return f"{self.failure}; check the disk of {self.settings.data_dir}, then start this member again"
+        return describe(self.failure)
 
     def end(self, timeout_s: float) -> bool:
         """Transfer leadership, answer pending requests, and stop the node; the ports stay open.
@@ -281,8 +344,8 @@ class Member:
 
     def release(self) -> None:
         """Sync all data to disk, close all ports and release the data directory."""
-        if self._metrics is not None:
-            self._metrics.end()
+        if self.metrics is not None:
+            self.metrics.end()
         if self._http is not None:
             self._http.close()
         self.forwarding.close()
@@ -300,11 +363,15 @@ class Member:
 
     def _spawn(self, on_down: Callable[[BaseException | None], None]) -> NodeActor:
         def down(error: BaseException | None) -> None:
+            self.actor, self.failure = None, error
             on_down(error)
-            self._on_down(error)
+            self._on_down(error)  # first, so that a daemon exits even if there is no memory for a dump
+            self._call_after_turn()
+            if error is not None:
+                self._crash = self.dump()  # now, before the parts are released
 
         machine: StateMachine | None = None if self._is_witness else self._machines.make()
-        metrics = None if self._metrics is None else self._metrics.of_node(self.settings.name)
+        metrics = None if self.metrics is None else self.metrics.of_node(self.settings.name)
         self._observers.metrics = metrics
         tracing = self._observers.tracing = self._tracing()
         actor = NodeActor.spawn(
@@ -324,7 +391,7 @@ class Member:
             tracing=tracing,
         )
         actor.on_turn = self._after_turn
-        self._actor = actor
+        self.actor = self._actor = actor
         if self._log is not None:
             self._log.position = lambda: actor.position
         self._addresses.begin(actor, self._transport, lambda: self.state.is_outside)
@@ -336,6 +403,23 @@ class Member:
         self._streams.history.note(STARTED)
         return actor
 
+    def _http_server(self, address: Address) -> HttpServer:
+        # Imported here, because most embedded members have no HTTP port.
+        from actors.metrics.prometheus import exposition
+
+        from .http import HttpServer
+
+        return HttpServer(
+            address,
+            self.state,
+            self.clients.status,
+            self._streams,
+            self.settings.http_peers.values(),
+            HostNames(names_of(self.settings)),
+            self._network.statistics,
+            None if self.metrics is None else partial(exposition, self.metrics.registry),
+        )
+
     def _tracing(self) -> MemberTracing | None:
         if self._spans is None:
             return None
@@ -343,7 +427,13 @@ class Member:
 
         return MemberTracing(self._spans, self.settings.trace_sampling)
 
+    def _call_after_turn(self) -> None:
+        for callback in tuple(self.after_turn):  # other threads may change the list
+            callback()
+
     def _after_turn(self) -> None:
+        if self.after_turn:
+            self._call_after_turn()
         self._streams.notify()
         self.forwarding.after_turn()
         now_s = time.monotonic()
@@ -369,7 +459,7 @@ class _Observers:
 
     Attributes:
         recorder: keeps recent events for the dump.
-        metrics: None if neither HTTP nor statsd is enabled.
+        metrics: None if the member collects none.
         tracing: None if tracing is off.
     """
 
@@ -406,9 +496,9 @@ class _Observers:
                 self.metrics.observe(event)
 
 
-def _metrics(settings: Settings) -> Metrics | None:
-    """Return the member's metrics; None if neither HTTP nor statsd is enabled."""
-    if settings.http is None and settings.statsd is None:
+def _metrics(settings: Settings, is_wanted: bool) -> Metrics | None:
+    """Return the member's metrics; None if nothing would read them."""
+    if settings.http is None and settings.statsd is None and not is_wanted:
         return None
     return Metrics(
         settings.statsd,

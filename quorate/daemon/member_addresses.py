@@ -44,6 +44,7 @@ class MemberAddresses:
 
     def __init__(self, settings: Settings, initial_members: Configuration | None, listens: str) -> None:
         self._directory: Path = settings.data_dir
+        self._spelled = settings.spelled
         self._timeout_s = settings.election_timeout_ms / 1000
         founding = {} if initial_members is None else initial_members.addresses
         self._remembered = address_file.read(settings.data_dir)
@@ -142,7 +143,7 @@ class MemberAddresses:
         try:
             address_file.write(self._directory, self.book.entries)
         except OSError as error:
-            logger.warning("cannot save the addresses of --peers in {}: {}", self._directory, error)
+            logger.warning(self._spelled("cannot save the addresses of --peers in {}: {}"), self._directory, error)
 
     def _bring_up_to_date(self, actor: NodeActor, transport: PeerTransport) -> None:
         """Propose the new addresses of members that have moved."""
@@ -176,8 +177,10 @@ class MemberAddresses:
             if since_s and now_s - since_s >= GRACE_TIMEOUTS * self._timeout_s:
                 self._disputes[member, address, other] = 0.0
                 logger.error(
-                    "{} claims the address {}, and so does {}: restart each with its own address in --peers or "
-                    "--advertise, or remove the one that is gone",
+                    self._spelled(
+                        "{} claims the address {}, and so does {}: restart each with its own address in --peers or "
+                        "--advertise, or remove the one that is gone"
+                    ),
                     member,
                     address,
                     other,
@@ -196,6 +199,6 @@ class MemberAddresses:
         has_changed = self._logged_missing not in ("", missing) and now_s >= self._missing_since_s + attempt_timeout_s
         if not has_changed and now_s < self._reported_s + self._resend_s:
             return
-        logger.warning("no leader for {:.0f} s: {}", now_s - self._alone_since_s, missing)
+        logger.warning("no leader for {:.0f} s: {}", now_s - self._alone_since_s, self._spelled(missing))
         self._resend_s = min(2 * max(self._resend_s, RESEND_S / 2), MAX_RESEND_S)
         self._logged_missing, self._reported_s = missing, now_s

@@ -273,7 +273,13 @@ OPTIONS = (
     Option("name", member_id, None, "ID", "ID of this member. It never changes."),
     Option("data-dir", path, None, "DIR", "Directory for all data of this member; created if it does not exist."),
     Option("listen", address, "127.0.0.1:7101", "HOST:PORT", "Address to listen on for other members."),
-    Option("client-listen", address, "127.0.0.1:7201", "HOST:PORT", "Address to listen on for clients."),
+    Option(
+        "client-listen",
+        optional_address,
+        "127.0.0.1:7201",
+        "HOST:PORT",
+        "Address to listen on for clients; off for none.",
+    ),
     Option(
         "http",
         optional_address,
@@ -527,3 +533,18 @@ OPTIONS = (
 )
 
 BY_NAME = {option.name: option for option in OPTIONS}
+
+# Matches quoted values and commands too, so that option names inside them are skipped.
+_MENTION = re.compile(r"`[^`]*`|(?<!\w)'[^']*'|quorate [a-z ]+--\S+|(?<![\w/.-])(--)?([a-z]+(?:-[a-z]+)*)(?![\w/-])")
+
+
+def as_keywords(message: str) -> str:
+    """Rewrite the options in a message as an embedded member's keywords: `--data-dir` becomes `data_dir`."""
+
+    def keyword(found: re.Match[str]) -> str:
+        dashes, name = found.groups()
+        if name not in BY_NAME:
+            return "config" if dashes and name == "config" else found[0]
+        return BY_NAME[name].attribute + ("=True" if dashes and BY_NAME[name].read is flag else "")
+
+    return _MENTION.sub(keyword, message)

@@ -1,4 +1,4 @@
-"""The daemon's lifecycle: startup (or a one-line error), serving, and clean shutdown."""
+"""What a daemon adds to a `MemberRuntime`: signals, systemd, interpreter tuning, one-line errors and exit codes."""
 
 from __future__ import annotations
 
@@ -11,24 +11,21 @@ from pathlib import Path
 import gevent
 from gevent.event import Event
 
-from actors.debugging.loop_watch import LoopWatch
 from actors.log import logger
 from actors.logging.process_log import ProcessLog
-from actors.runtime.gevent_actor import describe
 from actors.storage.ownership import DirectoryInTheWay
 from actors.storage.policy import ALWAYS
 from actors.storage.real_disk import DirectoryInUse
-from raft.errors import PortableError, RaftError, StorageFailed
+from raft.errors import PortableError, RaftError
 from raft.storage.errors import StorageError
 from transport_zmq.errors import CannotListen, InsecureBind, TransportError
 
-from . import crash_file, process, signals, systemd
+from . import process, signals, systemd
 from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SETTINGS, SettingsError
-from .member import Member
+from .member import READY_POLL_S, MemberRuntime
 from .settings import Settings
 
 MAX_FILES = 65_536  # the daemon never needs more open files
-READY_POLL_S = 0.05  # readiness polling interval
 DISK_S = 5.0  # timeout for the final flush
 
 _INSECURE = (
@@ -51,11 +48,8 @@ class Service:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self._over = Event()  # shutdown was requested, or the node has stopped
-        self._failure: BaseException | None = None
         self._signal = ""
-        self._crash = b""
         self._log: ProcessLog | None = None
-        self._member: Member | None = None
 
     def run(self, log: ProcessLog | None = None) -> int:
         """Start, serve and shut down; return the exit code.
@@ -68,22 +62,23 @@ class Service:
         """
         self._log = log
         signals.prepare()
-        member = self._member = self._started()
+        member = self._started()
         try:
             return self._served(member)
         except BaseException:
-            crash_file.write(self.settings.data_dir, self._crash or member.dump())
+            member.write_crash_dump()
             raise
 
-    def _served(self, member: Member) -> int:
+    def _served(self, member: MemberRuntime) -> int:
         process.settle()
-        member.loop_watch = LoopWatch()
+        member.watch_loop()
         signals.listen(self._request_shutdown, member.reload_keys)
         watcher = gevent.spawn(self._report_when_ready, member)
         self._over.wait()
         watcher.kill()
-        if self._failure is None:
-            self._end(member)
+        if member.failure is None:
+            self._announce_shutdown()
+        member.shut_down()
         limit = threading.Timer(DISK_S, self._exit_on_disk_stall)
         limit.daemon = True
         limit.start()
@@ -94,23 +89,17 @@ class Service:
 
     # Startup
 
-    def _started(self) -> Member:
-        member = None
+    def _started(self) -> MemberRuntime:
         _raise_open_file_limit()
         try:
-            member = Member(self.settings, self._on_node_down, self._log)
-            member.listen()
-            member.start()
-        except BaseException as error:
-            if member is not None:
-                member.release()
+            return MemberRuntime.launch(self.settings, lambda error: self._over.set(), self._log)
+        except Exception as error:
             reason = cannot_start(error, self.settings.data_dir)
             if reason is None:
                 raise
             raise reason from error
-        return member
 
-    def _report_when_ready(self, member: Member) -> None:
+    def _report_when_ready(self, member: MemberRuntime) -> None:
         """Notify systemd and log a line once the member is ready to serve or, if it is joining, ready to be added."""
         reported = ""
         while (why_not := member.state.why_not_ready()) and not member.state.waits_to_be_added:
@@ -124,24 +113,16 @@ class Service:
 
     # Shutdown
 
-    def _on_node_down(self, error: BaseException | None) -> None:
-        self._failure = error
-        self._over.set()  # set first, so that the daemon exits even if there is no memory for a dump
-        if error is not None and self._member is not None:
-            self._crash = self._member.dump()  # dump now, before the member is torn down
-
     def _request_shutdown(self, name: str) -> None:
         self._signal = name
         self._over.set()
 
-    def _end(self, member: Member) -> None:
+    def _announce_shutdown(self) -> None:
         timeout_s = self.settings.stop_timeout_ms / 1000
         logger.info(
             "{}: shutting down, within {:g} s; send a second signal to exit immediately", self._signal, timeout_s
         )
         systemd.notify("shutting down", systemd.STOPPING)
-        if not member.end(timeout_s):
-            logger.warning("some requests were not answered within {:g} s", timeout_s)
 
     def _exit_on_disk_stall(self) -> None:
         """Exit from a timer thread, because a stalled disk is blocking the event loop."""
@@ -153,30 +134,17 @@ class Service:
             self._log.close()
         os._exit(FAILED)
 
-    def _closed(self, member: Member) -> int:
-        if member.loop_watch is not None:
-            member.loop_watch.close()
-        try:
-            member.release()
-        except OSError as error:
-            self._failure = self._failure or error
+    def _closed(self, member: MemberRuntime) -> int:
+        member.close()
         signals.ignore()
-        if self._crash:
-            written = crash_file.write(self.settings.data_dir, self._crash)
-            if written is not None:
-                logger.info("wrote a crash dump to {}", written)
         if self._log is not None:
             self._log.flush_summaries()
-        if self._failure is None:
+        if member.failure is None:
             logger.info("clean shutdown")
             return STOPPED
-        if isinstance(self._failure, StorageFailed):
-            why = f"{self._failure}; check the disk of {self.settings.data_dir}, then start this member again"
-        else:
-            why = describe(self._failure)
-        logger.error("the node has failed, exiting: {}", why)
+        logger.error("the node has failed, exiting: {}", member.why_failed())
         systemd.notify("failed")
-        return UNUSABLE_DIRECTORY if isinstance(self._failure, StorageError) else FAILED
+        return UNUSABLE_DIRECTORY if isinstance(member.failure, StorageError) else FAILED
 
 
 def _raise_open_file_limit() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -17,7 +17,7 @@ from transport_zmq.sockets.address import BOARD, Address, is_board
 
 from . import settings_file
 from .errors import ConflictingSettings, InvalidSetting, MissingSetting, variable
-from .options import BY_NAME, OPTIONS, Option, Unreadable
+from .options import BY_NAME, OPTIONS, Option, Unreadable, as_keywords
 from .settings_file import IN_FILE
 
 DEFAULT = "default"
@@ -54,7 +54,7 @@ class Settings:
     name: str
     data_dir: Path
     listen: Address
-    client_listen: Address
+    client_listen: Address | None
     http: Address | None
     peers: dict[str, str]
     witnesses: tuple[str, ...]
@@ -95,6 +95,12 @@ class Settings:
     config: Config
     machine_source: str
     files: frozenset[Path]  # files named in the settings, which are allowed in the data directory
+    is_embedded: bool = False  # whether the member runs inside a host program
+    machine_class: Callable[[], Any] | None = None  # passed by a host program; takes precedence over `machine`
+
+    def spelled(self, message: str) -> str:
+        """Return a message that mentions flags, with keywords in their place if the member is embedded."""
+        return as_keywords(message) if self.is_embedded else message
 
     @property
     def session_limits(self) -> SessionLimits:

@@ -69,7 +69,7 @@ class State:
             return "the node is down"
         member = self._supervisor.status()
         if member.refused is not None:
-            return on_refusal(member.refused)
+            return self._settings.spelled(on_refusal(member.refused))
         status = self._actor.status()
         if not status.configuration.members:
             return "it waits to be added to a cluster"
@@ -79,7 +79,7 @@ class State:
             taken_bytes, size_bytes = status.restoring
             return f"its state machine is being restored: {100 * taken_bytes // size_bytes} % of {size_bytes:,} bytes"
         if status.leader is None:
-            missing = self._missing()
+            missing = self._settings.spelled(self._missing())
             return f"no leader is known: {missing}" if missing else "no leader is known"
         if self._is_witness:
             return ""  # a witness serves only other members

@@ -47,7 +47,7 @@ histogram, statsd gets the number of new observations, `…_count`, and their me
 
 If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 
-## Embedded clusters
+## Local clusters
 
 ```python
 from quorate import LocalCluster, Metrics
@@ -58,11 +58,11 @@ with LocalCluster(3, metrics=metrics) as cluster:
     print(metrics.text())  # for Prometheus
 ```
 
-An embedded cluster has no client or network metrics, and has disk metrics only if it uses a data directory.
+A local cluster has no client or network metrics, and has disk metrics only if it uses a data directory.
 
 ## All metrics
 
-Every metric has the label `node`, the id of the member. In an embedded cluster this label is empty for the process and
+Every metric has the label `node`, the id of the member. In a local cluster this label is empty for the process and
 event loop metrics, which all members share.
 """
 

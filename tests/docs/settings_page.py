@@ -37,7 +37,7 @@ the current leader's values. If these settings differ between members, the effec
 """
 
 CONFIG = """
-## Settings of embedded clusters
+## Settings of local clusters
 
 `LocalCluster(config=Config(...))` takes the following settings, all integers. `LocalCluster` overrides two of the
 defaults below: it uses 300 for `election_timeout_ms` and 50 for `heartbeat_interval_ms`.

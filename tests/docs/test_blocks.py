@@ -8,6 +8,9 @@ ONE = "quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 2> n1.log
 CLUSTER = {"clients.md": ONE, "command-line.md": ONE, "metrics.md": ONE, "recipes.md": ONE}
 """Pages that assume a running cluster, and the command that starts one."""
 
+EMBEDDED = {"member.md": "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n"}
+"""Pages with embedded members, which must not inherit the addresses that stand in for a daemon's defaults."""
+
 OTHERS = {
     "trace.md": ("",),
     "maelstrom.md": ("console",),
@@ -32,7 +35,7 @@ def test_documented_code_blocks_run_as_written(path, tmp_path):
     page = blocks_of(path)
     assert [block for block in page if block.language not in RUN] == []
 
-    printed = run(page, tmp_path, CLUSTER.get(path.name, ""))
+    printed = run(page, tmp_path, (CLUSTER | EMBEDDED).get(path.name, ""))
 
     for number, block in enumerate(page):
         if block.language == "text":

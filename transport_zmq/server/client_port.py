@@ -121,7 +121,7 @@ class ClientPort:
     """The server for client requests: forwards each request to the node, and returns the response.
 
     Args:
-        listen: address to listen on, as `host:port`; port 0 picks a free port.
+        listen: address to listen on, as `host:port`; port 0 picks a free port. None opens no port.
         session_limits: the limits reported to clients until the log sets others.
         addresses: the members' known client addresses, for redirecting clients to the leader. May change at any time.
 
@@ -140,7 +140,7 @@ class ClientPort:
         self,
         network: Network,
         member: str,
-        listen: str,
+        listen: str | None,
         limits: ClientLimits,
         session_limits: SessionLimits,
         addresses: Mapping[str, str] | None = None,
@@ -156,7 +156,7 @@ class ClientPort:
         self._drawn: set[int] = set()  # requests in that frame sampled by this node, not by their client
         self._network = network
         self._member = member
-        self._listen = Address.parse(listen)
+        self._listen = None if listen is None else Address.parse(listen)
         self._limits = limits
         self._session_limits = session_limits
         self._addresses: Mapping[str, str] = {} if addresses is None else addresses
@@ -212,7 +212,7 @@ class ClientPort:
             CannotListen: the port is in use.
         """
         self._is_released = False
-        if self._listener is None:
+        if self._listener is None and self._listen is not None:
             self._network.check_bind(self._listen)
             limits = self._limits
             self._listener = ClientListener(

@@ -7,7 +7,7 @@ import gevent
 import pytest
 
 from quorate.client.client import Client
-from quorate.daemon.member import Member
+from quorate.daemon.member import MemberRuntime
 from raft.errors import OutcomeUnknown, RaftError
 from raft.machines.kv_commands import put
 from tests.transport_zmq.daemon.daemons import until
@@ -30,7 +30,7 @@ def member(tmp_path, closing):
         election_timeout_ms="800",
         heartbeat_interval_ms="100",
     )
-    member = Member(settings, lambda error: None)
+    member = MemberRuntime(settings, lambda error: None)
     member.close = member.release
     closing(member)
     member.listen()

@@ -164,14 +164,14 @@ def test_snapshot_error_message_is_in_the_log_but_not_in_status_or_dump(tmp_path
 
 MISTAKE = """
 from actors import KeyValue
-from quorate.daemon.member import Member
+from quorate.daemon.member import MemberRuntime
 
 
 def end(member, timeout_s):
     raise RuntimeError("a mistake in the program")
 
 
-Member.end = end
+MemberRuntime.end = end
 """
 
 

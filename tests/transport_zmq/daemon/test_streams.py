@@ -10,7 +10,7 @@ from gevent import socket
 from quorate.daemon import server_sent_events as streams_module
 from quorate.daemon.event_history import MAX_CHARACTERS, MAX_EVENTS, EventHistory
 from quorate.daemon.http import HttpServer
-from quorate.daemon.member import Member
+from quorate.daemon.member import MemberRuntime
 from quorate.daemon.server_sent_events import MAX_STREAMS, Streams
 from quorate.daemon.state import State
 from raft.driver.requests import Propose
@@ -319,7 +319,7 @@ def member(tmp_path, closing):
     """A member that founds a cluster alone, and leads it."""
     where = dict.fromkeys(("listen", "client_listen", "http"), "127.0.0.1:0")
     settings = settled(name="n1", data_dir=str(tmp_path / "data"), peers="n1=127.0.0.1:1", log_level="error", **where)
-    member = Member(settings, lambda error: None)
+    member = MemberRuntime(settings, lambda error: None)
 
     def close():
         member.end(5)

@@ -12,7 +12,7 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
 from quorate.daemon.errors import MissingLibrary
-from quorate.daemon.member import Member
+from quorate.daemon.member import MemberRuntime
 from tests.collector import Collector
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
 from tests.transport_zmq.daemon.test_settings import settled
@@ -119,4 +119,4 @@ def test_missing_tracing_library_error_says_what_to_install(monkeypatch):
     settings = settled(name="n1", peers="n1=127.0.0.1:1", otlp="http://127.0.0.1:4318")
 
     with pytest.raises(MissingLibrary, match=r"otlp needs opentelemetry.*pip install 'quorate-raft\[tracing\]'"):
-        Member(settings, lambda error: None)
+        MemberRuntime(settings, lambda error: None)

@@ -1,0 +1,87 @@
+"""Reports when a host program's threads keep the GIL from an embedded member.
+
+The watchdog thread needs the GIL to wake up, as the member's loop does. If it wakes up late while the host's threads
+use CPU time, the member was kept waiting too.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+
+from actors.log import logger
+from actors.logging.stack import stack_of
+from actors.runtime.native_threads import original
+
+HELD_S = 0.5  # a single wait this long is reported
+BUSY_S = 10.0  # threads that compete for the GIL this long without a break are reported
+HELD_REPORT_INTERVAL_S = 10.0
+BUSY_REPORT_INTERVAL_S = 3600.0
+MAX_THREADS = 3  # stacks per report
+
+# A thread whose innermost frame is in one of these packages is waiting, or is one of ours.
+_IDLE = frozenset(("threading", "selectors", "queue", "concurrent", "gevent", "actors"))
+
+
+class GilWatch:
+    """Create it on the member's thread, and call `look` on the watchdog's."""
+
+    def __init__(self) -> None:
+        self._member_thread = original("_thread", "get_ident")()
+        self._member_cpu_s = _cpu_clock(self._member_thread)
+        self._looked_s = self._free_s = time.monotonic()  # `_free_s`: when the GIL was last free at once
+        self._host_cpu_s = self._host_cpu()
+        self._held_reported_s = self._busy_reported_s = -math.inf
+
+    def look(self, now_s: float, late_s: float) -> None:
+        """Warn if the host is to blame for the watchdog waking up `late_s` seconds late."""
+        host_cpu_s = self._host_cpu()
+        share = (host_cpu_s - self._host_cpu_s) / max(now_s - self._looked_s, 1e-9)
+        self._looked_s, self._host_cpu_s = now_s, host_cpu_s
+        if late_s < sys.getswitchinterval() / 2 or share < 0.1:  # with less, the process was not running at all
+            self._free_s = now_s
+        elif late_s > HELD_S:
+            if now_s - self._held_reported_s >= HELD_REPORT_INTERVAL_S:
+                self._held_reported_s = now_s
+                logger.warning(
+                    "another thread held the GIL for {:.1f} s, so this member could not run; move that work to another "
+                    "process, or keep election_timeout_ms well above that time. Running threads: {}",
+                    late_s,
+                    self._running_threads(),
+                )
+        elif now_s - self._free_s >= BUSY_S and now_s - self._busy_reported_s >= BUSY_REPORT_INTERVAL_S:
+            self._busy_reported_s = now_s
+            logger.warning(
+                "other threads have kept the GIL busy for {:g} s, which delays this member's calls; move CPU-bound "
+                "work to another process. Running threads: {}",
+                BUSY_S,
+                self._running_threads(),
+            )
+
+    def _host_cpu(self) -> float:
+        return time.process_time() - self._member_cpu_s()
+
+    def _running_threads(self) -> str:
+        stacks = [
+            stack_of(frame)
+            for thread, frame in sys._current_frames().items()
+            if thread != self._member_thread and str(frame.f_globals.get("__name__")).partition(".")[0] not in _IDLE
+        ]
+        return "; ".join(stacks[:MAX_THREADS]) or "none any more"
+
+
+def _cpu_clock(thread: int) -> Callable[[], float]:
+    """Return a clock for a thread's CPU time. macOS has none, so there the member's time counts as the host's."""
+    if not hasattr(time, "pthread_getcpuclockid"):
+        return float
+    return partial(_read, time.pthread_getcpuclockid(thread))
+
+
+def _read(clock: int) -> float:
+    try:
+        return time.clock_gettime(clock)
+    except OSError:  # the thread has ended, at interpreter exit
+        return 0.0

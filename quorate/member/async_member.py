@@ -1,0 +1,139 @@
+"""The embedded member for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Self
+
+from actors.runtime import background
+from quorate.client.admin import AsyncClusterAdmin
+from quorate.client.asyncio_loop import AsyncioLoop
+from quorate.client.kv_calls import AsyncKeyValueCalls
+
+from .base import BaseMember, checked_timeout
+from .dispatch import async_member_dispatcher
+
+if TYPE_CHECKING:
+    from prometheus_client import CollectorRegistry
+
+    from quorate.typed.calls import AsyncCalls
+
+
+class AsyncMember(BaseMember, AsyncKeyValueCalls):
+    """A member of a cluster that runs inside this program, for asyncio. It has the arguments and errors of `Member`.
+
+        member = AsyncMember(Flags, name="n1", peers=peers, data_dir="data", secret=secret)
+        app = FastAPI(lifespan=member.lifespan)  # or: async with member
+
+        await member.calls.set("dark", True)
+
+    It can be created outside an event loop. Its calls belong to the loop that starts it. The member itself runs on a
+    background thread, so a blocked loop does not stop its heartbeats.
+    """
+
+    def __init__(
+        self,
+        machine: Callable[[], Any] | None = None,
+        *,
+        wait_ready: bool = True,
+        start_timeout: float | None = 60.0,
+        registry: CollectorRegistry | None = None,
+        **settings: Any,
+    ) -> None:
+        BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings)
+        self._loop = self._gate.caller_loop = _HostLoop()
+        AsyncKeyValueCalls.__init__(self, self._gate, self._loop)
+
+    @cached_property
+    def calls(self) -> AsyncCalls:
+        """The machine's commands and queries, as coroutines: `await member.calls.set("dark", True)`."""
+        calls: AsyncCalls = self._typed_machine().on(self)
+        return calls
+
+    @cached_property
+    def cluster(self) -> AsyncClusterAdmin:
+        """Administration: membership, leadership and backups."""
+        return AsyncClusterAdmin(self._gate)
+
+    async def __aenter__(self) -> Self:
+        await self.start()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    @asynccontextmanager
+    async def lifespan(self, app: object = None) -> AsyncIterator[None]:
+        """Run the member for as long as an ASGI application runs: `FastAPI(lifespan=member.lifespan)`."""
+        async with self:
+            yield
+
+    async def start(self) -> None:
+        """Start the member, as entering it does. See `Member.start`."""
+        with self._lifecycle.starting():
+            self._gate.inner = None
+            self._loop.bind()
+            try:
+                await _in_background(self._lifecycle.start, finishes=True)
+                runtime = self._lifecycle.running()
+                self._gate.inner = async_member_dispatcher(runtime, self._machine, self._loop)
+                if self._waits_for_ready:
+                    await self.wait_until_ready(self._start_timeout)
+            except BaseException:
+                await self.close()
+                raise
+
+    async def wait_until_ready(self, timeout: float | None = None) -> None:
+        """Wait until the member is `ready`; raise `MemberNotReady` after `timeout` seconds."""
+        self._lifecycle.running()
+        await _in_background(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
+
+    async def close(self) -> None:
+        """Hand over leadership, sync the data, and release the ports and the directory. See `Member.close`."""
+        if not self._lifecycle.is_open:
+            return
+        try:
+            self._gate.close()
+        finally:
+            await self._loop.run_blocking(self._lifecycle.stop)
+
+
+class _HostLoop(AsyncioLoop):
+    """The event loop that starts the member. Recipes may take hold of this object before that loop exists."""
+
+    def __init__(self) -> None:
+        pass
+
+    def bind(self) -> None:
+        """Adopt the running loop."""
+        super().__init__()
+
+
+async def _in_background(function: Callable[[], object], *, finishes: bool = False) -> None:
+    """Run a function on the background thread. Cancelling kills it or, with `finishes`, waits for it to return."""
+    loop = asyncio.get_running_loop()
+    outcome: asyncio.Future[Exception | None] = loop.create_future()
+
+    def run() -> None:
+        error = None
+        try:
+            function()
+        except Exception as raised:
+            error = raised
+        with suppress(RuntimeError):  # the loop is closed
+            loop.call_soon_threadsafe(outcome.set_result, error)
+
+    kill = background.spawn(run)
+    try:
+        error = await asyncio.shield(outcome)
+    except asyncio.CancelledError:
+        if finishes:
+            await asyncio.shield(outcome)
+        else:
+            kill()
+        raise
+    if error is not None:
+        raise error

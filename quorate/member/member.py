@@ -1,0 +1,116 @@
+"""The embedded member for threads and gevent."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Self
+
+from actors.runtime import background
+from quorate.client.admin import ClusterAdmin
+from quorate.client.kv_calls import KeyValueCalls
+
+from .base import BaseMember, checked_timeout
+from .dispatch import member_dispatcher
+
+if TYPE_CHECKING:
+    from prometheus_client import CollectorRegistry
+
+
+class Member(BaseMember, KeyValueCalls):
+    """A member of a cluster that runs inside this program, for threads and gevent.
+
+        peers = "n1=10.0.0.1:7101,n2=10.0.0.2:7101,n3=10.0.0.3:7101"
+        with Member(Flags, name="n1", peers=peers, data_dir="data", secret=secret) as member:
+            member.calls.set("dark", True)
+
+    Creating a member only validates its settings, so a module may do that before a server forks. The member starts when
+    it is entered, and runs on a background thread. It has the key-value calls of `Client`, and every recipe accepts it
+    as its client. Any thread may use it.
+
+    Calls raise `MemberNotStarted` before the start and in a forked child, `MemberClosed` after `close`, and
+    `MemberFailed` once the member's disk or state machine has failed.
+
+    Args:
+        machine: the state machine's class, the same on all members; None for the key-value store alone.
+        wait_ready: whether starting waits until the member is `ready`, which takes a majority of the members.
+        start_timeout: how long starting waits for that, in seconds; None for no limit.
+        registry: a `prometheus_client` registry in which to publish the member's metrics while it runs.
+        settings: the options of `quorate serve`, such as `name`, `peers` and `data_dir`. Those that are omitted come
+            from `QUORATE_` variables, then from the TOML file that `config` names. Unlike a daemon, a member listens at
+            its own address in `peers`, has no client or HTTP port unless `client_listen` or `http` is set, and has an
+            election timeout of 2 seconds.
+
+    Raises:
+        InvalidConfig: a setting is unknown, missing or invalid.
+    """
+
+    def __init__(
+        self,
+        machine: Callable[[], Any] | None = None,
+        *,
+        wait_ready: bool = True,
+        start_timeout: float | None = 60.0,
+        registry: CollectorRegistry | None = None,
+        **settings: Any,
+    ) -> None:
+        BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings)
+        KeyValueCalls.__init__(self, self._gate)
+
+    @cached_property
+    def calls(self) -> Any:
+        """The machine's commands and queries, as methods: `member.calls.set("dark", True)`."""
+        return self._typed_machine().on(self)
+
+    @cached_property
+    def cluster(self) -> ClusterAdmin:
+        """Administration: membership, leadership and backups."""
+        return ClusterAdmin(self._gate)
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def start(self) -> None:
+        """Start the member, as entering it does. If this fails, the member is closed again.
+
+        Raises:
+            MemberNotReady: the member was not ready within `start_timeout`. The message says why.
+            DirectoryInUse: another process runs a member on the data directory.
+            CannotListen: a port is in use, or its address does not belong to this machine.
+            InsecureBind: other machines could reach a port, and nothing is encrypted.
+            StorageError: the data directory is damaged, or belongs to another member.
+            AlreadyRunning: the member has been started and not closed.
+        """
+        with self._lifecycle.starting():
+            self._gate.inner = None
+            try:
+                background.call(self._lifecycle.start)
+                runtime = self._lifecycle.running()
+                self._gate.inner = member_dispatcher(runtime, self._machine)
+                if self._waits_for_ready:
+                    self.wait_until_ready(self._start_timeout)
+            except BaseException:
+                self.close()
+                raise
+
+    def wait_until_ready(self, timeout: float | None = None) -> None:
+        """Wait until the member is `ready`; raise `MemberNotReady` after `timeout` seconds."""
+        self._lifecycle.running()
+        background.call(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
+
+    def close(self) -> None:
+        """Hand over leadership, sync the data, and release the ports and the directory.
+
+        Writes in flight raise `OutcomeUnknown`. Any thread may call this, more than once. In a forked child it does
+        nothing. A closed member can be started again.
+        """
+        if not self._lifecycle.is_open:
+            return
+        try:
+            self._gate.close()
+        finally:
+            self._lifecycle.stop()

@@ -1,0 +1,61 @@
+"""Publishes members' metrics in a `prometheus_client` registry of the host program."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from prometheus_client.core import Metric as Family
+
+from actors.metrics.prometheus import families
+from actors.metrics.registry import Reading, Registry
+from actors.runtime import background
+from actors.runtime.affinity import this_process
+from quorate.daemon.member import MemberRuntime
+
+COLLECT_S = 2.0  # after this, a scrape goes ahead without the members' metrics
+
+
+class _Collector:
+    """All members that share a host registry: the Prometheus format allows each metric only once."""
+
+    def __init__(self) -> None:
+        self.sources: list[Registry] = []
+        self._process = this_process()
+
+    def describe(self) -> list[Family]:
+        """Keep the registry from calling `collect` while it holds its lock."""
+        return []
+
+    def collect(self) -> list[Family]:
+        if self._process is not this_process():
+            return []
+        try:
+            return background.call(lambda: families(self._readings()), COLLECT_S)
+        except background.Late:
+            return []
+
+    def _readings(self) -> Iterator[Reading]:
+        for source in list(self.sources):
+            yield from source.read()
+
+
+_collectors: dict[tuple[Any, object], _Collector] = {}  # by registry and process; used only on the background thread
+
+
+@contextmanager
+def published(registry: Any, runtime: MemberRuntime) -> Iterator[None]:
+    """Publish a member's metrics in a registry until the block ends."""
+    assert runtime.metrics is not None
+    key, source = (registry, this_process()), runtime.metrics.registry
+    if key not in _collectors:
+        _collectors[key] = _Collector()
+        registry.register(_collectors[key])
+    _collectors[key].sources.append(source)
+    try:
+        yield
+    finally:
+        _collectors[key].sources.remove(source)
+        if not _collectors[key].sources:
+            registry.unregister(_collectors.pop(key))

@@ -1,0 +1,122 @@
+"""An embedded member's settings: the daemon's options as keywords, with defaults that suit a host program."""
+
+from __future__ import annotations
+
+import difflib
+import os
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from quorate.daemon.errors import InvalidSetting, MissingSetting, SettingsError
+from quorate.daemon.options import BY_NAME, OFF, OPTIONS, PATHS, as_keywords
+from quorate.daemon.settings import DEFAULT, Given, Settings, gather, settle
+from quorate.daemon.settings_file import LISTS
+from raft.errors import InvalidConfig
+
+DEFAULTS = {
+    "client-listen": OFF,
+    "http": OFF,
+    # Survives a host that holds the GIL for 1.5 s, and still replaces a silent leader within a call's default 5 s.
+    "election-timeout-ms": "2000",
+}
+_KEYWORD = "keyword"
+_KEYWORDS = sorted({"config", *(option.attribute for option in OPTIONS)} - {"machine", "log_format"})
+_OWN_KEYWORDS = ("wait_ready", "start_timeout", "registry")  # of `Member` itself; listed only for suggestions
+
+
+def settings_from(machine: Callable[[], Any] | None, keywords: Mapping[str, Any]) -> Settings:
+    """Return the settings from the keywords, else the environment, else the `config` file, else the defaults.
+
+    A keyword whose value is None counts as omitted.
+
+    Raises:
+        InvalidConfig: a setting is unknown, missing or invalid.
+    """
+    for keyword in keywords:
+        _check_is_known(keyword)
+    with in_python_terms():
+        texts = {
+            keyword.replace("_", "-"): _as_text(keyword.replace("_", "-"), value)
+            for keyword, value in keywords.items()
+            if value is not None
+        }
+        given = gather(texts, os.environ)
+        for name, (text, source) in given.items():
+            if name in texts:
+                given[name] = Given(text, _KEYWORD)
+            elif source == DEFAULT:
+                given[name] = Given(DEFAULTS.get(name, text), DEFAULT)
+        _check_machine(machine, given["machine"])
+        settings = settle(given)
+        if given["listen"].source == DEFAULT:
+            settings = replace(settings, listen=BY_NAME["listen"].read(_own_address(settings)))
+        return replace(settings, machine_class=machine, is_embedded=True, **_absolute_paths(settings))
+
+
+@contextmanager
+def in_python_terms() -> Iterator[None]:
+    """Raise a daemon's settings errors as `InvalidConfig`, with keywords in place of flags."""
+    try:
+        yield
+    except SettingsError as error:
+        field = getattr(error, "option", None) or getattr(error, "options", ["config"])[0]
+        details = {"value": getattr(error, "value", None), "bound": getattr(error, "bound", "")}
+        raise InvalidConfig.received(as_keywords(str(error)), {"field": field.replace("-", "_"), **details}) from (
+            error.__cause__
+        )
+
+
+def _check_is_known(keyword: str) -> None:
+    if keyword in _KEYWORDS:
+        return
+    near = difflib.get_close_matches(keyword, [*_KEYWORDS, *_OWN_KEYWORDS], n=1, cutoff=0.5)
+    if keyword == "log_format":
+        hint = 'configure the logger "quorate" with the logging module'
+    else:
+        hint = f"did you mean {near[0]!r}?" if near else f"the settings are {', '.join(_KEYWORDS)}"
+    # The value is left out, since the misspelt keyword may be the secret's.
+    raise InvalidConfig.received(
+        f"there is no setting {keyword!r}; {hint}", {"field": keyword, "value": None, "bound": "omitted"}
+    )
+
+
+def _as_text(name: str, value: object) -> str:
+    """Return a Python value as the string that the option's parser expects."""
+    if value is False and name in BY_NAME and OFF in (BY_NAME[name].default, DEFAULTS.get(name)):
+        return OFF
+    if isinstance(value, str | int | float):
+        return str(value)
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    if name in LISTS and isinstance(value, Mapping):
+        return ",".join(f"{id}={address}" for id, address in value.items())
+    if name in (*LISTS, "statsd-metrics") and isinstance(value, list | tuple | set | frozenset):
+        return ",".join(map(str, value))
+    bound = "a string, a list or a dict" if name in LISTS else "a string, a number, a bool or a path"
+    raise InvalidSetting(name, type(value), bound, _KEYWORD)
+
+
+def _check_machine(machine: object, setting: Given) -> None:
+    """Check the class. The `machine` setting is for daemons, which may share the environment or the file."""
+    if machine is None and setting.text != BY_NAME["machine"].default:
+        bound = "unset, unless you pass that class as the first argument"
+        raise InvalidSetting("machine", setting.text, bound, setting.source)
+    if machine is not None and not callable(machine):
+        raise InvalidConfig("machine", machine, "the state machine's class, or None for the key-value store alone")
+
+
+def _own_address(settings: Settings) -> str:
+    address = settings.peers.get(settings.name) or settings.advertise
+    if not address:
+        raise MissingSetting("peers", f"the members' addresses, including that of {settings.name}")
+    return address
+
+
+def _absolute_paths(settings: Settings) -> dict[str, Any]:
+    """Return the settings that are paths, made absolute: the host program may change its working directory."""
+    values = {option.attribute: getattr(settings, option.attribute) for option in OPTIONS if option.metavar in PATHS}
+    paths = {name: value.absolute() for name, value in values.items() if isinstance(value, Path)}
+    return {**paths, "files": frozenset(file.absolute() for file in settings.files)}

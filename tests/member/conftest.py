@@ -1,0 +1,44 @@
+import os
+from contextlib import ExitStack
+from traceback import format_exception
+
+import gevent
+import pytest
+
+from actors.runtime import background
+from tests.logs import captured_log
+from tests.member.members import create, running
+
+
+@pytest.fixture(autouse=True)
+def no_variables(monkeypatch):
+    """Members read their settings from the environment."""
+    for name in [name for name in os.environ if name.startswith("QUORATE_")]:
+        monkeypatch.delenv(name)
+
+
+@pytest.fixture(autouse=True)
+def no_errors_in_the_background(monkeypatch):
+    """Fail a test if the background thread would have printed a traceback."""
+    errors = []
+
+    def handle_error(context, kind, value, traceback):
+        if not isinstance(value, gevent.GreenletExit):
+            errors.append("".join(format_exception(kind, value, traceback)))
+
+    monkeypatch.setattr(background.call(gevent.get_hub), "handle_error", handle_error)
+    yield
+    assert errors == []
+
+
+@pytest.fixture
+def logged():
+    with captured_log() as lines:
+        yield lines
+
+
+@pytest.fixture
+def start(tmp_path, no_errors_in_the_background):
+    """A function that takes the arguments of `create`, without the folder, and returns ready members."""
+    with ExitStack() as stack:
+        yield lambda *arguments, **settings: stack.enter_context(running(create(tmp_path, *arguments, **settings)))

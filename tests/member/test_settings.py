@@ -1,0 +1,102 @@
+"""An embedded member takes the daemon's settings as keywords."""
+
+from pathlib import Path
+
+import pytest
+
+from quorate import InvalidConfig, Member
+from quorate.daemon.options import as_keywords
+from quorate.daemon.settings import gather, settle
+from quorate.member.settings import settings_from
+from tests.member.members import Flags
+from transport_zmq.sockets.address import Address
+
+REQUIRED = {"name": "n1", "data_dir": "/srv/data", "peers": "n1=db1.example:7101,n2=db2.example:7101"}
+
+
+def settings(machine=None, **keywords):
+    return settings_from(machine, {**REQUIRED, **keywords})
+
+
+def test_member_listens_only_at_its_own_address_by_default():
+    found = settings()
+    assert (found.listen, found.client_listen, found.http) == (Address("db1.example", 7101), None, None)
+    assert found.election_timeout_ms == found.config.election_timeout_ms == 2000
+
+
+def test_daemons_keep_their_defaults():
+    found = settle(gather({"name": "n1", "data-dir": "data"}, {}))
+    assert (found.listen.port, found.client_listen.port, found.http.port) == (7101, 7201, 7301)
+    assert found.election_timeout_ms == 1000
+
+
+def test_joining_member_listens_at_its_advertised_address():
+    assert settings(peers=None, join=True, advertise="db4.example:7104").listen == Address("db4.example", 7104)
+
+
+def test_keywords_take_python_values():
+    found = settings(
+        data_dir=Path("data"),
+        peers={"n1": "db1.example:1", "n2": "db2.example:2"},
+        witnesses=["n2"],
+        insecure_bind=True,
+        snapshot_entries=50,
+        trace_sampling=1e-5,
+        http=False,
+        listen="0.0.0.0:9",
+    )
+    assert found.data_dir == Path.cwd() / "data"
+    assert (found.peers, found.witnesses) == ({"n1": "db1.example:1", "n2": "db2.example:2"}, ("n2",))
+    assert (found.insecure_bind, found.snapshot_entries, found.trace_sampling) == (True, 50, 1e-5)
+    assert (found.http, found.listen) == (None, Address("0.0.0.0", 9))
+
+
+def test_keywords_override_variables_which_override_the_file(tmp_path, monkeypatch):
+    file = tmp_path / "member.toml"
+    file.write_text("max-sessions = 1\nsession-window = 1\nelection-timeout-ms = 700\n", encoding="utf-8")
+    monkeypatch.setenv("QUORATE_MAX_SESSIONS", "2")
+    monkeypatch.setenv("QUORATE_SESSION_WINDOW", "2")
+
+    found = settings(config=file, max_sessions=3, session_window=None)
+
+    assert (found.max_sessions, found.session_window, found.election_timeout_ms) == (3, 2, 700)
+
+
+def test_machine_variable_must_not_silently_select_the_store(monkeypatch):
+    monkeypatch.setenv("QUORATE_MACHINE", "flags:Flags")
+    assert settings(Flags).machine_class is Flags
+    with pytest.raises(InvalidConfig, match=r"QUORATE_MACHINE.*pass that class as the first argument"):
+        settings()
+
+
+@pytest.mark.parametrize(
+    ("keywords", "message"),
+    [
+        ({"datadir": "d"}, "there is no setting 'datadir'; did you mean 'data_dir'?"),
+        ({"start_timeout_s": 1}, "did you mean 'start_timeout'?"),
+        ({"log_format": "json"}, "with the logging module"),
+        ({"election_timeout_ms": 0.5}, "election_timeout_ms is '0.5' (keyword); it must be an integer from 10"),
+        ({"heartbeat_interval_ms": 900}, "it must be at most a third of election_timeout_ms (2000)"),
+        ({"data_dir": None}, "data_dir is not set: this member's data directory; give data_dir, QUORATE_DATA_DIR"),
+        ({"peers": None}, "peers is not set"),
+        ({"name": "n9"}, "it must be a list that includes this member"),
+        ({"name": ["n1"]}, "name is <class 'list'> (keyword); it must be a string"),
+        ({"key_file": "n1.key"}, "key_file is set (keyword), but allow_list is not"),
+        (
+            {"config": "/no/such/data-dir"},
+            "/no/such/data-dir: No such file or directory; choose another file with config",
+        ),
+        ({"machine": Flags()}, "the state machine's class"),
+        ({"start_timeout": "soon"}, "start_timeout is 'soon'"),
+        ({"registry": True}, "prometheus_client.REGISTRY"),
+    ],
+)
+def test_invalid_settings_are_reported_by_keyword(keywords, message):
+    with pytest.raises(InvalidConfig) as raised:
+        Member(**{**REQUIRED, **keywords})
+    assert message in str(raised.value)
+
+
+def test_values_and_commands_in_messages_keep_their_spelling():
+    kept = "'data-dir' /srv/data-dir `quorate member add --witness` quorate keys --help"
+    assert as_keywords(f"{kept}, --join, --data-dir or key-file") == f"{kept}, join=True, data_dir or key_file"
