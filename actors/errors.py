@@ -181,7 +181,7 @@ class TakesNoSnapshots(UsageError):
 
 
 class NotKeyValue(UsageError):
-    """The cluster runs a custom state machine, not the key-value store.
+    """No longer raised: every cluster has the key-value store. Kept for programs that catch it.
 
     Attributes:
         machine: the machine's class name.

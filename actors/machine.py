@@ -14,9 +14,11 @@ from pathlib import Path
 from typing import Any, TypeGuard
 
 from raft.errors import InvalidConfig
+from raft.machines.kv import KeyValue
 from raft.machines.protocols import SnapshotMachine, StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
+from raft.machines.side_store import SideStore, new_store
 
 _EXPECTED_CLASS = "a class with a method apply(command)"
 _IN_PAIRS = (
@@ -87,16 +89,31 @@ def make_machine(factory: object) -> StateMachine:
     return machine
 
 
-def with_sessions(machine: StateMachine, limits: SessionLimits, wanted: SessionLimits | None = None) -> SessionMachine:
-    """Wrap a user's state machine with client sessions and, if the machine supports them, snapshots.
+def with_sessions(
+    machine: StateMachine,
+    limits: SessionLimits,
+    wanted: SessionLimits | None = None,
+    make_store: Callable[[], KeyValue] | None = new_store,
+) -> SessionMachine:
+    """Wrap a user's state machine with client sessions, the store and, if the machine supports them, snapshots.
 
     Args:
         limits: the session limits that apply until the log sets others.
         wanted: the limits that this member writes to the log when it leads; defaults to `limits`.
+        make_store: creates the store beside a machine that is not the store itself; None for no such store.
     """
+    side = None if make_store is None or is_store(machine) else SideStore(make_store())
     if takes_snapshots(machine):
-        return SnapshotSessionMachine(machine, limits, wanted)
-    return SessionMachine(machine, limits, wanted)
+        return SnapshotSessionMachine(machine, limits, wanted, side)
+    return SessionMachine(machine, limits, wanted, side)
+
+
+def is_store(machine: object) -> bool:
+    """Whether a machine is the key-value store, a subclass, or a wrapper that clients accept under the store's name."""
+    if isinstance(machine, KeyValue):
+        return True
+    is_typed = hasattr(machine, "__quorate__")
+    return not is_typed and KeyValue.name in (declared_name(machine), type(machine).__name__)
 
 
 def takes_snapshots(machine: StateMachine) -> TypeGuard[SnapshotMachine]:

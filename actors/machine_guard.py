@@ -14,7 +14,7 @@ from actors.storage.skipped import receipt
 from raft.driver.ports import MachineWrapper
 from raft.entries import Entry
 from raft.machines.protocols import StateMachine
-from raft.machines.session_commands import HEADER_BYTES, PLAIN, MalformedCommand, decode, numbers_in
+from raft.machines.session_commands import HEADER_BYTES, PLAIN, STORE_KINDS, MalformedCommand, decode, numbers_in
 from raft.machines.session_table import Reply
 from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 
@@ -59,7 +59,8 @@ class MachineGuard(MachineWrapper):
             reply = self._sessions.apply(entry)
         except Exception as error:
             error.add_note(f"{self._named(entry)}entry {entry.index}")
-            if _command_in(entry.data) is not None and not self._sessions.has_failed_in_time:
+            is_command = _command_in(entry.data) is not None or entry.data[:1] in STORE_KINDS
+            if is_command and not self._sessions.has_failed_in_time:
                 self.receipt = receipt(self._node, entry)
             raise
         lasted_s = time.perf_counter() - began_s
@@ -84,6 +85,8 @@ class MachineGuard(MachineWrapper):
 
     def _named(self, entry: Entry) -> str:
         """Return the command's name plus a comma for use in messages, if the state machine names its commands."""
+        if entry.data[:1] in STORE_KINDS:
+            return "a command of the key-value store, "
         name_of: Callable[[bytes], object] | None = getattr(self._machine, "command_name", None)
         if name_of is None:
             return ""

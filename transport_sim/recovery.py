@@ -133,7 +133,7 @@ class Recovery:
 
         def have_expired() -> bool:
             leader = self._cluster.leader()
-            return leader is not None and leader.machine.inner.due_ms() is None
+            return leader is not None and leader.machine.store.due_ms() is None
 
         self.run_while_alive(have_expired, "a lease that nobody renews does not expire", "C6")
 

@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from actors.storage.policy import ALWAYS
+from raft.errors import InvalidConfig
 from raft.reads import GRACE_TIMEOUTS
 from transport_sim.checks.cost import Meter
 from transport_sim.faults.fault_profile import draw_climate, draw_profile
@@ -98,6 +99,8 @@ class Simulation:
             lost, the clients stop; see `Result.lost`.
         second_process: whether to replay the commands for `machine` in a process with another hash seed, and compare
             results and snapshots. This finds code that depends on set iteration order.
+        store_workload: whether to also run the simulator's own store clients, locks and a mirror beside `machine`, and
+            check the store against its model.
 
     Raises:
         InvalidConfig: an argument is out of range.
@@ -121,6 +124,7 @@ class Simulation:
         at_end: Callable[[Any], object] | None = None,
         sync: str | None = None,
         second_process: bool = True,
+        store_workload: bool = False,
     ) -> None:
         self.seed = seed
         checked_run(seed, nodes, seconds, climate, storage)
@@ -129,13 +133,17 @@ class Simulation:
         self._only = only
         self._lost: str | None = None
         self._second_process = second_process
-        self._user_test = user_test = UserTest(machine, tuple(clients), invariant, at_end)
+        self._user_test = user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload)
         root = RandomSource(seed, DecisionLog(only))
         rng = root.fork("run")
         drawn = draw_climate(root.fork("climate"))
         self._profile = profile = draw_profile(root.fork("mix"), climate or drawn, self._kinds, not user_test)
         oracle = Oracle(root.fork("store"))
         application = user_test.application() if user_test else Application(oracle.versions())
+        if store_workload and not application.has_side_store:
+            raise InvalidConfig("store_workload", True, "False, unless `machine` is a machine other than the store")
+        if store_workload:
+            application.make_store = oracle.side_store
         newest = machine[-1] if isinstance(machine, Sequence) else machine
         self._hash_seeds = HashSeedCheck(application, newest) if newest is not None and second_process else None
         self._versions = application.versions if user_test else 1
@@ -169,10 +177,11 @@ class Simulation:
         self.clients: list[Client] = []
         self.session_clients: list[SessionClient | ProductClient] = []
         self.real_clients: list[RealClient] = []
-        if not user_test:
+        if store_workload or not user_test:
             self.workload = workload = Workload(
                 root.fork("workload"), oracle, cluster.loop.now_s, allowance_s(self.config), cluster.setting.drift_ppm
             )
+        if not user_test:
             self.clients = [
                 Client(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record) for name in ("c1", "c2")
             ]
@@ -184,12 +193,14 @@ class Simulation:
                 for name in ("s1", "s2")
             ]
         self.lock_users: lock_users.LockUsers | None = None
-        if not user_test and root.fork("locks?").happens(lock_users.SHARE):
+        if store_workload or (not user_test and root.fork("locks?").happens(lock_users.SHARE)):
             self.lock_users = lock_users.LockUsers(cluster, root.fork("locks"), oracle, "clock-jump" in profile.struck)
             self.real_clients += self.lock_users.clients
-        if not user_test and root.fork("mirror").happens(mirroring.SHARE):
+        if self.workload is not None and root.fork("mirror").happens(mirroring.SHARE):
             self.real_clients.append(mirroring.MirrorClient(cluster, oracle))
-        self.processes = start_processes(self.workload.clients if self.workload else user_test.clients, cluster)
+        self.processes = start_processes(user_test.clients, cluster)
+        if self.workload is not None:
+            self.processes += start_processes(self.workload.clients, cluster, store_workload)
         pause_us = rng.pick(pauses_us)
         self.reader = Reader(scheduler, root.fork("reader"), hosts, pause_us, self._acknowledged_commands, record)
         self.operator = Operator(scheduler, root.fork("operator"), hosts, self._kinds, self.leader, record)
@@ -261,12 +272,16 @@ class Simulation:
             "second_process": self._second_process,
         }
 
+    @property
+    def _store_clients(self) -> list[RealClient]:
+        return [*self.real_clients, *(client for process in self.processes for client in process.store_clients)]
+
     def _acknowledged_commands(self) -> int:
         callers = [process.caller for process in self.processes]
         clients: list[Client | SessionClient | ProductClient | RealClient | Caller] = [
             *self.clients,
             *self.session_clients,
-            *self.real_clients,
+            *self._store_clients,
             *callers,
         ]
         return max([client.acknowledged_position for client in clients], default=0)
@@ -317,17 +332,19 @@ class Simulation:
             self.neighbour.check()
         callers = [process.caller for process in self.processes]
         retrying: list[SessionClient | ProductClient | RealClient | Caller]
-        retrying = [*self.session_clients, *self.real_clients, *callers]
+        retrying = [*self.session_clients, *self._store_clients, *callers]
         at_most_once = [command for client in retrying for command in client.proposed]
         recovery.check_outcomes([*self.clients, *retrying], at_most_once)
         self.cluster.setting.application.ended(recovery.settled)
         if self.workload is not None:
-            self.workload.ended(next(host.machine.inner for host in recovery.settled if not host.is_witness))
+            self.workload.ended(next(host.machine.store for host in recovery.settled if not host.is_witness))
 
     def close(self) -> None:
         """Stop every node."""
         for client in self.real_clients:
             client.stop()
+        for process in self.processes:
+            process.close_store()
         self.cluster.close()
         if self.neighbour is not None:
             self.neighbour.close()
@@ -536,7 +553,7 @@ class Simulation:
         recovery.answer()
         if self.workload is not None:
             recovery.expire_leases()
-            if self._kinds == KINDS and self.cluster.setting.policy is ALWAYS:
+            if not self._user_test and self._kinds == KINDS and self.cluster.setting.policy is ALWAYS:
                 Epilogue(self.cluster, recovery).run()
         self._upgrade_all()
         recovery.raise_level(has_versions=self._versions > 1)

@@ -27,6 +27,7 @@ class UserTest:
     clients: tuple[ClientProcess, ...] = ()
     invariant: Callable[[Any], object] | None = None
     at_end: Callable[[Any], object] | None = None
+    store_workload: bool = False
 
     def __bool__(self) -> bool:
         return self.machine is not None or bool(self.clients)
@@ -81,6 +82,8 @@ class UserTest:
             for name in ("invariant", "at_end")
             if getattr(self, name) is not None
         ]
+        if self.store_workload:
+            conditions.append(", store_workload=True")
         return f"{made}, clients=[{', '.join(names)}]{''.join(conditions)}"
 
 

@@ -16,6 +16,7 @@ from actors.errors import NodeStopped
 from actors.runtime.loop import Loop, PendingResult, TimedOut, run
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
+from raft.machines.session_commands import StoreBytes
 
 from .deadline import BACK_OFF_S, MAX_BACK_OFF_S, Deadline
 from .requester import LeaderTracker
@@ -36,6 +37,7 @@ class Waiter:
             reached.
         guide: tracks the leader, and signals when a retry may succeed.
         decode: decodes a node's answer into the result of the state machine.
+        for_store: whether the queries are for the store beside the state machine.
     """
 
     def __init__(
@@ -44,11 +46,13 @@ class Waiter:
         submit: Callable[[str, Any], Future[Any] | PendingResult],
         guide: LeaderTracker,
         decode: Callable[[Any], Any],
+        for_store: bool = False,
     ) -> None:
         self._members = members
         self._submit = submit
         self._guide = guide
         self._decode = decode
+        self._for_store = for_store
         self._member = ""  # the member queried last
         self._asked = 0  # the number of queries sent
         self._wait: WaitFor | None = None  # the query pending at that member
@@ -63,6 +67,10 @@ class Waiter:
     def closed(self) -> bool:
         """Whether `close` was called."""
         return self._closed
+
+    def take_over(self, other: Waiter) -> None:
+        """Send queries to the same state machine, or store, as another waiter."""
+        self._decode, self._for_store = other._decode, other._for_store
 
     def ask(self, query: Any, timeout: float | None = None) -> Any:
         """Blocking version of `answer`, for callers on gevent."""
@@ -144,6 +152,8 @@ class Waiter:
         return self._reply
 
     async def _begin(self, member: str, query: Any) -> None:
+        if self._for_store:
+            query = StoreBytes(query)
         self._member = member
         self._reply = (None, None)
         self._replied.clear()

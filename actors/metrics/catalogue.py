@@ -166,8 +166,7 @@ SECTIONS = {
         Metric(
             "store_size_bytes",
             GAUGE,
-            "Size of the keys, values and leases, as counted against the quota. Witnesses and other state machines "
-            "have no store metrics.",
+            "Size of the keys, values and leases, as counted against the quota. Witnesses have no store metrics.",
         ),
         Metric("store_quota_bytes", GAUGE, "Size beyond which the store refuses to grow; 0 if it has no quota."),
         Metric("store_quota_usage_ratio", GAUGE, "Size of the store as a share of its quota; 0 if it has no quota."),

@@ -18,13 +18,13 @@ import inspect
 import secrets
 import shutil
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO, TypeGuard
 
 from actors.log import logger
-from actors.machine import make_machine, takes_snapshots, with_sessions
+from actors.machine import is_store, make_machine, takes_snapshots, with_sessions
 from actors.runtime.gevent_actor import describe
 from raft.changes import is_plain
 from raft.errors import InvalidConfig, MachineDiffers
@@ -32,6 +32,7 @@ from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import MalformedCommand, OutOfBounds
 from raft.machines.kv_history import FIRST_REVISION
 from raft.machines.protocols import NumberingMachine, SnapshotMachine, StateMachine
+from raft.machines.session_commands import STORE_LEVEL
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
 from raft.machines.snapshot_reader import MalformedSnapshot
@@ -47,12 +48,10 @@ from raft.storage.store import create_from
 from .backup_file import BackupFile, opened_backup, path_of, path_or_stream
 from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
 from .real_disk import WritableDirectory, make_directory, sync_directory
+from .store_section import Saved, outline, with_store_skipped
 
 ProgressCallback = Callable[[int, int], object]
 """A progress callback, called with (bytes done, total bytes)."""
-
-Saved = Callable[[], Iterable[bytes]]
-"""Returns the content of a snapshot; may be called more than once."""
 
 MAX_GAP = 1_000_000_000_000
 """Exceeds years of writes on any cluster. Revisions end at 2**63, which leaves room for a million restores."""
@@ -149,7 +148,7 @@ def restore(
         told: progress callback, called with (bytes done, total bytes).
         machine: creates a fresh state machine of the kind that the cluster runs. Needed only if it has a `skip_numbers`
             method (see `raft.machines.protocols.NumberingMachine`). A key-value store is detected automatically, unless
-            it is empty.
+            it is empty. The store beside another machine never needs it.
         gap: how far to advance each counter (indexes, revisions and so on); at least `SKIPPED`. The gap must be larger
             than the old cluster's advance since the backup.
 
@@ -177,7 +176,7 @@ def restore(
         )
         first = snapshot.configuration.encode()
         with _complete_or_absent(directory) as folder:
-            content = with_numbers_skipped(source.pieces, gap, machine, floor)
+            content = _renumbered(source.pieces, source.snapshot, gap, machine, floor)
             for position, node in enumerate(sorted(members)):
                 place = folder / node
                 place.mkdir(mode=0o700)
@@ -211,7 +210,7 @@ def verify_backup(file: str | Path | BinaryIO, *, machine: Callable[[], StateMac
         found_new_cluster_with_a_backup(source.snapshot, {"n1": 1}, {}, _random_incarnation())
         if machine is not None:
             _check_loads(machine, source.pieces)
-        for _ in with_numbers_skipped(source.pieces, SKIPPED, machine, floor_at(time.time()))():
+        for _ in _renumbered(source.pieces, source.snapshot, SKIPPED, machine, floor_at(time.time()))():
             pass
         return BackupFile(path_of(file), source.snapshot, source.size)
 
@@ -288,6 +287,27 @@ def floor_at(unix_time_s: float) -> int:
     if floor >= MAX_FLOOR:
         raise InvalidConfig("clock", time.ctime(unix_time_s), "the current time; set this host's clock and try again")
     return floor
+
+
+def _renumbered(
+    saved: Saved, snapshot: Snapshot, count: int, machine: Callable[[], StateMachine] | None, floor: int
+) -> Saved:
+    """Like `with_numbers_skipped`, but also for the store beside the state machine."""
+    try:
+        name, has_store = outline(saved)
+    except ValueError:
+        return with_numbers_skipped(saved, count, machine, floor)
+    content = saved if machine is None and has_store else with_numbers_skipped(saved, count, machine, floor)
+    if not has_store:
+        if snapshot.configuration.feature_level < STORE_LEVEL:
+            return content  # older releases must be able to read it
+        looks_like_store = name == KeyValue.name or content is not saved
+        if looks_like_store if machine is None else is_store(machine()):
+            return content
+    try:
+        return with_store_skipped(content, count, floor)
+    except ValueError as error:
+        raise MachineFailed(error) from error
 
 
 def with_numbers_skipped(

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.debugging import insides
 from actors.errors import NodeStopped
-from actors.machine import with_sessions
+from actors.machine import is_store, with_sessions
 from actors.machine_guard import MachineGuard
 from actors.metrics.node import NodeMetrics
 from actors.ports import Clock, Observer, Storage, Transport
@@ -27,6 +27,7 @@ from raft.driver.server import server_actor
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
+from raft.machines.side_store import new_store
 from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.node import Node
@@ -98,13 +99,17 @@ class NodeActor(GeventActor):
         measured = machine
         if metrics is not None and machine is not None:
             measured = metrics.commands.measured(machine)
-        self._sessions = None if measured is None else with_sessions(measured, limits, wanted_limits)
+        make_store = None if is_store(machine) else new_store  # a wrapper would hide the machine's class
+        self._sessions = None if measured is None else with_sessions(measured, limits, wanted_limits, make_store)
         applies: object = WitnessMachine()
         self._guard: MachineGuard | None = None
         if machine is not None and self._sessions is not None:
             self._sessions.skipped = skipped
             applies = self._guard = MachineGuard(id, machine, self._sessions)
         self._store = machine if isinstance(machine, KeyValue) else None
+        if self._sessions is not None and self._sessions.side is not None:
+            self._sessions.side.active_level = lambda: self.feature_level
+            self._store = self._sessions.side.store
         self._hooks = getattr(machine, "__quorate__", None)
         if tracing is not None:
             applies = TracedMachine(applies, tracing)
@@ -192,7 +197,7 @@ class NodeActor(GeventActor):
 
     @property
     def store(self) -> KeyValue | None:
-        """The state machine if it is the key-value store; None for other machines and for a witness."""
+        """The key-value store: the machine itself, or the one beside it. None for a witness or a wrapped store."""
         return self._store
 
     @property

@@ -126,7 +126,6 @@ class ClusterAdmin:
             OutOfBounds: the quota is neither None nor a positive integer.
             CommandRefused: the cluster did not reach feature level 5 in time.
             Unavailable, OutcomeUnknown: the cluster did not respond in time. The call is safe to repeat.
-            NotKeyValue: the cluster runs a different state machine.
         """
         run(self._async.set_quota(quota, timeout))
 

@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Any, BinaryIO, Generic, TypeVar
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import SOON_S, Deadline, Pause
 from actors.client.requester import Requester, attempt_timeout_s
-from actors.client.session_client import SessionClient, Startable
+from actors.client.session_client import SessionClient, Startable, Started
 from actors.client.stale_read import StaleRead
-from actors.errors import NodeStopped, NotKeyValue, ResultNotKept, UnknownNode
+from actors.client.store_level import wait_for_store
+from actors.errors import NodeStopped, ResultNotKept, UnknownNode
 from actors.machine import declared_name
 from actors.runtime.loop import Loop, TimedOut
 from actors.tracing.client import ClientTracing
@@ -24,8 +25,10 @@ from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose,
 from raft.errors import InvalidCommand, RaftError, ReadFailed, TransferRefused
 from raft.machines import result_codec, session_commands
 from raft.machines.kv import KeyValue
+from raft.machines.session_commands import STORE_LEVEL, StoreBytes
 from raft.machines.session_table import UNSUPPORTED, Reply, SessionLimits
-from transport_zmq.errors import ClientClosed, WrongMachine, doubt_when_closed, in_doubt_when_closed
+from raft.machines.side_store import encode_query
+from transport_zmq.errors import ClientClosed, NotAnswerable, WrongMachine, doubt_when_closed, in_doubt_when_closed
 from transport_zmq.security.allow_list import AllowList
 from transport_zmq.sockets.address import Address, Resolve
 from transport_zmq.sockets.network import Network
@@ -40,6 +43,8 @@ from .settings import Settings
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
+
+    from .node_connection import About
 
 L = TypeVar("L", bound=Links)
 
@@ -82,6 +87,7 @@ class LinkedCore(Generic[L]):
     Attributes:
         links: the connections to the members.
         decode: decodes a state machine result from bytes.
+        decode_store: decodes a result of the key-value store.
     """
 
     def __init__(self, machine: Any, loop: Loop, links: L, tracing: ClientTracing | None = None) -> None:
@@ -89,13 +95,14 @@ class LinkedCore(Generic[L]):
         self._loop = loop
         self._tracing = tracing
         self._machine = machine
-        self.is_key_value = isinstance(self._machine, KeyValue)
         self.decode: Callable[[bytes], Any] = getattr(self._machine, "decode_result", result_codec.decode)
+        self.decode_store = self.decode if isinstance(self._machine, KeyValue) else KeyValue().decode_result
         self.links = links
         self._client = Requester(self.links.members, self.links.submit, self.links)
         self._backup_lock = loop.lock()
         self._session: SessionClient | None = None
         self._is_checked = False  # whether the cluster is known to run the client's state machine
+        self._is_beside: bool | None = None  # whether the store is beside that machine; None until it is known to serve
 
     def __str__(self) -> str:
         return ", ".join(self.links.members()) + (", closed" if self.closed else "")
@@ -125,28 +132,33 @@ class LinkedCore(Generic[L]):
         if self.closed:
             raise ClientClosed
 
-    def check_key_value(self) -> None:
-        """Raise `NotKeyValue` if the client was created for another state machine."""
-        if self.closed:
-            raise ClientClosed
-        if not self.is_key_value:
-            raise NotKeyValue(type(self._machine).__name__)
-
     # Data
 
-    def propose(self, command: bytes, deadline: Deadline, session: bool) -> Coroutine[Any, Any, Any]:
-        """Commit a command and return its result."""
-        call = self._propose(command, deadline, session)
+    def propose(
+        self, command: bytes, deadline: Deadline, session: bool, store: bool = False
+    ) -> Coroutine[Any, Any, Any]:
+        """Commit a command and return its result. A command for the store always uses the session."""
+        call = self._propose_to_store(command, deadline) if store else self._propose(command, deadline, session)
         return call if self._tracing is None else self._tracing.follow(call)
+
+    async def _propose_to_store(self, command: bytes, deadline: Deadline) -> Any:
+        try:
+            if self._is_beside is not False:
+                command = await self._for_store(command, deadline)
+            client = self._session or await self._open_session(deadline)
+            return self.decode_store(await client.ask_encoded(command, deadline))
+        except ClientClosed:
+            raise doubt_when_closed() from None
 
     async def _propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
         if type(command) is not bytes:
             raise InvalidCommand(command)
         try:
+            if not (session and self._is_checked):
+                await self._check_machine(deadline)
             if session:
                 client = self._session or await self._open_session(deadline)
                 return self.decode(await client.ask_encoded(command, deadline))
-            await self._check_machine(deadline)
             reply: Reply = await self._client.ask(partial(Propose, session_commands.plain(command)), deadline)
         except ClientClosed:
             raise doubt_when_closed() from None
@@ -155,24 +167,36 @@ class LinkedCore(Generic[L]):
         assert type(reply.value) is bytes, reply
         return self.decode(reply.value)
 
-    async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
+    async def read(
+        self, query: Any, deadline: Deadline, consistency: str, node: str | int | None, store: bool = False
+    ) -> Any:
         """Serve a linearizable or lease read, trying the known leader first."""
-        if node is not None or not self._is_checked:
-            return self.decode(await self._read(query, deadline, consistency, node))
+        decode = self.decode_store if store else self.decode
+        if not (self._is_beside is False if store else self._is_checked):
+            query = await self._routed(query, deadline, store)
+        if node is not None:
+            return decode(await self._read(query, deadline, consistency, node))
         outcome = self._loop.future()
         was_sent = self.links.start([Read(query, consistency, outcome.answer)])
         if was_sent:
             with suppress(TimedOut, ReadFailed, NodeStopped):
-                return self.decode(await self._loop.outcome(outcome, attempt_timeout_s(deadline)))
-        return self.decode(await self._read(query, deadline, consistency, None, leader_last=was_sent))
+                return decode(await self._loop.outcome(outcome, attempt_timeout_s(deadline)))
+        return decode(await self._read(query, deadline, consistency, None, leader_last=was_sent))
 
-    async def read_stale(self, query: Any, deadline: Deadline, node: str | int | None) -> StaleRead[Any]:
+    async def read_stale(
+        self, query: Any, deadline: Deadline, node: str | int | None, store: bool = False
+    ) -> StaleRead[Any]:
         """Serve a read from one member's local state."""
+        decode = self.decode_store if store else self.decode
+        query = await self._routed(query, deadline, store)
         value, staleness_ms = result_codec.decode(await self._read(query, deadline, STALE, node))
-        return StaleRead(self.decode(value), None if staleness_ms is None else staleness_ms / 1000)
+        return StaleRead(decode(value), None if staleness_ms is None else staleness_ms / 1000)
 
-    async def waiter(self, deadline: Deadline) -> Waiter:
-        """Check the cluster's state machine, then return `new_waiter()`."""
+    async def waiter(self, deadline: Deadline, store: bool = False) -> Waiter:
+        """Return a waiter for the store, or check the cluster's state machine and return `new_waiter()`."""
+        if store:
+            is_beside = await self._find_store(deadline)
+            return Waiter(self.links.members, self.links.submit, self.links, self.decode_store, is_beside)
         await self._check_machine(deadline)
         return self.new_waiter()
 
@@ -187,14 +211,25 @@ class LinkedCore(Generic[L]):
 
         Their timeouts must be at least `ANSWER_S`, because no timer runs before a member has had that long to respond.
         """
+        self._start(commands, self._is_checked, False)
+
+    def start_store_commands(self, commands: Sequence[Startable]) -> None:
+        """Like `start_proposals`, for the key-value store."""
+        if self._is_beside:
+            commands = [Started(StoreBytes(each.command), each.timeout, each.done) for each in commands]
+        self._start(commands, self._is_beside is not None, True)
+
+    def _start(self, commands: Sequence[Startable], is_routed: bool, store: bool) -> None:
         started_s = time.monotonic()
-        session = None if self.closed else self._session
+        session = self._session if is_routed and not self.closed else None
         sent = 0 if session is None else session.start_all(commands)
         for each in commands[sent:]:
-            self._retry(self._propose_encoded, each, started_s)
+            self._retry(partial(self._propose_encoded, store), each, started_s)
 
-    def start_reads(self, queries: Sequence[Startable]) -> None:
-        """Like `start_proposals`, for linearizable reads."""
+    def start_store_queries(self, queries: Sequence[Startable]) -> None:
+        """Like `start_store_commands`, for linearizable reads."""
+        if self._is_beside:
+            queries = [Started(StoreBytes(each.command), each.timeout, each.done) for each in queries]
         started_s = time.monotonic()
 
         def answered(each: Startable, error: Exception | None, result: Any) -> None:
@@ -204,7 +239,7 @@ class LinkedCore(Generic[L]):
                 self._retry(self._read_encoded, each, started_s)
 
         messages = [Read(each.command, LINEARIZABLE, partial(answered, each)) for each in queries]
-        if self.closed or not self._is_checked or not self.links.start(messages):
+        if self.closed or self._is_beside is None or not self.links.start(messages):
             for each in queries:
                 self._retry(self._read_encoded, each, started_s)
 
@@ -284,28 +319,29 @@ class LinkedCore(Generic[L]):
 
     # Internals
 
-    async def _propose_encoded(self, command: bytes, deadline: Deadline) -> bytes:
+    async def _propose_encoded(self, store: bool, command: bytes, deadline: Deadline) -> bytes:
         """Apply a command once, and return its encoded result."""
         try:
+            command = await self._routed(command, deadline, store)
             return await (self._session or await self._open_session(deadline)).ask_encoded(command, deadline)
         except ClientClosed:
             raise doubt_when_closed() from None
 
     async def _open_session(self, deadline: Deadline) -> SessionClient:
-        about = await self._check_machine(deadline)
+        about = await self.links.about(deadline)
         if self._session is None:
             limits = SessionLimits(window=about.window, timeout_ms=about.timeout_ms)
             self._session = SessionClient(self._client, limits, self.decode, _in_doubt, self.links.start)
         return self._session
 
     async def _read_encoded(self, query: Any, deadline: Deadline) -> Any:
-        return await self._read(query, deadline, LINEARIZABLE, None)
+        return await self._read(await self._for_store(query, deadline), deadline, LINEARIZABLE, None)
 
     async def _read(
         self, query: Any, deadline: Deadline, consistency: str, node: str | int | None, *, leader_last: bool = False
     ) -> Any:
-        result_codec.encode(query)
-        await self._check_machine(deadline)
+        encode_query(query)
+        await self.links.about(deadline)  # raises if the client is refused, or the cluster was replaced
         member = None if node is None else await self._member(node, deadline)
         return await self._client.read(partial(Read, query, consistency), deadline, member, leader_last=leader_last)
 
@@ -323,13 +359,43 @@ class LinkedCore(Generic[L]):
             return node
         raise UnknownNode(node, members)
 
-    async def _check_machine(self, deadline: Deadline) -> Any:
+    async def _routed(self, request: Any, deadline: Deadline, store: bool) -> Any:
+        """Return a command or query as it must be sent, once the cluster is known to have its recipient."""
+        if store:
+            return await self._for_store(request, deadline)
+        result_codec.encode(request)  # reject an invalid query without waiting for the cluster
+        await self._check_machine(deadline)
+        return request
+
+    async def _for_store(self, request: bytes, deadline: Deadline) -> bytes:
+        return StoreBytes(request) if await self._find_store(deadline) else request
+
+    async def _find_store(self, deadline: Deadline) -> bool:
+        """Wait until the cluster serves the store, and return whether it is beside the state machine."""
+        if self._is_beside is None:
+            about = await self.links.about(deadline)
+            if not self._runs_store(about) and about.feature_level < STORE_LEVEL:
+                await wait_for_store(self._client, deadline, (NotAnswerable,))
+                about = await self.links.about(deadline)  # the member may have been upgraded meanwhile
+            self._is_beside = not self._runs_store(about)
+        return self._is_beside
+
+    def _runs_store(self, about: About) -> bool:
+        """Whether a member's state machine is the store. Release 0.1 does not say, so its names decide."""
+        if about.is_store is not None:
+            return about.is_store
+        is_subclass = isinstance(self._machine, KeyValue) and self._runs_own_machine(about)
+        return is_subclass or KeyValue.name in (about.machine_name, about.machine)
+
+    def _runs_own_machine(self, about: About) -> bool:
+        same_name = bool(about.machine_name) and about.machine_name == declared_name(self._machine)
+        return same_name or about.machine == type(self._machine).__name__
+
+    async def _check_machine(self, deadline: Deadline) -> None:
         about = await self.links.about(deadline)
-        same_name = about.machine_name and about.machine_name == declared_name(self._machine)
-        if self._machine is not None and not same_name and about.machine != type(self._machine).__name__:
+        if self._machine is not None and not self._runs_own_machine(about):
             raise WrongMachine(str(about.machine), type(self._machine).__name__)
         self._is_checked = True
-        return about
 
 
 class ClientCore(LinkedCore[ClusterConnections]):

@@ -29,30 +29,37 @@ DaemonRequest = Literal["status", "log_level", "dump"]
 
 
 class Core(Protocol):
-    """The primitive requests that every call is built on. These coroutines must run in the core's own thread."""
+    """The primitive requests that every call is built on. These coroutines must run in the core's own thread.
+
+    With `store=True`, a request is for the key-value store, whether the cluster's state machine is the store or has one
+    beside it.
+    """
 
     closed: bool
 
     def check_open(self) -> None:
         """Raise an error if the core is closed."""
 
-    def check_key_value(self) -> None:
-        """Raise an error if the core is closed, or its state machine is not the key-value store."""
-
     def close(self) -> None:
         """Release all resources. Idempotent."""
 
-    def propose(self, command: bytes, deadline: Deadline, session: bool) -> Coroutine[Any, Any, Any]:
+    def propose(
+        self, command: bytes, deadline: Deadline, session: bool, store: bool = False
+    ) -> Coroutine[Any, Any, Any]:
         """Commit a command and return its result."""
 
-    async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
+    async def read(
+        self, query: Any, deadline: Deadline, consistency: str, node: str | int | None, store: bool = False
+    ) -> Any:
         """Serve a linearizable or lease read."""
 
-    async def read_stale(self, query: Any, deadline: Deadline, node: str | int | None) -> StaleRead[Any]:
+    async def read_stale(
+        self, query: Any, deadline: Deadline, node: str | int | None, store: bool = False
+    ) -> StaleRead[Any]:
         """Serve a read from one member's local state."""
 
-    async def waiter(self, deadline: Deadline) -> Waiter:
-        """Check the cluster's state machine, then return `new_waiter()`."""
+    async def waiter(self, deadline: Deadline, store: bool = False) -> Waiter:
+        """Check that the cluster can answer blocking queries, and return a waiter."""
 
     def new_waiter(self) -> Waiter:
         """Return a waiter, which sends blocking queries."""
@@ -163,7 +170,9 @@ class DispatchedWaiter(Waiter):
         if runner is not self._runner:
             # A late answer to the old query must not be mistaken for the answer to the next one.
             self._runner.do(self._waiter.close)
-            self._runner, self._waiter = runner, runner.core.new_waiter()
+            waiter = runner.core.new_waiter()
+            waiter.take_over(self._waiter)
+            self._runner, self._waiter = runner, waiter
             if self._closed:
                 self._waiter.close()
         deadline = None if timeout is None else Deadline(timeout)

@@ -76,7 +76,6 @@ class KeyValueCalls:
             LeaseExpired: the lease has expired or never existed. Nothing was stored.
             StoreFull: the store would grow beyond its quota. Nothing was stored.
             TooManyLeases: only below feature level 5, where `ttl` needs a `grant`. Nothing was stored.
-            NotKeyValue: the cluster runs a different state machine.
         """
         run(self._async.put(key, value, timeout, lease=lease, ttl=ttl))
 
@@ -476,8 +475,9 @@ class AsyncKeyValueCalls:
     ) -> StaleRead[bytes | None]:
         """Return one member's local value of a key, and how stale it may be."""
         query = kv_commands.get(as_bytes("key", key))
-        self._check_key_value()
-        stale = await self.read_stale(query, timeout, node=node)
+        stale = await self._dispatcher.call(
+            lambda core, deadline: core.read_stale(query, deadline, node, True), timeout, is_read=True
+        )
         return StaleRead(stale.value.value, stale.staleness_s)
 
     async def delete(self, key: bytes | str, timeout: float = 5.0) -> bool:
@@ -669,23 +669,23 @@ class AsyncKeyValueCalls:
 
     async def _command(self, command: bytes, timeout: float) -> Result:
         runner = self._dispatcher.here()
-        runner.core.check_key_value()
+        runner.core.check_open()
         deadline = Deadline(timeout)
-        return checked(await runner.call(runner.core.propose(command, deadline, True), deadline))
+        return checked(await runner.call(runner.core.propose(command, deadline, True, True), deadline))
 
     async def _query(self, query: bytes, timeout: float, consistency: str = LINEARIZABLE) -> Result:
         runner = self._dispatcher.here()
-        runner.core.check_key_value()
+        runner.core.check_open()
         deadline = Deadline(timeout)
-        return checked(await runner.call(runner.core.read(query, deadline, consistency, None), deadline, True))
+        return checked(await runner.call(runner.core.read(query, deadline, consistency, None, True), deadline, True))
 
     async def _keepalive_for(self, ttl: float, timeout: float) -> LeaseKeepalive:
         from .lease_keepalive import LeaseKeepalive  # imports gevent
 
         return await LeaseKeepalive.begin(self, ttl, timeout)
 
-    def _check_key_value(self) -> None:
-        self._dispatcher.here().core.check_key_value()
+    def _check_open(self) -> None:
+        self._dispatcher.here().core.check_open()
 
     async def _revision(self, timeout: float) -> int:
         revision: int = (await self._query(_EMPTY_RANGE, timeout)).value[0]
@@ -715,9 +715,9 @@ class AsyncKeyValueCalls:
             _, current, _ = (await self._command(kv_transactions.encode([], [], []), deadline.left_s)).value
         start = current + 1 if start is None else start
         detector = RestoreDetector(start, current, self._revision)
-        return kind(
-            await self.waiter(deadline.left_s), self._check_key_value, watched, is_prefix, start, detector, previous
-        )
+        first = await self._dispatcher.call(lambda core, left: core.waiter(left, True), deadline.left_s, is_read=True)
+        waiter = DispatchedWaiter(self._dispatcher, first)
+        return kind(waiter, self._check_open, watched, is_prefix, start, detector, previous)
 
 
 def _invalid_consistency(consistency: str, hint: str = "") -> InvalidConfig:

@@ -17,6 +17,7 @@ from raft.errors import EntryTooLarge, OutcomeUnknown, RaftError, ReadFailed
 from raft.features import BASE_LEVEL
 from raft.machines import result_codec
 from raft.machines.session_commands import CLOSING_LEVEL, plain
+from raft.machines.side_store import encode_query
 from transport_zmq.errors import AnotherCluster, NotAdmitted, NotConnected
 from transport_zmq.refusal import Refusal
 from transport_zmq.sockets.address import Address, unknown_names
@@ -89,6 +90,7 @@ class About:
         machine_name: the name that all versions of its state machine share; empty if there is none.
         members: the ids in its configuration; empty if it has none, or runs 0.1.
         commit_index: its commit index, which shows how recent `members` is.
+        is_store: whether its state machine is the key-value store; None if it runs 0.1.
     """
 
     member: str
@@ -104,6 +106,7 @@ class About:
     machine_name: str = ""
     members: Sequence[str] = ()
     commit_index: int = 0
+    is_store: bool | None = None
 
     @classmethod
     def of(cls, told: dict[str, Any]) -> About:
@@ -540,9 +543,9 @@ def _requests(messages: Sequence[Any]) -> tuple[int, Sequence[Argument], float]:
         timeout_s = LONG_S if message.data[:1] == _PLAIN else ANSWER_S
         return PROPOSE, list(map(_DATA, messages)), timeout_s
     if isinstance(message, Read):
-        return _KINDS[message.consistency], [result_codec.encode(message.query) for message in messages], ANSWER_S
+        return _KINDS[message.consistency], [encode_query(message.query) for message in messages], ANSWER_S
     if isinstance(message, WaitFor):
-        return WATCH, [result_codec.encode(message.query)], WAIT_S
+        return WATCH, [encode_query(message.query)], WAIT_S
     if isinstance(message, ChangeMembership):
         return CHANGE, [encode_changes(message.changes)], LONG_S
     if isinstance(message, Backup):

@@ -17,6 +17,7 @@ from actors.runtime import background
 from actors.runtime.affinity import this_process
 from actors.runtime.default_loop import GEVENT
 from actors.runtime.gevent_actor import GeventFuture
+from actors.runtime.loop import run
 from raft.errors import InvalidCommand, InvalidConfig, RaftError
 from raft.machines import kv_commands
 from raft.machines.kv import DONE, Result
@@ -59,8 +60,11 @@ class Pipeline:
         self._process = this_process()
         # Direct calls are allowed only in this hub's thread.
         self._hub: Any = get_hub() if self._runner.is_direct else self
-        self._commands = _Batch(client.propose, self._core.start_proposals)
-        self._queries = _Batch(client.read, self._core.start_reads)
+        core, calls = self._core, client._async
+        end, end_of_store = partial(self._end, core.decode), partial(self._end, core.decode_store)
+        self._commands = _Batch(client.propose, core.start_proposals, end)
+        self._writes = _Batch(lambda *call: run(calls._command(*call)), core.start_store_commands, end_of_store)
+        self._queries = _Batch(lambda *call: run(calls._query(*call)), core.start_store_queries, end_of_store)
         self._in_flight = 0  # the number of pending commands and queries without a greenlet
         self._any_completed: Event | None = None  # set when such a request completes; None if nobody is waiting
         self._pool = Pool(MAX_IN_FLIGHT)
@@ -81,16 +85,16 @@ class Pipeline:
         is_direct = self._is_direct()
         future: GeventFuture[Any] = GeventFuture() if is_direct else _ThreadSafeFuture()
 
-        def run() -> None:
+        def work() -> None:
             try:
                 future.set(method(*arguments, **settings))
             except Exception as error:
                 future.answer(error, None)
 
         if is_direct:
-            self._pool.spawn(run)
+            self._pool.spawn(work)
         else:
-            background.call(lambda: self._spawn_for_others(run))
+            background.call(lambda: self._spawn_for_others(work))
         return future
 
     def put(
@@ -106,16 +110,16 @@ class Pipeline:
         if lease or ttl is not None:
             return self.call(self._client.put, key, value, timeout, lease=lease, ttl=ttl)
         try:
-            self._core.check_key_value()
+            self._core.check_open()
             command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
-        return self._start(self._commands, command, timeout, _nothing)
+        return self._start(self._writes, command, timeout, _nothing)
 
     def get(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bytes | None]:
         """Start `Client.get`, and return a future with the value."""
         try:
-            self._core.check_key_value()
+            self._core.check_open()
             query = kv_commands.get(as_bytes("key", key))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
@@ -124,11 +128,11 @@ class Pipeline:
     def delete(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bool]:
         """Start `Client.delete`, and return a future with its result."""
         try:
-            self._core.check_key_value()
+            self._core.check_open()
             command = kv_commands.delete(as_bytes("key", key))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
-        return self._start(self._commands, command, timeout, _key_existed)
+        return self._start(self._writes, command, timeout, _key_existed)
 
     def cas(
         self,
@@ -143,12 +147,12 @@ class Pipeline:
         if keep_lease:
             return self.call(self._client.cas, key, expected, value, timeout, keep_lease=True)
         try:
-            self._core.check_key_value()
+            self._core.check_open()
             known = None if expected is None else as_bytes("expected", expected)
             command = kv_commands.cas(as_bytes("key", key), known, as_bytes("value", value))
         except (RaftError, OutOfBounds) as error:
             return _failed(error)
-        return self._start(self._commands, command, timeout, _is_done)
+        return self._start(self._writes, command, timeout, _is_done)
 
     def propose(self, command: bytes, timeout: float = 5.0) -> GeventFuture[Any]:
         """Start `Client.propose` with a session, and return a future with its result."""
@@ -176,10 +180,10 @@ class Pipeline:
             raise WrongThread(None, "pipeline")
         return get_hub_if_exists() is self._hub
 
-    def _spawn_for_others(self, run: Callable[[], None]) -> None:
+    def _spawn_for_others(self, work: Callable[[], None]) -> None:
         if self._shared_pool is None:
             self._shared_pool = Pool(MAX_IN_FLIGHT)
-        self._shared_pool.spawn(run)
+        self._shared_pool.spawn(work)
 
     def _start(self, batch: _Batch, request: bytes, timeout: float, convert: Convert) -> GeventFuture[Any]:
         """Add a request to the next batch and return its future. Blocks only while too many are in flight."""
@@ -192,7 +196,7 @@ class Pipeline:
             return self.call(lambda: convert(batch.ask(request, timeout)))
         while self._in_flight >= MAX_IN_FLIGHT and getcurrent() is not self._hub:
             self._wait_for_one()
-        call = _Call(request, timeout, convert, self._end)
+        call = _Call(request, timeout, convert, batch.end)
         calls = batch.calls
         if not calls:
             GEVENT.call_soon(batch.send)
@@ -212,7 +216,7 @@ class Pipeline:
                 self._any_completed = Event()
             self._any_completed.wait()
 
-    def _end(self, call: _Call, error: Exception | None, encoded: Any) -> None:
+    def _end(self, decode: Convert, call: _Call, error: Exception | None, encoded: Any) -> None:
         self._in_flight -= 1
         if self._any_completed is not None:
             self._any_completed.set()
@@ -220,7 +224,7 @@ class Pipeline:
         value = None
         if error is None:
             try:
-                value = call.convert(self._core.decode(encoded))
+                value = call.convert(decode(encoded))
             except Exception as problem:  # a user's `decode_result` may raise any error
                 error = problem
         call.answer(error, value)
@@ -229,8 +233,11 @@ class Pipeline:
 class _Batch:
     """Unsent requests of one kind. `start` sends many without waiting; `ask` sends one and waits for its result."""
 
-    def __init__(self, ask: Callable[[bytes, float], Any], start: Callable[[list[_Call]], None]) -> None:
+    def __init__(
+        self, ask: Callable[[bytes, float], Any], start: Callable[[list[_Call]], None], end: Callable[..., None]
+    ) -> None:
         self.ask = ask
+        self.end = end  # completes a request that `start` has sent
         self.calls: list[_Call] = []
         self._start = start
 

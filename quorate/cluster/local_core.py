@@ -16,15 +16,16 @@ from actors.client.deadline import SOON_S, Deadline, Pause
 from actors.client.requester import Requester
 from actors.client.session_client import SessionClient
 from actors.client.stale_read import StaleRead
+from actors.client.store_level import wait_for_store
 from actors.errors import (
     ClusterClosed,
-    NotKeyValue,
     NotReadable,
     NotWatchable,
     TakesNoSnapshots,
     Unavailable,
     UnknownNode,
 )
+from actors.machine import is_store
 from actors.metrics.metrics import Metrics
 from actors.runtime import sigint
 from actors.runtime.affinity import Affinity
@@ -47,6 +48,7 @@ from raft.errors import (
 )
 from raft.machines import result_codec, session_commands
 from raft.machines.kv import KeyValue
+from raft.machines.session_commands import StoreBytes
 from raft.machines.session_table import APPLIED, Reply, SessionLimits
 from raft.membership import MAX_ID_LENGTH
 from raft.storage.disk import perform
@@ -57,6 +59,8 @@ if TYPE_CHECKING:
     from quorate.client.client_core import EndpointAnswer
 
 FLUSH_S = 1.0  # `close` starts no new sync after this long; a healthy disk needs far less
+
+_decode_store = KeyValue().decode_result
 
 
 class LocalCore:
@@ -75,6 +79,7 @@ class LocalCore:
         self.session = SessionClient(self.requester, limits, self._decode_result)
         self.closed = False
         self._any_thread = any_thread
+        self._is_beside: bool | None = None  # whether the store is beside the machine; None until it is known to serve
         self._affinity = Affinity("cluster")
         self._holds_interrupts = sigint.hold()
         self._metrics: Metrics | None = None
@@ -117,42 +122,47 @@ class LocalCore:
         if self.closed:
             raise ClusterClosed
 
-    def check_key_value(self) -> None:
-        """Like `check_open`, but also raise `NotKeyValue` unless the state machine is the key-value store."""
-        self.check_open()
-        machine = self.nodes.machine
-        if not isinstance(machine, KeyValue):
-            raise NotKeyValue(type(machine).__name__)
-
     # Data
 
-    async def propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
-        """Commit a command and return its result."""
+    async def propose(self, command: bytes, deadline: Deadline, session: bool, store: bool = False) -> Any:
+        """Commit a command and return its result. A command for the store always uses the session."""
         if type(command) is not bytes:
             raise InvalidCommand(command)
         _check_may_wait()
+        if store and self._is_beside is not False and await self._find_store(deadline):
+            return _decode_store(await self.session.ask_encoded(StoreBytes(command), deadline))
         if session:
             return await self.session.ask(command, deadline)
         reply: Reply = await self.requester.ask(partial(Propose, session_commands.plain(command)), deadline)
         assert reply.outcome == APPLIED, reply
         return reply.value
 
-    async def read(self, query: Any, deadline: Deadline, consistency: str, node: str | int | None) -> Any:
+    async def read(
+        self, query: Any, deadline: Deadline, consistency: str, node: str | int | None, store: bool = False
+    ) -> Any:
         """Serve a read at the given consistency."""
         _check_may_wait()
+        if store and self._is_beside is not False and await self._find_store(deadline):
+            id = None if node is None else self.nodes.named(node)
+            answer = await self.requester.read(partial(Read, StoreBytes(query), consistency), deadline, id)
+            return (_decode_store(answer[0]), answer[1]) if consistency == STALE else _decode_store(answer)
         machine = self.nodes.machine
         if not callable(getattr(machine, "read", None)):
             raise NotReadable(type(machine).__name__)
         id = None if node is None else self.nodes.named(node)
         return await self.requester.read(partial(Read, query, consistency), deadline, id)
 
-    async def read_stale(self, query: Any, deadline: Deadline, node: str | int | None) -> StaleRead[Any]:
+    async def read_stale(
+        self, query: Any, deadline: Deadline, node: str | int | None, store: bool = False
+    ) -> StaleRead[Any]:
         """Serve a read from one member's local state."""
-        value, staleness_ms = await self.read(query, deadline, STALE, node)
+        value, staleness_ms = await self.read(query, deadline, STALE, node, store)
         return StaleRead(value, None if staleness_ms is None else staleness_ms / 1000)
 
-    async def waiter(self, deadline: Deadline) -> Waiter:
-        """Check that the state machine supports blocking queries, then return `new_waiter()`."""
+    async def waiter(self, deadline: Deadline, store: bool = False) -> Waiter:
+        """Return a waiter for the store, or check that the state machine has a `watcher` and return `new_waiter()`."""
+        if store and await self._find_store(deadline):
+            return Waiter(lambda: self.nodes.ids, self._submit, self.nodes.leadership, _decode_store, True)
         machine = self.nodes.machine
         if not callable(getattr(machine, "watcher", None)):
             raise NotWatchable(type(machine).__name__)
@@ -249,6 +259,15 @@ class LocalCore:
         supervisor.stop()
 
     # Internals
+
+    async def _find_store(self, deadline: Deadline) -> bool:
+        """Wait until the cluster serves the store, and return whether it is beside the state machine."""
+        if self._is_beside is None:
+            is_beside = not is_store(self.nodes.machine)
+            if is_beside:
+                await wait_for_store(self.requester, deadline)
+            self._is_beside = is_beside
+        return self._is_beside
 
     def _check_change(self, change: object) -> None:
         if not isinstance(change, Change):

@@ -152,6 +152,19 @@ class MachineVersion:
             self._use(self.in_force)
 
 
+def take_header(reader: "Reader") -> "tuple[bytes, str]":
+    """Consume a snapshot's version header; return it and the machine's name, both empty if there is no header.
+
+    Raises:
+        ValueError: the header is malformed.
+    """
+    if not reader.starts_with(_BEGIN):
+        return b"", ""
+    head = reader.take(len(_BEGIN) + 8)
+    data = reader.take(int.from_bytes(head[-8:], "big"))
+    return head + data, _decode(data[8:])[2]
+
+
 def _encode(version: int, other: int, name: str) -> bytes:
     return version.to_bytes(4, "big") + other.to_bytes(4, "big") + name.encode()
 

@@ -159,6 +159,16 @@ class NumberingMachine(SnapshotMachine, Protocol):
         """
 
 
+class Section(Protocol):
+    """Replicated state that is saved in a named section of the snapshot; see `sections.py`."""
+
+    def snapshot(self) -> Iterable[bytes] | None:
+        """Return the content, which later entries must not affect; None to leave the section out."""
+
+    def restore(self, chunks: Iterable[bytes] | None) -> None:
+        """Replace the state with a section's content, or with the initial state if the snapshot has no such section."""
+
+
 class Hooks(Protocol):
     """Internal hooks that a typed machine provides in its `__quorate__` attribute, beyond the interface above."""
 

@@ -12,9 +12,12 @@
 - `EXPECT`: the index of a `COMPARE`, and the majority's digest at that index, 8 bytes each; the state is unchanged.
 - `SESSION`: the session id, the command's sequence number, and the lowest sequence number whose reply the client still
   awaits, 8 bytes each, big-endian. The rest is a command for the state machine, applied only once.
+- `STORE`, `STORE_SESSION`: like `PLAIN` and `SESSION`, but the command is for the store beside the state machine (see
+  `side_store.py`). A session may have commands of both kinds.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
-The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`.
+The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`, and for the store's kinds below
+`STORE_LEVEL`.
 
 Session ids and sequence numbers range from 1 to `MAX_NUMBER`, and the lowest sequence number must not exceed the
 command's own. Each command has exactly one encoding.
@@ -34,8 +37,12 @@ OPEN = 6
 MACHINE = 7
 COMPARE = 8
 EXPECT = 9
+STORE = 10
+STORE_SESSION = 11
+STORE_KINDS = (b"\x0a", b"\x0b")  # the first byte of a command for the store
 
 CLOSING_LEVEL = 2  # the feature level (see `raft.features`) that introduces `LIMITS`, `CLOSE` and `OPEN`
+STORE_LEVEL = 5  # the feature level that introduces `STORE` and `STORE_SESSION`
 
 MAX_NUMBER = (1 << 63) - 1
 FIRST_CHOSEN = 1 << 62  # session ids from this value up are chosen by the proposer; lower ids are entry indexes
@@ -45,6 +52,15 @@ HEADER_BYTES = 25  # per-command overhead of a session
 
 class MalformedCommand(ValueError):
     """The bytes are not a command; the message gives the cause."""
+
+
+class StoreBytes(bytes):
+    """A command or query for the store beside the state machine, or the encoded answer to such a query.
+
+    The type says whom the bytes are for, so no content is reserved.
+    """
+
+    __slots__ = ()
 
 
 class Command:
@@ -70,8 +86,8 @@ class Command:
 
 
 def plain(payload: bytes) -> bytes:
-    """Encode a command without a session."""
-    return b"\x00" + payload
+    """Encode a command without a session; it goes to the store if it is `StoreBytes`."""
+    return (b"\x0a" if type(payload) is StoreBytes else b"\x00") + payload
 
 
 def register() -> bytes:
@@ -131,19 +147,20 @@ def in_session(session: int, sequence: int, lowest: int, payload: bytes) -> byte
         session: the id of the session.
         sequence: the command's sequence number; unique within the session, and reused on each retry.
         lowest: the lowest sequence number whose reply the client still waits for, at most `sequence`.
-        payload: the command for the state machine.
+        payload: the command for the state machine, or `StoreBytes` for the store.
 
     Raises:
         ValueError: a number is out of bounds.
     """
     if not (1 <= session <= MAX_NUMBER and 1 <= lowest <= sequence <= MAX_NUMBER):
         _check(session, sequence, lowest, ValueError)
-    return struct.pack(_HEADER, SESSION, session, sequence, lowest) + payload
+    kind = STORE_SESSION if type(payload) is StoreBytes else SESSION
+    return struct.pack(_HEADER, kind, session, sequence, lowest) + payload
 
 
-def numbers_in(data: bytes) -> "tuple[int, int, int] | None":
+def numbers_in(data: bytes, kind: int = SESSION) -> "tuple[int, int, int] | None":
     """Fast path: return a session command's session, sequence and lowest; None for other kinds (see `decode`)."""
-    if len(data) >= HEADER_BYTES and data[0] == SESSION:
+    if len(data) >= HEADER_BYTES and data[0] == kind:
         _, session, sequence, lowest = struct.unpack_from(_HEADER, data)
         if 1 <= session <= MAX_NUMBER and 1 <= lowest <= sequence <= MAX_NUMBER:
             return session, sequence, lowest
@@ -157,14 +174,14 @@ def decode(data: bytes) -> Command:
         MalformedCommand: the bytes are not a command.
     """
     kind = data[:1]
-    if kind == b"\x02":
+    if kind == b"\x02" or kind == b"\x0b":
         if len(data) < HEADER_BYTES:
             raise MalformedCommand("it ends within its numbers")
         _, session, sequence, lowest = struct.unpack_from(_HEADER, data)
         _check(session, sequence, lowest, MalformedCommand)
-        return Command(SESSION, data[HEADER_BYTES:], session, sequence, lowest)
-    if kind == b"\x00":
-        return Command(PLAIN, data[1:])
+        return Command(data[0], data[HEADER_BYTES:], session, sequence, lowest)
+    if kind == b"\x00" or kind == b"\x0a":
+        return Command(data[0], data[1:])
     if kind == b"\x01" or kind == b"\x03" or kind == b"\x08":
         if len(data) > 1:
             raise MalformedCommand(f"{len(data) - 1} bytes follow its end")

@@ -5,10 +5,11 @@ before, under any leader, the wrapper returns the original reply, and the state 
 (thesis section 6.3). The decision depends only on replicated state, so it is the same on every member.
 """
 
+from raft.errors import ReadFailed
 from raft.features import BASE_LEVEL, FEATURE_LEVEL
 from raft.members.state_comparison import PROMPT_LEVEL
 
-from . import result_codec
+from . import result_codec, sections
 from .chunks import chunks_of
 from .machine_version import MachineVersion
 from .session_commands import (
@@ -24,6 +25,11 @@ from .session_commands import (
     PLAIN,
     REGISTER,
     STAMP,
+    STORE,
+    STORE_KINDS,
+    STORE_LEVEL,
+    STORE_SESSION,
+    StoreBytes,
     decode,
     numbers_in,
     plain,
@@ -31,25 +37,28 @@ from .session_commands import (
     stamp,
 )
 from .session_table import APPLIED, EXPIRED, INVALID, UNSUPPORTED, Reply, SessionLimits, SessionTable
+from .side_store import SECTION, NoSideStore, SideStore
 from .snapshot_reader import Reader
 from .state_digest import StateDigest
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
+    from typing import Any
 
     from raft.entries import Entry
 
-    from .protocols import Hooks, ReadableMachine, SnapshotMachine, StateMachine, TimedMachine
+    from .kv import KeyValue
+    from .protocols import Hooks, ReadableMachine, Section, SnapshotMachine, StateMachine, TimedMachine
     from .session_commands import Command
 
 
 class SessionMachine:
     """Wraps a user's state machine with client sessions, so that a retried command is applied only once.
 
-    This class has no `snapshot`, so the core keeps the whole log. It has `read` and `watcher` if the machine does:
-    queries go straight to the machine, because they change nothing and need no session. A machine with `pass_time`
-    receives the log time before each entry.
+    This class has no `snapshot`, so the core keeps the whole log. It has `read` and `watcher` if the machine does,
+    or if there is a store beside it: queries change nothing and need no session. A machine with `pass_time` receives
+    the log time before each entry.
 
     The result of a command in a session is kept as bytes, encoded by the machine's own `encode_result(result)` if it
     has one, else by `result_codec.encode`. If the result cannot be encoded, the command is still applied, but every
@@ -59,16 +68,26 @@ class SessionMachine:
         limits: the session limits until the log sets others. Must be the same on every member, and must never change.
         wanted: the limits that this member proposes as leader, once all members support changing them; None to use
             `limits`.
+        side: the store beside the machine; None if the machine is the store.
 
     Attributes:
+        sections: the replicated state that has a section in the snapshot, by name.
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
         skipped: the term of each entry that an operator has skipped, by index.
         has_failed_in_time: whether `pass_time` has raised; if so, the failure was not caused by a command.
     """
 
-    def __init__(self, machine: "StateMachine", limits: SessionLimits, wanted: "SessionLimits | None" = None) -> None:
+    def __init__(
+        self,
+        machine: "StateMachine",
+        limits: SessionLimits,
+        wanted: "SessionLimits | None" = None,
+        side: "SideStore | None" = None,
+    ) -> None:
         self._machine = machine
+        self.side = side
+        self.sections: dict[str, Section] = {SECTION: NoSideStore() if side is None else side}
         self.version = MachineVersion(machine)
         self.state = StateDigest(None)
         self._table = SessionTable(limits)
@@ -90,17 +109,26 @@ class SessionMachine:
             self.setup = self._setup
         self._usual = Reply(APPLIED, b"")  # the last reply: most commands have the same result
         self._encode: Callable[[object], bytes] = getattr(machine, "encode_result", result_codec.encode)
+        self._read: Callable[[Any], Any] = _no_reads
+        self._watcher: Callable[[Any], Any] = _no_watches
         if callable(getattr(machine, "read", None)):
             readable: ReadableMachine = machine  # type: ignore[assignment]
-            self.read = readable.read
+            self.read = self._read = readable.read
         watcher = getattr(machine, "watcher", None)
         if callable(watcher):
-            self.watcher = watcher
+            self.watcher = self._watcher = watcher
         self._pass_time: Callable[[int], None] | None = None
+        self._due_ms: Callable[[], int | None] = lambda: None
         if callable(getattr(machine, "pass_time", None)):
             timed: TimedMachine = machine  # type: ignore[assignment]
             self._pass_time = timed.pass_time
             self._due_ms = timed.due_ms
+            self.due = self._due
+        self._pass_machine_time = self._pass_time
+        self._timed_store: KeyValue | None = None  # the store beside the machine, once it is in use
+        if side is not None:
+            self.read = lambda query: side.read(query) if type(query) is StoreBytes else self._read(query)
+            self.watcher = lambda query: side.watcher(query) if type(query) is StoreBytes else self._watcher(query)
             self.due = self._due
 
     def apply(self, entry: "Entry") -> Reply:
@@ -121,7 +149,7 @@ class SessionMachine:
             return self._skip(entry)
         numbers = numbers_in(entry.data)
         if numbers is None:
-            return self._apply_outside(entry)
+            return self._apply_to_store(entry) if entry.data[:1] in STORE_KINDS else self._apply_outside(entry)
         id, sequence, lowest = numbers
         session = table.use(id, lowest, entry.stamp_ms)
         if session is None:
@@ -171,12 +199,56 @@ class SessionMachine:
 
     def _skip(self, entry: "Entry") -> Reply:
         """Skip a command and close its session, because a retry of the command may follow in the log."""
-        numbers = numbers_in(entry.data)
+        numbers = numbers_in(entry.data) or numbers_in(entry.data, STORE_SESSION)
         if numbers is not None:
             self._table.close(numbers[0])
         self.version.raised_index = entry.index  # new members must get a snapshot instead of this entry
         self.state.suspect()
         return Reply(INVALID, "an operator has skipped this command")
+
+    def _apply_to_store(self, entry: "Entry") -> Reply:
+        """Apply a command for the store beside the machine. The result is encoded, also outside a session."""
+        if self._level_at(entry.index) < STORE_LEVEL:
+            return Reply(INVALID, f"there is no kind {entry.data[0]}")  # as in releases that accepted it from a client
+        side, table = self.side, self._table
+        if side is None:
+            return Reply(INVALID, "the state machine is the store, so there is none beside it")
+        try:
+            command = decode(entry.data)
+        except ValueError as error:
+            return Reply(INVALID, str(error))
+        if command.kind == STORE:
+            return self._store_reply(side, command, entry)
+        session = table.use(command.session, command.lowest, entry.stamp_ms)
+        if session is None:
+            return Reply(EXPIRED)
+        known = table.answer(session, command.sequence)
+        if known is not None:
+            return known
+        reply = self._store_reply(side, command, entry)
+        table.keep(session, command.sequence, reply)
+        return reply
+
+    def _store_reply(self, side: SideStore, command: "Command", entry: "Entry") -> Reply:
+        encoded = side.apply(command.payload, entry.stamp_ms)
+        if self._timed_store is None:
+            self._follow_store()
+        if encoded is not self._usual.value:
+            self._usual = Reply(APPLIED, encoded)
+        return self._usual
+
+    def _follow_store(self) -> None:
+        """Pass log time to the store only while it is in use, so that other clusters do not pay for it."""
+        if self.side is not None and self.side.is_used:
+            self._timed_store, self._pass_time = self.side.store, self._pass_time_to_both
+        else:
+            self._timed_store, self._pass_time = None, self._pass_machine_time
+
+    def _pass_time_to_both(self, now_ms: int) -> None:
+        assert self._timed_store is not None
+        self._timed_store.pass_time(now_ms)
+        if self._pass_machine_time is not None:
+            self._pass_machine_time(now_ms)
 
     def _apply_outside(self, entry: "Entry") -> Reply:
         """Apply an entry that does not belong to a client session."""
@@ -226,13 +298,21 @@ class SessionMachine:
         elif self.state.is_outdated(entry.index, entry.stamp_ms):
             self.state.suspect()
         elif self._hooks is not None and level >= PROMPT_LEVEL:
-            self.state.begin(entry.index, self._hooks.comparable)
+            self.state.begin(entry.index, self._comparable)
         else:
             self.state.begin(entry.index)
         return False
 
+    def _comparable(self) -> "tuple[int, Iterable[bytes]]":
+        assert self._hooks is not None
+        layout, content = self._hooks.comparable()
+        return layout, _chain(content, sections.snapshot(self.sections))
+
     def _due(self) -> "tuple[int, bytes] | None":
         due_ms = self._due_ms()
+        store_ms = None if self._timed_store is None else self._timed_store.due_ms()
+        if store_ms is not None and (due_ms is None or store_ms < due_ms):
+            due_ms = store_ms
         return None if due_ms is None else (due_ms, stamp())
 
     def _encoded(self, result: object) -> Reply:
@@ -248,12 +328,16 @@ class SessionMachine:
 
 
 class SnapshotSessionMachine(SessionMachine):
-    """A `SessionMachine` with snapshots: a snapshot has the sessions and the machine's state."""
+    """A `SessionMachine` with snapshots: a snapshot has the sections, the sessions and the machine's state."""
 
     def __init__(
-        self, machine: "SnapshotMachine", limits: SessionLimits, wanted: "SessionLimits | None" = None
+        self,
+        machine: "SnapshotMachine",
+        limits: SessionLimits,
+        wanted: "SessionLimits | None" = None,
+        side: "SideStore | None" = None,
     ) -> None:
-        SessionMachine.__init__(self, machine, limits, wanted)
+        SessionMachine.__init__(self, machine, limits, wanted, side)
         self._snapshots = machine
         if getattr(machine, "comparable", False) is True:
             self.state = StateDigest(self.snapshot)
@@ -263,7 +347,7 @@ class SnapshotSessionMachine(SessionMachine):
     def snapshot(self) -> "Iterable[bytes]":
         """Serialize the current state for `restore`, as an iterable of bytes."""
         snapshot = chunks_of(self._snapshots.snapshot())
-        return _chain(self.version.snapshot(), self._table.snapshot(), snapshot)
+        return _chain(self.version.snapshot(), sections.snapshot(self.sections), self._table.snapshot(), snapshot)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
         """Restore the state from the output of `snapshot`.
@@ -275,12 +359,22 @@ class SnapshotSessionMachine(SessionMachine):
         """
         reader = Reader(chunks)
         self.version.restore(reader)
+        sections.restore(self.sections, reader)
+        self._follow_store()
         self._table.restore(reader)
         self._snapshots.restore(reader.rest())
         self.version.tell()
         self.state.suspect()
         if self._use_level is not None:
             self._level = 0  # unknown, since the snapshot has set the machine's level
+
+
+def _no_reads(query: object) -> None:
+    raise ReadFailed("this node has no state machine to read")
+
+
+def _no_watches(query: object) -> None:
+    raise ReadFailed("this node does not support blocking queries")
 
 
 def _chain(*parts: "Iterable[bytes]") -> "Iterator[bytes]":

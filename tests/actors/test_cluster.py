@@ -9,7 +9,6 @@ from actors import (
     InvalidGroups,
     KeyValue,
     LocalCluster,
-    NotKeyValue,
     NotRunning,
     OutcomeUnknown,
     OutOfBounds,
@@ -93,8 +92,6 @@ def test_cluster_runs_a_custom_machine():
 
         wait_until(lambda: level(cluster))
         assert [cluster.machine(node).total for node in range(3)] == [3, 3, 3]
-        with pytest.raises(NotKeyValue, match="this cluster runs Counter"):
-            cluster.put("key", "value", T)
 
 
 # Mistakes

@@ -11,7 +11,6 @@ from actors import (
     Compacted,
     LeaseExpired,
     LocalCluster,
-    NotKeyValue,
     NotWatchable,
     OutOfBounds,
     TooManyLeases,
@@ -225,13 +224,13 @@ class Plain:
         return len(command)
 
 
-def test_custom_machine_has_no_leases_transactions_or_watches():
+def test_machine_without_a_watcher_has_no_waiter_but_its_store_has_watches():
     with LocalCluster(1, machine=Plain) as cluster:
         with pytest.raises(NotWatchable, match="Plain has no method watcher"):
             cluster.waiter()
-        for call in (cluster.watch, cluster.prefix, lambda key: cluster.txn().get(key).commit()):
-            with pytest.raises(NotKeyValue):
-                call("k")
+        with cluster.watch("k", timeout=30) as watch:
+            cluster.put("k", "v", 30)
+            assert watch.next(30).value == b"v"
 
 
 class Ticking:

@@ -5,7 +5,7 @@ import time
 import gevent
 import pytest
 
-from actors import Compacted, LocalCluster, OutOfBounds, Unavailable
+from actors import Compacted, OutOfBounds, Unavailable
 from actors.runtime.loop import run
 from quorate.client import lease_keepalive
 from quorate.client.kv_calls import AsyncKeyValueCalls
@@ -625,15 +625,6 @@ def test_barrier_handles_a_missing_or_dead_party(cluster):
     second.leave()
     with pytest.raises(InvalidConfig, match="parties"):
         Barrier(cluster, "b", 0)
-
-
-def test_recipes_need_the_key_value_store(cluster):
-    class Machine:
-        def apply(self, command):
-            return None
-
-    with LocalCluster(1, machine=Machine) as other, pytest.raises(Exception, match="not the key-value store"):
-        Lock(other, "l").acquire(T)
 
 
 def test_key_left_by_a_failed_barrier_entry_is_not_counted_as_a_party(cluster):

@@ -296,7 +296,7 @@ def test_idle_watch_that_spans_a_restore_is_notified(cluster, monkeypatch):
 
     def watching(revision, newest):
         reach = RestoreDetector(revision, newest, cluster._async._revision)
-        return Watch(cluster.waiter(T), cluster._core.check_key_value, b"a", False, revision, reach)
+        return Watch(cluster.waiter(T), cluster._core.check_open, b"a", False, revision, reach)
 
     with cluster.watch("a", timeout=T) as honest:
         begin = honest.revision

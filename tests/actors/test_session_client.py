@@ -412,5 +412,5 @@ def test_machine_with_a_result_encoder_must_also_have_a_decoder():
 
 
 def test_malformed_command_gets_a_reply(cluster):
-    assert ask(cluster, b"\x0a") == Reply("invalid", "there is no kind 10")
+    assert ask(cluster, b"\x63") == Reply("invalid", "there is no kind 99")
     assert cluster.propose(b"1", T) == 2

@@ -25,7 +25,10 @@ from raft.machines.session_commands import (
     REGISTER,
     SESSION,
     STAMP,
+    STORE,
+    STORE_SESSION,
     MalformedCommand,
+    StoreBytes,
     close,
     compare,
     decode,
@@ -64,6 +67,8 @@ def test_every_command_round_trips(payload, session, one, other):
     | st.tuples(st.sampled_from([b"\x05", b"\x06"]), st.binary(min_size=8, max_size=8)).map(b"".join)
 )
 @example(b"\x07")
+@example(b"\x0aabc")
+@example(b"\x0b" + bytes([1] * 27))
 @example(b"\x08")
 @example(b"\x09" + bytes(range(16)))
 def test_session_command_encoding_is_canonical(data):
@@ -82,6 +87,8 @@ def test_session_command_encoding_is_canonical(data):
         CLOSE: lambda: close(session),
         OPEN: lambda: open_as(session),
         SESSION: lambda: in_session(session, sequence, lowest, payload),
+        STORE: lambda: plain(StoreBytes(payload)),
+        STORE_SESSION: lambda: in_session(session, sequence, lowest, StoreBytes(payload)),
     }
     assert encoders[kind]() == data
 
@@ -115,7 +122,7 @@ def test_encoding_matches_the_documentation():
     ("data", "problem"),
     [
         (b"", "it is empty"),
-        (b"\x0aabc", "there is no kind 10"),
+        (b"\x63abc", "there is no kind 99"),
         (b"\x06abc", "it does not have the 8 bytes of a session"),
         (b"\x06" + bytes(7) + b"\x01", f"the session is 1; it must be {FIRST_CHOSEN} to 2**63 - 1"),
         (b"\x03abc", "3 bytes follow its end"),

@@ -22,13 +22,11 @@ class _Core:
     def check_open(self):
         pass
 
-    check_key_value = check_open
-
-    async def propose(self, command, deadline, session):
+    async def propose(self, command, deadline, session, store):
         return self._client.propose(command, deadline.timeout_s)
 
-    async def read(self, query, deadline, consistency, node):
+    async def read(self, query, deadline, consistency, node, store):
         return self._client.read(query, deadline.timeout_s, consistency=consistency)
 
-    async def read_stale(self, query, deadline, node):
+    async def read_stale(self, query, deadline, node, store):
         return self._client.read_stale(query, deadline.timeout_s, node=node)

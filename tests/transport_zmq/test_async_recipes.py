@@ -8,7 +8,7 @@ import gevent
 import pytest
 from gevent import monkey
 
-from actors.errors import NotKeyValue, Unavailable
+from actors.errors import Unavailable
 from quorate.recipes import (
     AlreadyHeld,
     AsyncBarrier,
@@ -255,10 +255,11 @@ def test_wrong_client_type_is_rejected_with_a_remedy(front, client):
             make("l", client)
 
 
-def test_async_recipes_need_the_key_value_store(nodes, closing):
+def test_async_recipes_work_whatever_machine_the_client_expects(nodes, closing):
     front = closing(InAsyncio(endpoints_of(nodes), machine=list))
-    with pytest.raises(NotKeyValue):
-        front.run(AsyncLock(front.client, "l").acquire())
+    lock = AsyncLock(front.client, "l")
+    assert front.run(lock.acquire())
+    front.run(lock.release())
 
 
 @pytest.mark.contract("C10")

@@ -6,7 +6,7 @@ from functools import partial
 import gevent
 import pytest
 
-from actors.errors import NotKeyValue, Unavailable, UnknownNode
+from actors.errors import Unavailable, UnknownNode
 from quorate.client import node_connection as link_module
 from quorate.client.cluster_connections import CONNECT_GRACE_S
 from quorate.client.pipeline import MAX_IN_FLIGHT
@@ -237,10 +237,13 @@ def test_client_works_with_a_custom_state_machine(tmp_path, connect, closing):
         client.read("nonsense")
     with pytest.raises(UnsupportedResult):
         client.read(object())
-    with pytest.raises(NotKeyValue):
-        client.put("k", "1")
-    with pytest.raises(WrongMachine, match="replicates Sums, but this client was made for KeyValue"):
-        connect(endpoints_of(nodes)).put("k", "1")
+    client.put("k", "1", T)
+    plain = connect(endpoints_of(nodes))
+    assert plain.cas("k", "1", "2", T)
+    assert client.get("k", T) == b"2"
+    for call in (plain.propose, plain.read, plain.read_stale):  # also once the client has a session
+        with pytest.raises(WrongMachine, match="replicates Sums, but this client was made for KeyValue"):
+            call(b"1")
     assert connect(endpoints_of(nodes), machine=None).propose(b"1") == {"sum": 6}
 
 

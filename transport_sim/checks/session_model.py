@@ -6,6 +6,8 @@ contract. The checker compares every node's state machine with the model.
 
 from __future__ import annotations
 
+from typing import Any
+
 from raft.entries import Entry
 from raft.machines import result_codec
 from raft.machines.session_commands import (
@@ -17,6 +19,9 @@ from raft.machines.session_commands import (
     PLAIN,
     REGISTER,
     SESSION,
+    STORE,
+    STORE_LEVEL,
+    STORE_SESSION,
     Command,
     MalformedCommand,
     decode,
@@ -72,12 +77,16 @@ class SessionModel:
         pass_time = getattr(self._machine, "pass_time", None)
         if pass_time is not None:
             pass_time(entry.stamp_ms)
+        if self._machine.side is not None:
+            self._machine.side.pass_time(entry.stamp_ms)
         try:
             command = decode(entry.data)
         except MalformedCommand:
             return
-        if command.kind == PLAIN:
-            self._machine.apply(command.payload)
+        if command.kind in (STORE, STORE_SESSION) and (feature_level < STORE_LEVEL or self._machine.side is None):
+            return
+        if command.kind in (PLAIN, STORE):
+            self._recipient(command).apply(command.payload)
         elif command.kind == REGISTER:
             self._register(entry.index, entry.stamp_ms)
         elif command.kind == OPEN:
@@ -94,7 +103,7 @@ class SessionModel:
                 self._machine.use_version(version)
         elif command.kind == CLOSE and self._is_agreed:
             self._clients.pop(command.session, None)
-        elif command.kind == SESSION and command.session in self._clients:
+        elif command.kind in (SESSION, STORE_SESSION) and command.session in self._clients:
             self._read_in_session(self._clients[command.session], command, entry.stamp_ms)
 
     def _register(self, session: int, now_ms: int) -> None:
@@ -114,7 +123,7 @@ class SessionModel:
         client.kept = {sequence: size for sequence, size in client.kept.items() if sequence >= client.lowest}
         if self._is_first(client, command.sequence):
             client.applied.add(command.sequence)
-            client.kept[command.sequence] = self._reply_bytes(command.payload) + REPLY_OVERHEAD_BYTES
+            client.kept[command.sequence] = self._reply_bytes(command) + REPLY_OVERHEAD_BYTES
             self._free_space()
 
     def _free_space(self) -> None:
@@ -133,10 +142,14 @@ class SessionModel:
     def _kept_bytes(self) -> int:
         return sum(client.kept_bytes for client in self._clients.values())
 
-    def _reply_bytes(self, command: bytes) -> int:
-        result = self._machine.apply(command)
+    def _recipient(self, command: Command) -> Any:
+        return self._machine.side if command.kind in (STORE, STORE_SESSION) else self._machine
+
+    def _reply_bytes(self, command: Command) -> int:
+        recipient = self._recipient(command)
+        result = recipient.apply(command.payload)
         try:
-            return len(self._machine.encode_result(result))
+            return len(recipient.encode_result(result))
         except result_codec.UnsupportedResult as problem:  # the error message is cached instead
             return len(str(problem))
 

@@ -13,7 +13,8 @@ from actors.errors import NodeStopped
 from actors.runtime.loop import PendingResult
 from raft.driver.requests import STALE, Propose, Read
 from raft.errors import OutcomeUnknown, ReadFailed
-from raft.machines.session_commands import HEADER_BYTES, numbers_in
+from raft.machines.kv import KeyValue
+from raft.machines.session_commands import HEADER_BYTES, STORE_SESSION, StoreBytes, numbers_in
 from raft.machines.session_table import ANSWERED, APPLIED, Reply
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
@@ -32,6 +33,8 @@ PAUSED_US = 10_000  # how often a paused client checks whether it may continue
 
 Done = Callable[[Exception | None, Any], None]
 
+decode_store = KeyValue().decode_result
+
 
 async def read(
     requester: Requester,
@@ -42,11 +45,15 @@ async def read(
     *,
     leader_last: bool = False,
 ) -> Any:
-    """Query the machine under test. A stale read returns a `StaleRead`."""
-    answer = await requester.read(partial(Read, Query(query), consistency), deadline, node, leader_last=leader_last)
+    """Query the machine under test, or with `StoreBytes` the store beside it. A stale read returns a `StaleRead`."""
+    is_for_store = type(query) is StoreBytes
+    request = partial(Read, query if is_for_store else Query(query), consistency)
+    answer = await requester.read(request, deadline, node, leader_last=leader_last)
+    value, staleness_ms = answer if consistency == STALE else (answer, None)
+    if is_for_store:
+        value = decode_store(value)
     if consistency != STALE:
-        return answer
-    value, staleness_ms = answer
+        return value
     return StaleRead(value, None if staleness_ms is None else staleness_ms / 1000)
 
 
@@ -105,7 +112,7 @@ class Links:
         if host.actor is None:
             return False
         data = message.data
-        numbers = numbers_in(data)
+        numbers = numbers_in(data) or numbers_in(data, STORE_SESSION)
         key = None if numbers is None else numbers[:2]
         if numbers is not None:
             session, _, lowest = numbers

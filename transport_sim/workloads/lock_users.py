@@ -14,7 +14,7 @@ from actors.errors import ResultNotKept, StoreFull, Unavailable
 from quorate.client.lease_keepalive import WATCH_DELAY_S
 from quorate.recipes import AsyncSemaphore
 from raft.errors import OutcomeUnknown
-from raft.machines.session_commands import plain
+from raft.machines.session_commands import StoreBytes, plain
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.machine import addressed
@@ -108,7 +108,8 @@ class LockUsers:
             key, _, _, lease = self._entries[rng.pick((first, first, *self._entries))]
             command = rng.pick((("delete", key), ("delete", key), ("put", key, b"x"), ("revoke", lease)))
             name = f"lock-operator-{self._scheduler.now_us}"
-            leader.propose(plain(addressed(name, self._oracle.encode(command))), lambda error, reply: None)
+            data = addressed(name, self._oracle.encode(command))
+            leader.propose(plain(data if leader.machine.side is None else StoreBytes(data)), lambda error, reply: None)
         self._scheduler.after(rng.long_tailed(1_000, self._operator_pause_us), self._operate)
 
     # The checks
@@ -133,7 +134,7 @@ class LockUsers:
         if host.node.log.applied_index <= self._applied or host.is_witness or host.machine.is_restoring:
             return
         self._applied = host.node.log.applied_index
-        store = host.machine.inner
+        store = host.machine.store
         before, self._state = self._state, store.expected
         if self._state.revision == before.revision:
             return

@@ -32,6 +32,7 @@ class MirrorClient(RealClient):
 
     def __init__(self, cluster: Cluster, oracle: Oracle) -> None:
         super().__init__("mirror", cluster, oracle)
+        self._model = oracle
         self._rng = rng = cluster.rng.fork("mirroring")
         self._prefix = rng.pick(PREFIXES)
         self._pause_s = rng.pick((0.05, 0.2))
@@ -41,11 +42,13 @@ class MirrorClient(RealClient):
         self.loop.spawn(self._write_forever)
         self.loop.spawn(self._mirror_forever)
 
-    async def read(self, query: bytes, deadline: Deadline, consistency: str, node: str | None) -> Any:
+    async def read(
+        self, query: bytes, deadline: Deadline, consistency: str, node: str | None, store: bool = False
+    ) -> Any:
         """Serve a read, often after a write: the other writers seldom hit the short gap between two pages."""
         if self._rng.happens(0.3):
             await self._write(deadline.left_s / 2)
-        return await super().read(query, deadline, consistency, node)
+        return await super().read(query, deadline, consistency, node, store)
 
     async def _write_forever(self) -> None:
         while self._writes < MAX_WRITES:
@@ -111,7 +114,7 @@ class MirrorClient(RealClient):
 
     def _check_copy(self, mirror: AsyncMirror) -> None:
         found = dict(mirror.data)
-        expected = self._oracle.contents_at(mirror.revision, self._prefix)
+        expected = self._model.contents_at(mirror.revision, self._prefix)
         if found not in expected:
             raise InvariantError("C8", f"at revision {mirror.revision} a mirror has {found} instead of {expected[:1]}")
         if mirror.synced and self._replayed != found:

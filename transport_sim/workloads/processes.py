@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Coroutine, Generator, Sequence
 from functools import partial
 from typing import Any
 
 from actors.errors import Unavailable
+from quorate.client.kv_calls import AsyncKeyValueCalls
 from raft.errors import InvalidConfig, OutcomeUnknown
 from transport_sim.cluster import Cluster
 from transport_sim.traces.story import LEFT_OUT
@@ -17,7 +18,8 @@ from transport_sim.world.stopwatch import CLIENTS
 
 from .caller import Caller
 from .links import PAUSED_US
-from .requests import Call, Convert, NotARequest, NotYielded, Query, Request, SimClient, Sleep, Wait
+from .real_client import RealClient
+from .requests import Await, Call, Convert, NotARequest, NotYielded, Query, Request, SimClient, Sleep, Wait
 from .waiting import Waiting
 
 ClientProcess = Callable[[SimClient], Generator[Any, Any, Any]]
@@ -38,33 +40,55 @@ class Process:
     The process ends when the generator returns. If it does not catch the error of a failed command or read, it is
     restarted after a pause, like a supervised program. Any other exception is a violation.
 
+    Args:
+        for_store: whether the process's commands and queries are for the store beside the machine.
+
     Attributes:
+        store_clients: the clients behind `SimClient.store`, one for each start of the process that used it.
         caller: executes its commands and reads.
         client: the `SimClient` passed to the generator function.
-        paused: whether new requests are held back.
     """
 
-    def __init__(self, name: str, function: ClientProcess, cluster: Cluster, shared: dict[Any, Any]) -> None:
+    def __init__(
+        self, name: str, function: ClientProcess, cluster: Cluster, shared: dict[Any, Any], for_store: bool = False
+    ) -> None:
         self.name = name
         setting = cluster.setting
         rng = cluster.rng.fork(name)
-        self.caller = Caller(name, cluster, cluster.rng.fork(f"{name} calls"))
+        self.caller = Caller(name, cluster, cluster.rng.fork(f"{name} calls"), for_store)
+        self.store_clients: list[RealClient] = []
         own_rng = cluster.rng.fork(f"{name} itself")
-        self.client = SimClient(name, cluster.scheduler, own_rng, setting.application, shared)
-        self._waiting = Waiting(cluster, cluster.rng.fork(f"{name} waits"), lambda: self.paused)
+        self.client = SimClient(name, cluster.scheduler, own_rng, setting.application, shared, self._store, for_store)
+        self._waiting = Waiting(cluster, cluster.rng.fork(f"{name} waits"), lambda: self.paused, for_store=for_store)
         self._cluster = cluster
         self._application = setting.application
         self._scheduler = cluster.scheduler
         self._rng = rng
         self._function = function
+        self._for_store = for_store
         self._generator = function(self.client)
         if not inspect.isgenerator(self._generator):
             raise InvalidConfig("clients", function, EXPECTED)
-        self.paused = False
+        self._paused = False
         self._is_over = False
         self._stopped = False
         self._last_restart = ""  # when and why, for the failure message
-        self._scheduler.after(rng.between(0, MAX_START_DELAY_US), self._resume)
+        self._stop_waiting: Callable[[], object] = lambda: None
+        if for_store:
+            self._stop_waiting = cluster.loop.spawn(self._start_with_store)
+        else:
+            self._scheduler.after(rng.between(0, MAX_START_DELAY_US), self._resume)
+
+    @property
+    def paused(self) -> bool:
+        """Whether new requests are held back."""
+        return self._paused
+
+    @paused.setter
+    def paused(self, paused: bool) -> None:
+        self._paused = paused
+        for client in self.store_clients:
+            client.paused = paused
 
     @property
     def waits(self) -> bool:
@@ -74,16 +98,44 @@ class Process:
     def stop(self) -> None:
         """Stop once the pending request is answered; the generator still receives the answer."""
         self._stopped = True
+        self._stop_waiting()
+        self.close_store()
         self._waiting.stop()
         self.caller.stop()
         if not self.waits:
             self._close()
+
+    def close_store(self) -> None:
+        """Close the client behind `SimClient.store`, and abandon its calls."""
+        for client in self.store_clients[-1:]:
+            client.stop()
+
+    def _store(self) -> AsyncKeyValueCalls:
+        clients = self.store_clients
+        if not clients or (clients[-1].closed and not self._stopped):
+            clients.append(RealClient(f"{self.name}.store{len(clients) + 1}", self._cluster, None))
+            clients[-1].paused = self._paused
+        return clients[-1].calls
+
+    async def _start_with_store(self) -> None:
+        await self.caller.wait_for_store()
+        self._scheduler.next(self._resume)
+
+    async def _await(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+        try:
+            value = await coroutine
+        except Exception as error:
+            self._answered(None, error, None)
+        else:
+            self._answered(None, None, value)
 
     def _resume(self, error: Exception | None = None, value: Any = None) -> None:
         if self._is_over:
             return
         try:
             request = self._application.stopwatch.run(CLIENTS, self._step, error, value)
+            if inspect.iscoroutine(request):
+                request = Await(request)
             self.client.taken(request)
         except StopIteration:
             self._end()
@@ -99,6 +151,9 @@ class Process:
         return self._generator.send(value) if error is None else self._generator.throw(error)
 
     def _do(self, request: Request) -> None:
+        if isinstance(request, Await):
+            self._begin_awaiting(request.coroutine)
+            return
         if self._is_over:
             return
         if self._stopped:
@@ -123,6 +178,16 @@ class Process:
         else:
             self.caller.read(request, answered)
 
+    def _begin_awaiting(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+        """Start a call to the store. Shrinking never leaves it out, since a lock needs each of its steps."""
+        if self._stopped:
+            coroutine.close()
+            self._close()
+            return
+        self._record("call", what="call", command=f"store {getattr(coroutine, '__name__', 'call')}")
+        self._store()
+        self.store_clients[-1].loop.spawn(partial(self._await, coroutine))
+
     def _restart(self, error: Exception) -> None:
         if self._stopped:
             self._is_over = True
@@ -131,6 +196,7 @@ class Process:
             f" ({self.name} was restarted at {self.client.now:.3f} s, because it did not catch "
             f"{shortened(f'{type(error).__name__}: {error}')})"
         )
+        self.close_store()
         self._generator = self._function(self.client)
         self._scheduler.after(self._rng.long_tailed(1_000, RESTART_US), self._resume)
 
@@ -146,6 +212,8 @@ class Process:
             self._cluster.trace.record(event, client=self.name, **fields)
 
     def _describe(self, request: Request) -> dict[str, str]:
+        if isinstance(request, Call) and self._for_store:
+            return {"what": "call", "command": f"store {shortened(repr(request.command))}"}
         if isinstance(request, Call):
             return {"what": "call", "command": self._application.text_of(request.command)}
         assert isinstance(request, (Query, Wait))
@@ -181,7 +249,7 @@ class Process:
         return InvariantError("client", f"{self.name}: {kind}{error}{cause}{self._last_restart}")
 
 
-def start_processes(functions: Sequence[ClientProcess], cluster: Cluster) -> list[Process]:
+def start_processes(functions: Sequence[ClientProcess], cluster: Cluster, for_store: bool = False) -> list[Process]:
     """Start one process per function; each is named after its function, plus a number.
 
     Raises:
@@ -192,5 +260,6 @@ def start_processes(functions: Sequence[ClientProcess], cluster: Cluster) -> lis
     for number, function in enumerate(functions, 1):
         if not callable(function):
             raise InvalidConfig("clients", function, EXPECTED)
-        processes.append(Process(f"{getattr(function, '__name__', 'client')}{number}", function, cluster, shared))
+        name = f"{getattr(function, '__name__', 'client')}{number}"
+        processes.append(Process(name, function, cluster, shared, for_store))
     return processes

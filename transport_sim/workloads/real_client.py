@@ -16,18 +16,20 @@ from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.client.requester import Requester
 from actors.client.session_client import SessionClient
+from actors.client.store_level import wait_for_store
 from actors.errors import ClusterClosed, ResultNotKept, Unavailable
 from actors.runtime.loop import Loop, Stop
 from quorate.client.dispatch import Core, Dispatcher, Runner
 from quorate.client.kv_calls import AsyncKeyValueCalls
-from raft.errors import OutcomeUnknown, RaftError
+from raft.driver.requests import STALE
+from raft.errors import OutcomeUnknown, RaftError, UsageError
 from raft.machines import result_codec
-from raft.machines.kv import KeyValue
+from raft.machines.session_commands import StoreBytes
 from transport_sim.world.loop import SimLoop
 from transport_sim.world.machine import addressed
 from transport_sim.world.scheduler import Scheduler
 
-from .links import Links, read
+from .links import Links, decode_store, read
 from .store import Oracle
 from .store_decoding import meaning_of
 from .waiting import Waiting
@@ -41,6 +43,9 @@ BACK_OFF_US = 500_000  # the longest pause of the client before it retries a rea
 class RealClient:
     """A simulated `quorate.client.dispatch.Core`, with the real calls on top. It is closed when the faults end.
 
+    Args:
+        oracle: the model that checks the store; None if there is none.
+
     Attributes:
         calls: the calls of an `AsyncClient`.
         loop: runs the client's tasks. An exception in a task fails the run.
@@ -50,7 +55,7 @@ class RealClient:
 
     waits = False  # `stop` abandons all requests
 
-    def __init__(self, name: str, cluster: Cluster, oracle: Oracle) -> None:
+    def __init__(self, name: str, cluster: Cluster, oracle: Oracle | None) -> None:
         self.name = name
         self.loop = _ClientLoop(cluster.scheduler)
         self.calls = AsyncKeyValueCalls(Dispatcher(Runner(cast(Core, self))), cast(Loop, self.loop))
@@ -63,12 +68,15 @@ class RealClient:
         self._scheduler = cluster.scheduler
         self._reads = 0  # in flight
         self._read_failed_us: int | None = None
-        self._decode = KeyValue().decode_result
+        self._is_beside = cluster.setting.application.has_side_store
+        self._is_enabled = not self._is_beside
         self._links = links = Links(cluster, cluster.rng.fork(f"{name} links"))
         self._requester = Requester(lambda: links.members, links.submit, cluster.leadership)
         limits = cluster.setting.limits
         self._session = SessionClient(self._requester, limits, result_codec.decode, submit=links.send_to_leader)
-        self._waiting = Waiting(cluster, cluster.rng.fork(f"{name} waits"), lambda: self.paused, self._announce)
+        self._waiting = Waiting(
+            cluster, cluster.rng.fork(f"{name} waits"), lambda: self.paused, self._announce, self._is_beside
+        )
 
     @property
     def retries(self) -> int:
@@ -97,7 +105,7 @@ class RealClient:
             and host.starts == starts
             and host.actor.last_message is None
             and not (host.is_witness or host.machine.is_restoring)
-            and host.machine.inner.expected.revision >= revision
+            and host.machine.store.expected.revision >= revision
             for host, starts in self._waiting.pending.values()
         )
 
@@ -113,48 +121,64 @@ class RealClient:
         if self.closed:
             raise ClusterClosed
 
-    check_key_value = check_open
-
-    async def propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
+    async def propose(self, command: bytes, deadline: Deadline, session: bool, store: bool = False) -> Any:
         """Apply a command exactly once, and return its result."""
-        assert session, "the key-value calls always use a session"
+        await self._find_store(deadline, store)
         self._announce(command)
         command = addressed(f"{self.name}-{len(self.proposed) + 1}", command)
         self.proposed.append(command)
         try:
-            position, encoded = await self._session.ask(command, deadline)
+            position, encoded = await self._session.ask(self._marked(command), deadline)
         except RaftError as error:
             if not isinstance(error, (OutcomeUnknown, ResultNotKept)):
                 self.refused.append(command)
             raise
         self.acknowledged.append((command, position))
         self.acknowledged_position = max(self.acknowledged_position, position)
-        return self._decode(encoded)
+        return decode_store(encoded)
 
-    async def read(self, query: bytes, deadline: Deadline, consistency: str, node: str | None) -> Any:
-        """Serve a linearizable or lease read."""
+    async def read(
+        self, query: bytes, deadline: Deadline, consistency: str, node: str | None, store: bool = False
+    ) -> Any:
+        """Serve a read at the given consistency."""
+        await self._find_store(deadline, store)
         self._announce(query)
         self._reads += 1
         try:
-            return await read(self._requester, query, consistency, deadline, node)
+            return await read(self._requester, self._marked(query), consistency, deadline, node)
         except Unavailable:
             self._read_failed_us = self._scheduler.now_us
             raise
         finally:
             self._reads -= 1
 
-    async def waiter(self, deadline: Deadline) -> Waiter:
+    async def read_stale(self, query: bytes, deadline: Deadline, node: str | None, store: bool = False) -> Any:
+        """Serve a read from one member's local state."""
+        return await self.read(query, deadline, STALE, node, store)
+
+    async def waiter(self, deadline: Deadline, store: bool = False) -> Waiter:
         """Return `new_waiter()`."""
+        await self._find_store(deadline, store)
         return self.new_waiter()
 
     def new_waiter(self) -> Waiter:
         """Return a waiter, which sends blocking queries."""
         return self._waiting.new_waiter()
 
+    async def _find_store(self, deadline: Deadline, store: bool) -> None:
+        if not store:
+            raise UsageError("client.store has only the store's calls; use client.call, client.read and client.wait")
+        if not self._is_enabled:
+            await wait_for_store(self._requester, deadline)
+            self._is_enabled = True
+
+    def _marked(self, request: bytes) -> bytes:
+        return StoreBytes(request) if self._is_beside else request
+
     def _announce(self, request: bytes) -> None:
         """Tell the store's model what a command or query means."""
-        if request not in self._oracle.meanings:
-            meaning = meaning_of(request)
+        if self._oracle is not None and request not in self._oracle.meanings:
+            meaning = meaning_of(bytes(request))
             assert self._oracle.encode(meaning) == request, f"{request!r} was decoded wrongly, as {meaning}"
 
 

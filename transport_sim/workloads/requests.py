@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from actors.arguments import checked_timeout
 from actors.errors import NotReadable, NotWatchable
@@ -13,6 +13,9 @@ from raft.errors import InvalidCommand, InvalidConfig, UsageError
 from transport_sim.world.application import Application
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
+
+if TYPE_CHECKING:
+    from quorate.client.kv_calls import AsyncKeyValueCalls
 
 
 class NotYielded(UsageError):
@@ -77,6 +80,13 @@ class Sleep(Request):
     seconds: float
 
 
+@dataclass(frozen=True)
+class Await(Request):
+    """Run a call of `SimClient.store`, or of a recipe that uses it."""
+
+    coroutine: Coroutine[Any, Any, Any]
+
+
 RequestT = TypeVar("RequestT", bound=Request)
 
 
@@ -90,8 +100,17 @@ class SimClient:
     """
 
     def __init__(
-        self, name: str, scheduler: Scheduler, rng: RandomSource, application: Application, shared: dict[Any, Any]
+        self,
+        name: str,
+        scheduler: Scheduler,
+        rng: RandomSource,
+        application: Application,
+        shared: dict[Any, Any],
+        store: Callable[[], AsyncKeyValueCalls],
+        for_store: bool = False,
     ) -> None:
+        self._for_store = for_store
+        self._store = store
         self.name = name
         self.shared = shared
         self.rng = self.chance = rng
@@ -103,6 +122,18 @@ class SimClient:
     def now(self) -> float:
         """The virtual time in seconds since the run began."""
         return self._scheduler.now_us / 1_000_000
+
+    @property
+    def store(self) -> AsyncKeyValueCalls:
+        """The key-value store, with the calls of an `AsyncClient`. Write `yield` where asyncio code has `await`.
+
+            yield client.store.put("state", "ready")
+            lock = AsyncLock(client.store, "report")
+            yield lock.acquire()
+
+        A process that is restarted gets a new client, so its leases and locks expire.
+        """
+        return self._store()
 
     def call(
         self, command: bytes, timeout: float | None = None, *, session: bool = True, convert: Convert = None
@@ -160,7 +191,7 @@ class SimClient:
         """
         if consistency not in (LINEARIZABLE, LEASE, STALE):
             raise InvalidConfig("consistency", consistency, f'"{LINEARIZABLE}", "{LEASE}" or "{STALE}"')
-        if not self._application.is_readable:
+        if not (self._for_store or self._application.is_readable):
             raise NotReadable(type(self._application.example).__name__)
         return self._note(Query(query, consistency, None if timeout is None else checked_timeout(timeout), convert))
 
@@ -183,7 +214,7 @@ class SimClient:
             Unavailable: shrinking left the query out.
             Exception: any exception raised by the machine's `watcher` method.
         """
-        if not self._application.is_watchable:
+        if not (self._for_store or self._application.is_watchable):
             raise NotWatchable(type(self._application.example).__name__)
         return self._note(Wait(query, None if timeout is None else checked_timeout(timeout), convert))
 

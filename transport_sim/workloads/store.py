@@ -13,6 +13,8 @@ from types import ModuleType
 import raft.machines
 from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import COMPACTED, KeyValue, Result
+from raft.machines.session_commands import STORE_LEVEL
+from raft.machines.side_store import FIRST_QUOTA_BYTES
 from raft.machines.snapshot_reader import Reader
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.programs import MACHINES
@@ -122,6 +124,14 @@ class Oracle:
     def versions(self) -> list[Callable[[], CheckedStore]]:
         """Return a factory for each version of the store, oldest first. They all behave alike."""
         return [partial(CheckedStore, self, version) for version in range(1, MACHINES + 1)]
+
+    def side_store(self) -> CheckedStore:
+        """Return a store to run beside another machine, set up like `raft.machines.side_store.new_store`."""
+        store = CheckedStore(self, 1)
+        store.__quorate_level__(STORE_LEVEL)
+        store.apply(self.encode(("set-quota", FIRST_QUOTA_BYTES, True)))
+        self.encode(("usage",))  # the query with which clients wait for the feature level
+        return store
 
     def encode(self, command: Command) -> bytes:
         """Encode a command or a query with the product's encoders, and remember what it means."""

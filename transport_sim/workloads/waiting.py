@@ -15,7 +15,7 @@ from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.rng import RandomSource
 
-from .links import PAUSED_US, Done
+from .links import PAUSED_US, Done, decode_store
 from .requests import Wait
 
 if TYPE_CHECKING:
@@ -29,6 +29,7 @@ class Waiting:
 
     Args:
         announce: called with each query before it is sent.
+        for_store: whether the queries are for the store beside the machine.
 
     Attributes:
         pending: the queries that were sent, or are about to be sent, each with its node and the node's start count.
@@ -41,7 +42,9 @@ class Waiting:
         rng: RandomSource,
         is_paused: Callable[[], bool],
         announce: Callable[[Any], None] = lambda query: None,
+        for_store: bool = False,
     ) -> None:
+        self._for_store = for_store
         self.pending: dict[WaitFor, tuple[Host, int]] = {}
         self.failed_us: int | None = None
         self._announce = announce
@@ -54,7 +57,8 @@ class Waiting:
 
     def new_waiter(self) -> Waiter:
         """Return a waiter. Any number of them may wait at once."""
-        return Waiter(lambda: tuple(self._hosts), self._submit, self._leadership, lambda answer: answer)
+        decode = decode_store if self._for_store else lambda answer: answer
+        return Waiter(lambda: tuple(self._hosts), self._submit, self._leadership, decode, self._for_store)
 
     def ask(self, request: Wait, done: Done) -> None:
         """Wait until the machine's `watcher` answers; `done` receives the error or the answer."""

@@ -5,17 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from actors.machine import make_machine
+from actors.machine import is_store, make_machine
 from raft.machines.machine_version import MachineVersion
-from raft.machines.session_commands import decode
+from raft.machines.session_commands import STORE_KINDS, decode
+from raft.machines.side_store import new_store
 from transport_sim.hash_seeds.journal import Journal
 
 from .agreement import Agreement
 from .checker_state import InvariantError
-from .command_text import text_of
+from .command_text import shortened, text_of
 from .machine import Machine, SnapshotMachine, sender_and_payload
 from .machine_versions import MachineVersions
 from .programs import MACHINES
+from .side_store import RecordingStore
 from .stopwatch import CONDITIONS, Stopwatch
 
 if TYPE_CHECKING:
@@ -43,6 +45,8 @@ class Application:
         stopwatch: times the machine, the invariants and the clients.
         examples: a fresh instance of each state machine version, kept only to inspect its methods.
         example: the newest of `examples`, or None.
+        has_side_store: whether the key-value store runs beside the machine.
+        make_store: creates that store.
         journal: optionally records the calls to the reference replica.
         follows_levels: whether a typed machine follows the cluster's feature level, rather than using the newest.
         last_failure: returns the last exception that a typed machine caught, as a string.
@@ -67,6 +71,8 @@ class Application:
         self._at_end = at_end
         self.examples = [make_machine(make) for make in self._makes]
         self.example = self.examples[-1] if self.examples else None
+        self.has_side_store = self.example is not None and not is_store(self.example)
+        self.make_store: Callable[[], Any] = new_store
         self._versions = MachineVersions()
         self._agreement = Agreement(self.examples)
         # Without these methods, nodes take no snapshots, as in production.
@@ -118,7 +124,10 @@ class Application:
         if not self.of_users or not isinstance(proposal, bytes):
             return None
         found = sender_and_payload(decode(proposal).payload)
-        return None if found is None else (found[0], self.text_of(found[1]))
+        if found is None:
+            return None
+        sender, command = found
+        return sender, f"store {shortened(repr(command))}" if proposal[:1] in STORE_KINDS else self.text_of(command)
 
     def _can(self, method: str) -> bool:
         return callable(getattr(self.example, method, None))
@@ -139,6 +148,8 @@ class Application:
         if agrees:
             self._agreement.started(owner, program)
         machine = self._machine(inner, owner, self._agreement if agrees else None, self.stopwatch, journal)
+        if self.has_side_store:
+            machine.side = RecordingStore(machine, self.make_store())
         if hasattr(inner, "__quorate__") and isinstance(machine, SnapshotMachine):
             machine.use_hooks(lambda: self.follows_levels)
             if agrees and owner == _MODEL:

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from actors.machine import with_sessions
 from actors.storage.policy import SyncPolicy
@@ -218,8 +218,12 @@ class Host:
         if world.application.sets_up and world.programs.has_setup(self.id):
             self.machine.use_setup()
         wanted = world.wanted_limits.get(self.id)
-        machine = WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted)
+        side: Any = self.machine.side
+        make_store = None if side is None else lambda: side
+        machine = WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted, make_store)
         if isinstance(machine, SessionMachine):
+            if machine.side is not None:
+                machine.side.active_level = lambda: self.node.features.level
             machine.state.every_entries = COMPARE_ENTRIES
             machine.state.every_ms = world.compare_ms
         self._timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
@@ -369,7 +373,7 @@ class Host:
             return True
         return self._ask(ProposeAll([data], _Replies(reply)))
 
-    def read(self, consistency: str, reply: Reply, query: Query | None = None) -> bool:
+    def read(self, consistency: str, reply: Reply, query: Query | bytes | None = None) -> bool:
         """Query the state machine, by default for the number of applied commands; return False if the node is down."""
         if self.actor is not None:
             self._world.coverage.asked_to_read(self, consistency)

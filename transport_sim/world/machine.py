@@ -25,6 +25,7 @@ from .typed import TypedHooks
 if TYPE_CHECKING:
     from .agreement import Agreement
     from .machine_versions import MachineVersions
+    from .side_store import RecordingStore
 
 _MARK = b"@"
 _LENGTH_BYTES = 8
@@ -110,6 +111,7 @@ class Machine:
         in_force: the active version; 0 for an unversioned machine.
         typed: the hooks of a typed machine, else None.
         checks_restores: whether a typed machine is regularly compared with a restored copy of itself.
+        side: the store beside `inner`; None if `inner` is the store, or there is no inner machine.
     """
 
     def __init__(
@@ -127,6 +129,7 @@ class Machine:
         self.in_force = 0
         self.typed: TypedHooks | None = None
         self.checks_restores = False
+        self.side: RecordingStore | None = None
         self._versions: MachineVersions | None = None
         self._owner = owner
         self._agreement = agreement
@@ -144,6 +147,11 @@ class Machine:
             self.watcher = self._watcher
         if hasattr(inner, "__quorate_level__"):
             self.__quorate_level__ = self._use_level
+
+    @property
+    def store(self) -> Any:
+        """The key-value store: the machine under test, or the store beside it."""
+        return self.inner if self.side is None else self.side.inner
 
     def has_versions(self, name: str, oldest: int, newest: int, versions: MachineVersions | None) -> None:
         """Enable versioning: set the machine's name and versions, and check the active version at each command."""
@@ -177,7 +185,7 @@ class Machine:
         return len(self.commands) + self._moments + self.in_force * _OF_VERSION
 
     def _pass_time(self, now_ms: int) -> None:
-        self._check_is_whole("gets the time")
+        self.check_is_whole("gets the time")
         self._moments += 1
         due_ms = self.due_ms()
         if due_ms is not None and due_ms <= now_ms:
@@ -196,7 +204,7 @@ class Machine:
 
     def apply(self, command: bytes) -> int | Answer:
         """Apply a command; return its position, or the result from the state machine under test."""
-        self._check_is_whole("gets a command")
+        self.check_is_whole("gets a command")
         self.commands.append(command)
         if self._versions is not None:
             self._versions.applied(self._owner, len(self.commands), self.in_force)
@@ -256,14 +264,15 @@ class Machine:
 
     def read(self, query: Query | None) -> Any:
         """Return the number of applied commands, or the query's result from the state machine under test."""
-        self._check_is_whole("is read")
+        self.check_is_whole("is read")
         return len(self.commands) if query is None else self.inner.read(query.query)
 
     def _watcher(self, query: Any) -> Watcher:
-        self._check_is_whole("is watched")
+        self.check_is_whole("is watched")
         return Watcher(self, self.inner.watcher(query))
 
-    def _check_is_whole(self, what: str) -> None:
+    def check_is_whole(self, what: str) -> None:
+        """Raise `InvariantError` during a restore."""
         if self.is_restoring:
             raise InvariantError("N7", f"the state machine of {self._owner} {what} while it is being restored")
 
@@ -352,7 +361,7 @@ class SnapshotMachine(Machine):
         return content if self.trouble is None else self.trouble(content)
 
     def _whole_snapshot(self) -> Sequence[bytes]:
-        self._check_is_whole("is asked for a snapshot")
+        self.check_is_whole("is asked for a snapshot")
         lines = b"".join([command + b"\n" for command in self.commands])
         padding = ord(self._owner[-1]) % 3 if self._owner and self.inner is None else 0
         head = [bytes([padding] * (1 + padding)), len(lines).to_bytes(_LENGTH_BYTES, "big"), lines]

@@ -36,6 +36,7 @@ from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, Rea
 from raft.machines import result_codec
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
+from raft.machines.side_store import is_store_query
 from transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, Unauthorized
 from transport_zmq.refusal import (
     CLUSTER,
@@ -540,7 +541,7 @@ class ClientPort:
         if number in caller.pending:
             raise Refusal(MALFORMED, "another pending request has the same id")
         if kind == WATCH:
-            self._watches.check(caller, self._machine)
+            self._watches.check(caller, None if is_store_query(argument) else self._machine)
             grace_ms = min(grace_ms, MAX_WATCH_MS)
         size = len(argument) if isinstance(argument, (bytes, str)) else 0
         if not has_capacity:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from actors.machine import declared_name
+from actors.machine import declared_name, is_store
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.status import Status
@@ -76,6 +76,7 @@ def greeting(
         "leader": leader,
         "machine": None if machine is None else type(machine).__name__,
         "machine_name": declared_name(machine),
+        "is_store": is_store(machine),
         "window": limits.window,
         "timeout_ms": limits.timeout_ms,
         "frame_bytes": frame_bytes,

@@ -18,6 +18,9 @@ from raft.machines.session_commands import (
     FIRST_CHOSEN,
     HEADER_BYTES,
     SESSION,
+    STORE_KINDS,
+    STORE_SESSION,
+    StoreBytes,
     close,
     compare,
     expect_state,
@@ -28,6 +31,7 @@ from raft.machines.session_commands import (
     set_machine,
 )
 from raft.machines.session_table import APPLIED, UNSUPPORTED, Reply
+from raft.machines.side_store import decode_query
 from transport_zmq.errors import NotAnswerable
 from transport_zmq.refusal import MALFORMED, Refusal
 from transport_zmq.sockets.address import is_board
@@ -57,13 +61,14 @@ UNCHECKED_BYTES = 4096
 
 BATCHABLE_COMMAND = re.compile(
     b"(?!.{%d}%b)" % (HEADER_BYTES, re.escape(kv_quota.PREFIX))  # does not set the quota,
-    + re.escape(bytes([SESSION]))  # belongs to a session,
+    + b"[%b]" % re.escape(bytes([SESSION, STORE_SESSION]))  # belongs to a session,
     + b".{0,%d}" % (UNCHECKED_BYTES - 1),  # and is small
     re.DOTALL,
 )
 """Matches a whole command that needs no check of its own before it enters the log."""
 
 _PLAIN = plain(b"")  # the prefix of a command without a session
+_SESSIONLESS = _PLAIN, plain(StoreBytes())
 _LIMITS = set_limits(b"")
 _OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1]
 _REGISTER = register()
@@ -87,7 +92,7 @@ def message_of(
             raise ProposalRefused("only members may set session limits; see quorate serve --help")
         if argument[:1] in _OF_MEMBERS:
             raise ProposalRefused("only members may propose this internal state machine command")
-        if len(argument) > UNCHECKED_BYTES:
+        if len(argument) > UNCHECKED_BYTES and argument[:1] not in STORE_KINDS:
             node.check_command(argument[1 if argument[:1] == _PLAIN else HEADER_BYTES :])
         if argument == _REGISTER and node.feature_level >= CLOSING_LEVEL:
             argument = open_as(FIRST_CHOSEN + randbelow(FIRST_CHOSEN))
@@ -113,7 +118,7 @@ def sets_quota(request: Request) -> bool:
     command = request.argument
     if request.kind != PROPOSE or type(command) is not bytes:
         return False
-    return command.startswith(kv_quota.PREFIX, 1 if command[:1] == _PLAIN else HEADER_BYTES)
+    return command.startswith(kv_quota.PREFIX, 1 if command[:1] in _SESSIONLESS else HEADER_BYTES)
 
 
 def query_in(argument: bytes, budget: result_codec.Budget) -> Any:
@@ -124,7 +129,7 @@ def query_in(argument: bytes, budget: result_codec.Budget) -> Any:
     """
     is_first = budget.is_whole
     try:
-        return result_codec.decode(argument, budget)
+        return decode_query(argument, budget)
     except result_codec.TooManyValues as error:
         if is_first:
             raise NotAnswerable(str(error)) from None
@@ -183,8 +188,8 @@ class Translator:
         self._encode = encode
 
     def encode(self, result: Any) -> bytes:
-        """Encode a result. The state machine's encoder may raise anything."""
-        return self._encode(result)
+        """Encode the result of a query. The state machine's encoder may raise anything."""
+        return bytes(result) if type(result) is StoreBytes else self._encode(result)
 
     def encoder(self, request: Request) -> Encode:
         """Return the function that encodes the answer to a request. That function may raise anything."""
@@ -209,14 +214,14 @@ class Translator:
         return of_reply(number, reply)
 
     def _of_read(self, number: int, result: Any) -> Answer:
-        return Answer(number, DONE, self._encode(result))
+        return Answer(number, DONE, self.encode(result))
 
     def _of_watch(self, number: int, result: Any) -> Answer:
-        return Answer(number, DONE, None if result is None else self._encode(result))
+        return Answer(number, DONE, None if result is None else self.encode(result))
 
     def _of_stale(self, number: int, result: Any) -> Answer:
         value, staleness_ms = result
-        return Answer(number, DONE, result_codec.encode((self._encode(value), staleness_ms)))
+        return Answer(number, DONE, result_codec.encode((self.encode(value), staleness_ms)))
 
 
 def of_encoded(number: int, result: bytes) -> Answer:

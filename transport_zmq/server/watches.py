@@ -38,7 +38,7 @@ class Watches:
         """Check that a client may start one more watch.
 
         Args:
-            machine: the state machine of the node; None for a witness, which refuses the request itself.
+            machine: the state machine to watch; None for the store beside it, or for a witness, which refuses itself.
 
         Raises:
             NotWatchable: the state machine does not support waiting.

@@ -1,0 +1,48 @@
+"""Waits until a cluster has enabled the key-value store beside its state machine."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from actors.errors import Unavailable
+from raft.driver.requests import STALE, Read
+from raft.machines import kv_commands
+from raft.machines.session_commands import STORE_LEVEL, StoreBytes
+from raft.machines.side_store import LEVEL_TOO_LOW
+
+from .deadline import Deadline, Pause
+from .requester import Requester
+
+PROBE = kv_commands.usage()
+
+_ADVICE = (
+    f"the level rises to {STORE_LEVEL} once all members are up together: start every member, with version 0.2 or "
+    "later and without --feature-level; `quorate status` shows which ones the leader is waiting for"
+)
+
+
+async def wait_for_store(requester: Requester, deadline: Deadline, too_old: tuple[type[Exception], ...] = ()) -> None:
+    """Return once a member serves the store. The feature level never falls, so a client needs to wait only once.
+
+    Args:
+        too_old: the errors with which a member on release 0.1 rejects a query for the store.
+
+    Raises:
+        Unavailable: the feature level is still too low at the deadline, or no member answered.
+    """
+    pause = Pause(deadline)
+    attempts: dict[str, str] = {}
+    while True:
+        try:
+            await requester.read(partial(Read, StoreBytes(PROBE), STALE), deadline)
+            return
+        except too_old:
+            attempts = {"a member": f"it runs version 0.1, and {LEVEL_TOO_LOW}"}
+            await requester.loop.sleep(pause.take_s())
+        except Unavailable as error:
+            if any(LEVEL_TOO_LOW in answer for answer in error.attempts.values()):
+                attempts = error.attempts
+            elif not attempts:
+                raise
+        if not deadline.left_s:
+            raise Unavailable("the key-value store was not enabled", deadline.timeout_s, attempts, _ADVICE)
