@@ -63,6 +63,16 @@ class TookEffect(QuorateError):
     """The command was applied, but there is no result to return. A retry would apply the command twice."""
 
 
+class NotAppliedHere(TookEffect):
+    """The cluster has committed the command, but the embedded member that sent it has not applied it yet."""
+
+    def __init__(self, member: str, when: str) -> None:
+        super().__init__(
+            f"the command was committed, but member {member} did not apply it {when}, so local reads may not show it "
+            "yet; do not retry it, and check the member's disk and its connection to the leader"
+        )
+
+
 class ResultNotKept(TookEffect):
     """The command was applied, but its result is unavailable: the cluster could not cache it for retries."""
 

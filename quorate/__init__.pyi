@@ -96,6 +96,7 @@ from actors.errors import ResultNotKept as ResultNotKept
 from actors.errors import SessionExpired as SessionExpired
 from actors.errors import StoreFull as StoreFull
 from actors.errors import TakesNoSnapshots as TakesNoSnapshots
+from actors.errors import NotAppliedHere as NotAppliedHere
 from actors.errors import TooManyLeases as TooManyLeases
 from actors.errors import TookEffect as TookEffect
 from actors.errors import Unavailable as Unavailable

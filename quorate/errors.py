@@ -16,7 +16,7 @@ _EXPORTS = {
     "actors.errors": (
         "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
         "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired StoreFull TakesNoSnapshots "
-        "TooManyLeases TookEffect Unavailable UnknownNode WrongThread"
+        "NotAppliedHere TooManyLeases TookEffect Unavailable UnknownNode WrongThread"
     ),
     "actors.metrics.selection": "UnknownMetric",
     "actors.storage.backup_file": "DamagedBackup FileIsThere NoOrdinaryFile",

@@ -40,6 +40,10 @@ class Deadline:
         """The remaining time in seconds; 0 after the deadline."""
         return max(0.0, self._at - self._now_s())
 
+    def overdue_in_s(self, grace_s: float) -> float:
+        """Return the time until `grace_s` after the deadline; 0 after that."""
+        return max(0.0, self._at + grace_s - self._now_s())
+
 
 class Pause:
     """Exponential backoff between retries, capped at `longest_s` seconds and at the deadline."""

@@ -24,14 +24,14 @@ from raft.machines.kv import DONE, Result
 from raft.machines.kv_commands import OutOfBounds
 from transport_zmq.wire.rows import BATCH_ITEMS
 
-from .client_core import ClientCore
+from .client_core import LinkedCore
 from .dispatch import Dispatcher
 from .kv_results import checked
 from .kv_types import Lease
 from .node_connection import ANSWER_S
 
 if TYPE_CHECKING:
-    from .client import Client
+    from .kv_calls import KeyValueCalls
 
 MAX_IN_FLIGHT = 1024  # the default session window
 
@@ -53,7 +53,7 @@ class Pipeline:
     is much cheaper than calling the client from your own greenlets. In other threads each call costs more.
     """
 
-    def __init__(self, client: Client, dispatcher: Dispatcher[ClientCore]) -> None:
+    def __init__(self, client: KeyValueCalls, dispatcher: Dispatcher[LinkedCore[Any]]) -> None:
         self._client = client
         self._runner = dispatcher.here()
         self._core = self._runner.core

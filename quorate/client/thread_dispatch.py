@@ -188,6 +188,11 @@ class BackgroundRunner(Runner[C]):
         super().__init__(core)
         self._process = this_process()
 
+    @property
+    def is_in_process(self) -> bool:
+        """Whether the core's thread runs: False in a forked child, and while the interpreter exits."""
+        return self._process is this_process() and not sys.is_finalizing()
+
     async def call(
         self, coroutine: Coroutine[Any, Any, T], deadline: Deadline | None = None, is_read: bool = False
     ) -> T:
@@ -204,7 +209,7 @@ class BackgroundRunner(Runner[C]):
 
     def do(self, function: Callable[[], object]) -> None:
         """Call a function in the background thread; do nothing in a forked child or once that thread has stopped."""
-        if self._process is this_process() and not sys.is_finalizing():
+        if self.is_in_process:
             background.call(function)
 
     def close(self) -> None:

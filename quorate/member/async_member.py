@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Self
 from actors.runtime import background
 from quorate.client.admin import AsyncClusterAdmin
 from quorate.client.asyncio_loop import AsyncioLoop
+from quorate.client.client_core import EndpointStatus
 from quorate.client.kv_calls import AsyncKeyValueCalls
 
 from .base import BaseMember, checked_timeout
@@ -57,6 +58,10 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
     def cluster(self) -> AsyncClusterAdmin:
         """Administration: membership, leadership and backups."""
         return AsyncClusterAdmin(self._gate)
+
+    async def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
+        """Return the status of this member, or with `cluster=True` of every member. See `Client.status`."""
+        return await self._status(timeout, cluster)
 
     async def __aenter__(self) -> Self:
         await self.start()

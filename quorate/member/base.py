@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from actors.client.deadline import Deadline
+from quorate.client.client_core import EndpointStatus
 from quorate.client.dispatch import Core, Dispatcher, Runner
 from quorate.typed.machine import Machine
 from raft.errors import InvalidConfig
@@ -32,16 +33,17 @@ class MemberGate(Dispatcher[Core]):
 
     @property
     def core(self) -> Core:
-        return (self.inner or self._started()).core
+        return (self.inner or self.started()).core
 
     def here(self) -> Runner[Core]:
-        return self._started().here()
+        return self.started().here()
 
     def close(self) -> None:
         if self.inner is not None:
             self.inner.close()
 
-    def _started(self) -> Dispatcher[Core]:
+    def started(self) -> Dispatcher[Core]:
+        """Return the running member's dispatcher."""
         self._lifecycle.running()
         if self.inner is None:
             raise MemberNotStarted(self._lifecycle.settings.name)
@@ -92,6 +94,12 @@ class BaseMember:
 
     def __getstate__(self) -> NoReturn:
         raise TypeError("cannot pickle a member, which runs in one process; give other processes a Client")
+
+    async def _status(self, timeout: float, cluster: bool) -> list[EndpointStatus]:
+        found = await self._gate.call(
+            lambda core, deadline: core.ask_each("status", None, deadline, cluster), timeout, is_read=True
+        )
+        return [EndpointStatus(each.endpoint, each.value, each.problem) for each in found]
 
     def _typed_machine(self) -> type[Machine]:
         if not (isinstance(self._machine, type) and issubclass(self._machine, Machine)):

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, cast
 
 from actors.runtime import background
+from actors.runtime.loop import run
 from quorate.client.admin import ClusterAdmin
+from quorate.client.client_core import EndpointStatus
 from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.pipeline import Pipeline
 
 from .base import BaseMember, checked_timeout
-from .dispatch import member_dispatcher
+from .dispatch import MemberDispatcher, member_dispatcher
+from .pipeline import MemberPipeline
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
@@ -66,6 +70,14 @@ class Member(BaseMember, KeyValueCalls):
     def cluster(self) -> ClusterAdmin:
         """Administration: membership, leadership and backups."""
         return ClusterAdmin(self._gate)
+
+    def pipeline(self) -> Pipeline:
+        """Return a pipeline, which sends requests without waiting for each response. See `Client.pipeline`."""
+        return MemberPipeline(self, cast(MemberDispatcher, self._gate.started()))
+
+    def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
+        """Return the status of this member, or with `cluster=True` of every member. See `Client.status`."""
+        return run(self._status(timeout, cluster))
 
     def __enter__(self) -> Self:
         self.start()
