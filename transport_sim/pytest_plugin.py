@@ -1,10 +1,15 @@
-"""The pytest plugin: run a state machine and its clients under many seeds, and report how to reproduce a failure.
+"""The pytest plugin. `simulation` runs a state machine and its clients under many seeds; `quorate_cluster` is real.
 
     @pytest.mark.simulation(seeds=50, nodes=5)
     def test_account(simulation):
         simulation(machine=Account, clients=[spend, spend], invariant=never_negative)
 
-pytest loads this module wherever Quorate is installed. It imports the simulator only when a test uses it.
+    @pytest.mark.quorate_cluster(nodes=5, machine=Account)
+    def test_deposit(quorate_cluster):
+        with Account.client(quorate_cluster.endpoints) as account:
+            assert account.deposit(5) == 5
+
+pytest loads this module wherever Quorate is installed, so it imports the rest of Quorate only when a test uses it.
 """
 
 from __future__ import annotations
@@ -23,12 +28,17 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from quorate import LocalCluster
+
     from .result import Result, SimulationFailed
     from .simulation import Simulation
     from .workloads.outliving import OutlivingVariables
 
 MARKER = "simulation"
 SECTION = "simulation"
+CLUSTER_MARKER = "quorate_cluster"
+
+ELECTION_S = 60.0  # an election takes half a second, but CI machines stall
 
 SLOW_S = 10
 """The summary breaks down the time of tests that take at least this many seconds."""
@@ -76,11 +86,31 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the `simulation` marker."""
+    """Register the markers."""
     config.addinivalue_line(
         "markers",
         f"{MARKER}(seeds=20, nodes=3, faults='all', seconds=10): the runs of the fixture `simulation`",
     )
+    config.addinivalue_line(
+        "markers",
+        f"{CLUSTER_MARKER}(nodes=3, machine=KeyValue, ...): LocalCluster's arguments for the fixture `quorate_cluster`",
+    )
+
+
+@pytest.fixture
+def quorate_cluster(request: pytest.FixtureRequest) -> Generator[LocalCluster, None, None]:
+    """A new `LocalCluster` that has elected a leader; clients connect to its `endpoints`.
+
+    It has three members and the key-value store, unless the marker `quorate_cluster` gives other arguments.
+    """
+    __tracebackhide__ = True
+    from quorate import LocalCluster
+
+    marker = request.node.get_closest_marker(CLUSTER_MARKER)
+    args, kwargs = ((), {}) if marker is None else (marker.args, marker.kwargs)
+    with LocalCluster(*args, **{"listen": True, **kwargs}) as cluster:
+        cluster.wait_for_leader(ELECTION_S)
+        yield cluster
 
 
 @pytest.fixture

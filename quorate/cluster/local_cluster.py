@@ -27,6 +27,7 @@ from raft.config import Config
 from raft.errors import (
     InvalidChange,
     InvalidConfig,
+    UsageError,
 )
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
@@ -90,6 +91,8 @@ class LocalCluster(KeyValueCalls):
         metrics: collects metrics of the members and the process while the cluster is open.
         background: run in the background thread, which all such clusters share, and accept calls from any thread.
             State machines, `watch` and `metrics` then run in that thread.
+        listen: give each member a client port on the loopback interface, so that `Client`, `AsyncClient`, the command
+            line and other processes can connect to `endpoints`. The ports have no keys. Implies `background`.
 
     Raises:
         InvalidConfig: an argument is invalid.
@@ -114,6 +117,7 @@ class LocalCluster(KeyValueCalls):
         sync: str = "always",
         metrics: Metrics | None = None,
         background: bool = False,
+        listen: bool = False,
     ) -> None:
         if type(nodes) is not int or not 1 <= nodes <= MAX_NODES:
             raise InvalidConfig("nodes", nodes, f"an integer from 1 to {MAX_NODES}")
@@ -133,6 +137,9 @@ class LocalCluster(KeyValueCalls):
             raise InvalidConfig("metrics", metrics, "a Metrics or None")
         if type(background) is not bool:
             raise InvalidConfig("background", background, "True or False")
+        if type(listen) is not bool:
+            raise InvalidConfig("listen", listen, "True or False")
+        background = background or listen
         limits = SessionLimits() if limits is None else limits
         policy = SyncPolicy.parse(sync)
         config = LOCAL_CONFIG if config is None else config
@@ -154,6 +161,8 @@ class LocalCluster(KeyValueCalls):
                 voters = Configuration(tuple(ids), witnesses=tuple(ids[nodes - witnesses :]))
                 for id in ids:
                     members.create(id, witness=id in voters.witnesses, configuration=voters)
+            if listen:
+                members.listen()
             return LocalCore(members, limits, metrics, any_thread=background)
 
         if background:
@@ -205,6 +214,18 @@ class LocalCluster(KeyValueCalls):
     def members(self) -> tuple[str, ...]:
         """The ids of all members, running or down, in the order in which they were added."""
         return self._nodes.ids
+
+    @property
+    def endpoints(self) -> str:
+        """The members' client addresses in the order of `members`, separated by commas. Needs `listen=True`.
+
+        A member keeps its address while it is down, and across restarts.
+        """
+        self._core.check_open()
+        ports = self._nodes.ports
+        if ports is None:
+            raise UsageError("this cluster has no client ports; create it with listen=True")
+        return ",".join(ports.addresses.values())
 
     @_in_cluster_thread
     def machine(self, node: str | int) -> Any:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import gevent
 from pykka import Future
@@ -29,6 +29,9 @@ from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 
 from .local_transport import LocalNetwork, LocalTransport
+
+if TYPE_CHECKING:
+    from .local_ports import LocalPorts
 
 MAX_NODES = 9  # more nodes would make a cluster slower, not safer
 
@@ -75,6 +78,7 @@ class LocalNodes:
         network: delivers messages between the nodes.
         leadership: tracks the current leader.
         clock: the clock shared by all nodes.
+        ports: the client ports; None unless `listen` was called.
     """
 
     def __init__(
@@ -90,6 +94,7 @@ class LocalNodes:
     ) -> None:
         self.network = LocalNetwork()
         self.leadership = Leadership()
+        self.ports: LocalPorts | None = None
         # Half a heartbeat: pausing the program advances no election timer by more than that.
         self.clock = ClusterClock(max(1, config.heartbeat_interval_ms // 2), MonotonicClock())
         self._make_machine = make_machine
@@ -152,7 +157,7 @@ class LocalNodes:
         def spawn(on_down: Callable[[BaseException | None], None]) -> NodeActor:
             return self._spawn(node, on_down)
 
-        node.supervisor = Supervisor(id, spawn, self.leadership.forget)
+        node.supervisor = Supervisor(id, spawn, self._on_down)
         self._nodes[id] = node
 
     def drop(self, id: str) -> None:
@@ -191,6 +196,12 @@ class LocalNodes:
 
     # Running nodes
 
+    def listen(self) -> None:
+        """Give each node a client port when it starts. Call this before starting any."""
+        from .local_ports import LocalPorts  # most clusters do not need ZeroMQ
+
+        self.ports = LocalPorts(self._config, self._limits)
+
     def start(self, id: str) -> None:
         """Start a node from its storage; raises the same errors as `Supervisor.start`.
 
@@ -228,6 +239,8 @@ class LocalNodes:
         for supervisor in supervisors:
             if supervisor.running:
                 supervisor.crash()
+        if self.ports is not None:
+            self.ports.close()
 
     def join(self, flush_s: float) -> None:
         """Wait until the greenlets of all stopped nodes have exited, and release their storage.
@@ -257,9 +270,16 @@ class LocalNodes:
             supervisor.crash()
         node = self._nodes.pop(id)
         supervisor.join()
+        if self.ports is not None:
+            self.ports.remove(id)
         if self._metrics is not None:
             self._metrics.forget(id)
         return node
+
+    def _on_down(self, id: str) -> None:
+        self.leadership.forget(id)
+        if self.ports is not None:
+            self.ports.suspend(id)
 
     def _cluster_ids(self) -> set[int]:
         """Return the running nodes' cluster ids. There may be several until the nodes have agreed on one."""
@@ -294,6 +314,8 @@ class LocalNodes:
         self._next_seed += 1
         self.leadership.begin(node.id, actor.status().configuration)
         node.machine = machine
+        if self.ports is not None:
+            self.ports.serve(node.id, actor, machine)
         return actor
 
 

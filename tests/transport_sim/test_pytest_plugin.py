@@ -236,6 +236,45 @@ def test_invalid_marker_is_reported(tmp_path, marker, told):
     assert told in ran.stdout
 
 
+def test_cluster_fixture_is_new_for_each_test_and_follows_its_marker(tmp_path):
+    code = """
+import pytest
+
+from quorate import Client, Machine, command
+
+
+class Counter(Machine):
+    count: int
+
+    @command
+    def add(self) -> int:
+        self.count += 1
+        return self.count
+
+
+def test_default(quorate_cluster):
+    assert quorate_cluster.members == ("n1", "n2", "n3")
+    with Client(quorate_cluster.endpoints) as client:
+        client.put("key", "value", 60)
+
+
+@pytest.mark.quorate_cluster(nodes=1, machine=Counter)
+@pytest.mark.parametrize("attempt", [1, 2])
+def test_marked(quorate_cluster, attempt):
+    assert quorate_cluster.leader() == "n1"
+    with Counter.client(quorate_cluster.endpoints) as counter:
+        assert counter.add(timeout=60) == 1
+
+
+@pytest.mark.quorate_cluster(nodes=0)
+def test_invalid(quorate_cluster):
+    pass
+"""
+    ran = run_pytest(tmp_path, "--strict-markers", code=code)
+    assert "3 passed, 1 error" in ran.stdout, ran.stdout
+    assert "nodes is 0; it must be an integer from 1 to 9" in ran.stdout
+
+
 def test_plugin_does_not_affect_other_tests(tmp_path):
     code = """
 import sys
@@ -250,7 +289,7 @@ def simulation():
 
 def test_mine(simulation):
     assert simulation == "my own"
-    heavy = {"raft.node", "actors", "pykka", "gevent", "loguru", "rich", "transport_sim.simulation"}
+    heavy = {"raft.node", "actors", "pykka", "gevent", "loguru", "rich", "transport_sim.simulation", "zmq"}
     assert not heavy & set(sys.modules)
 """
     ran = run_pytest(tmp_path, code=code)
