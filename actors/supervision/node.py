@@ -6,6 +6,7 @@ proposal fails with an unknown outcome, or is rejected if it was still in the ma
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from functools import partial
 from types import TracebackType
@@ -34,6 +35,7 @@ from raft.node import Node
 from raft.status import Status
 
 from .restorer import GeventRestorer
+from .state_lock import StateLock
 
 if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
@@ -61,6 +63,9 @@ class NodeActor(GeventActor):
     Attributes:
         on_turn: an optional callback after each batch of messages, which is when the status may have changed. It must
             not block or raise.
+        machine: the user's state machine; None for a witness.
+        state_lock: lets other threads read the state machine.
+        has_replayed: whether the state machine has become at least as new as it was before the node restarted.
     """
 
     on_turn: Callable[[], object] | None = None
@@ -113,9 +118,15 @@ class NodeActor(GeventActor):
         self._hooks = getattr(machine, "__quorate__", None)
         if tracing is not None:
             applies = TracedMachine(applies, tracing)
-        self._restorer = GeventRestorer(self.actor_ref.tell)
+        self.machine = machine
+        self.state_lock = StateLock()
+        # Entries are applied only once they are on disk, so an earlier run got no further than this. A node that waits
+        # to be added may be replacing a lost disk, and has to catch up with the leader instead.
+        self._stored_index = max(1, self._node.log.last_index) if self._node.configuration.members else math.inf
+        self.has_replayed = False
+        self._restorer = GeventRestorer(self.actor_ref.tell, self.state_lock)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
-        self._raft = server_actor(self._node, *ports, self.is_late)
+        self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock)
         self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._metrics = metrics
         if metrics is not None:
@@ -128,6 +139,11 @@ class NodeActor(GeventActor):
     def staleness_ms(self) -> int | None:
         """Return the time since the state machine was last known to be up to date; None if it never was."""
         return self._node.staleness_ms(self._clock.now_ms())
+
+    @property
+    def is_removed(self) -> bool:
+        """Whether the node knows that it was removed from the cluster."""
+        return self._node.identity.removal.is_removed
 
     @property
     def leader(self) -> str | None:
@@ -262,6 +278,8 @@ class NodeActor(GeventActor):
     def on_drained(self) -> None:
         """Flush the batch's writes, messages and replies."""
         self._raft.on_drained()
+        if not self.has_replayed and self._node.snapshots.restoring is None:
+            self.has_replayed = self._node.log.applied_index >= self._stored_index or self.staleness_ms() is not None
         if self._metrics is not None:
             self._metrics.after_turn(self._node, self._until_s - MAX_TURN_S)
         if self.on_turn is not None:
@@ -297,6 +315,7 @@ class NodeActor(GeventActor):
 
     def _take_down(self, reason: str) -> None:
         self._restorer.close()
+        self.state_lock.abandon()
         self._timer.cancel()
         self._transport.close()
         self._storage.close()

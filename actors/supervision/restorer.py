@@ -13,6 +13,8 @@ import gevent
 
 from raft.driver.restoring import MachineRestored
 
+from .state_lock import StateLock
+
 SMALL_BYTES = 128 * 1024
 """A snapshot up to this size is restored synchronously, which fits within the time limit of a batch."""
 SLICE_S = 0.004
@@ -22,17 +24,18 @@ PAUSE_S = 1e-6
 
 
 class GeventRestorer:
-    """Restores one node's state machine from a snapshot; `tell` posts to the node's mailbox."""
+    """Restores one node's state machine from a snapshot, holding `lock`; `tell` posts to the node's mailbox."""
 
-    def __init__(self, tell: Callable[[object], object]) -> None:
+    def __init__(self, tell: Callable[[object], object], lock: StateLock | None = None) -> None:
         self._tell = tell
+        self._lock = lock or StateLock()
         self._greenlet: Any = None
         self._is_closed = False
 
     def restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int | None) -> bool:
         """Start a restore; return True if it finished synchronously, else post `MachineRestored` later."""
-        if size_bytes is not None and size_bytes <= SMALL_BYTES:
-            machine.restore(chunks)
+        if size_bytes is not None and size_bytes <= SMALL_BYTES and self._lock.begin_change():
+            self._restore_and_unlock(machine, chunks)
             return True
         self._greenlet = gevent.spawn(self._restore, machine, chunks)
         return False
@@ -45,7 +48,9 @@ class GeventRestorer:
 
     def _restore(self, machine: Any, chunks: Iterable[bytes]) -> None:
         try:
-            machine.restore(self._in_slices(chunks))
+            while not self._lock.begin_change():
+                gevent.sleep(PAUSE_S)
+            self._restore_and_unlock(machine, self._in_slices(chunks))
         except gevent.GreenletExit:
             return
         except BaseException as error:
@@ -54,6 +59,14 @@ class GeventRestorer:
                 raise  # Ctrl-C may hit any greenlet; gevent passes it to the main greenlet
             return
         self._tell(MachineRestored())
+
+    def _restore_and_unlock(self, machine: Any, chunks: Iterable[bytes]) -> None:
+        is_complete = False
+        try:
+            machine.restore(chunks)
+            is_complete = True
+        finally:
+            self._lock.end_change(is_complete)
 
     def _in_slices(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         until_s = time.perf_counter() + SLICE_S

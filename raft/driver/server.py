@@ -10,8 +10,36 @@ from .restoring import Restoration
 from .snapshot_schedule import SnapshotScheduler
 
 
-def server_actor(node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late) -> RaftActor:
-    """Return an actor that uses these ports (see `ports.py`). `is_late` is described in `RaftActor`."""
+class SharingActor(RaftActor):
+    """An actor whose state machine other threads may read. It applies entries only while it holds `lock`, if any."""
+
+    def __init__(self, lock, *args, **features) -> None:
+        super().__init__(*args, **features)
+        self._lock = lock
+
+    def _apply(self, entries) -> None:
+        if self._lock is None:
+            super()._apply(entries)
+            return
+        if not self._lock.begin_change():
+            self.node.log.put_back()  # as in a batch that has run out of time
+            return
+        is_complete = False
+        try:
+            super()._apply(entries)
+            is_complete = True
+        finally:
+            self._lock.end_change(is_complete)
+
+
+def server_actor(
+    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None
+) -> RaftActor:
+    """Return an actor that uses these ports (see `ports.py`).
+
+    `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must
+    hold it too.
+    """
     snapshots = SnapshotScheduler(node, machine, storage, clock)
     duties: "list[object]" = []
     if hasattr(machine, "version"):
@@ -21,7 +49,8 @@ def server_actor(node: Node, clock, timer, transport, storage, machine, observer
     if hasattr(machine, "state"):
         machine.state.is_cheap = lambda: not snapshots.is_long
         duties.append(StateComparison(node, machine.state))
-    return RaftActor(
+    return SharingActor(
+        lock,
         node,
         clock,
         timer,

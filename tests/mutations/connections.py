@@ -45,7 +45,7 @@ CONNECTIONS = (
     ),
     Mutation(
         "all that one frame asks for is answered in one turn",
-        (("actors/supervision/node.py", "*ports, self.is_late)", "*ports, None)"),),
+        (("actors/supervision/node.py", "*ports, self.is_late,", "*ports, None,"),),
         "tests/transport_zmq/test_strange_clients.py",
     ),
     in_core(

@@ -13,7 +13,7 @@ from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, until
 T = 60
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def cluster():
     with LocalCluster(3, witnesses=1, listen=True) as cluster:
         yield cluster
