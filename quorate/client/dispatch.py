@@ -106,6 +106,18 @@ class Runner(Generic[C]):
         """
         return coroutine
 
+    def propose(
+        self, command: bytes, deadline: Deadline, session: bool, store: bool = False
+    ) -> Coroutine[Any, Any, Any]:
+        """Call `Core.propose`. A runner may have a cheaper way to do that than `call`."""
+        return self.call(self.core.propose(command, deadline, session, store), deadline)
+
+    def read(
+        self, query: Any, deadline: Deadline, consistency: str, node: str | int | None, store: bool = False
+    ) -> Coroutine[Any, Any, Any]:
+        """Call `Core.read`, like `propose`."""
+        return self.call(self.core.read(query, deadline, consistency, node, store), deadline, True)
+
     def do(self, function: Callable[[], object]) -> None:
         """Call a non-blocking function in the core's thread."""
         function()

@@ -635,7 +635,7 @@ class AsyncKeyValueCalls:
         runner = self._dispatcher.here()
         runner.core.check_open()
         deadline = Deadline(timeout)
-        return await runner.call(runner.core.propose(command, deadline, session), deadline)
+        return await runner.propose(command, deadline, session)
 
     async def read(
         self, query: Any, timeout: float = 5.0, *, consistency: str = LINEARIZABLE, node: str | int | None = None
@@ -646,7 +646,7 @@ class AsyncKeyValueCalls:
         runner = self._dispatcher.here()
         runner.core.check_open()
         deadline = Deadline(timeout)
-        return await runner.call(runner.core.read(query, deadline, consistency, node), deadline, True)
+        return await runner.read(query, deadline, consistency, node)
 
     async def read_stale(self, query: Any, timeout: float = 5.0, *, node: str | int | None = None) -> StaleRead[Any]:
         """Return one member's local answer to a query, and how stale it may be."""
@@ -671,13 +671,13 @@ class AsyncKeyValueCalls:
         runner = self._dispatcher.here()
         runner.core.check_open()
         deadline = Deadline(timeout)
-        return checked(await runner.call(runner.core.propose(command, deadline, True, True), deadline))
+        return checked(await runner.propose(command, deadline, True, True))
 
     async def _query(self, query: bytes, timeout: float, consistency: str = LINEARIZABLE) -> Result:
         runner = self._dispatcher.here()
         runner.core.check_open()
         deadline = Deadline(timeout)
-        return checked(await runner.call(runner.core.read(query, deadline, consistency, None, True), deadline, True))
+        return checked(await runner.read(query, deadline, consistency, None, True))
 
     async def _keepalive_for(self, ttl: float, timeout: float) -> LeaseKeepalive:
         from .lease_keepalive import LeaseKeepalive  # imports gevent

@@ -12,6 +12,7 @@ from actors.runtime.default_loop import GEVENT
 from quorate.client.client_core import LinkedCore
 from raft.driver.requests import LINEARIZABLE, Read
 from raft.machines.kv import KeyValue
+from raft.machines.session_commands import StoreBytes
 
 from .links import MemberLinks
 
@@ -29,10 +30,10 @@ class MemberCore(LinkedCore[MemberLinks]):
         self._name = runtime.settings.name
         runtime.after_turn.append(self.links.after_turn)
 
-    async def propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
+    async def propose(self, command: bytes, deadline: Deadline, session: bool, store: bool = False) -> Any:
         """Commit a command, wait until this replica has applied it, and return its result."""
         try:
-            result = await super().propose(command, deadline, session)
+            result = await super().propose(command, deadline, session, store)
         except TookEffect:
             await self._catch_up(deadline)
             raise
@@ -47,7 +48,11 @@ class MemberCore(LinkedCore[MemberLinks]):
 
     def route(self, call: Call) -> bool:
         """Prepare a call for `start_commands` or `start_queries`; return False if it must check the cluster first."""
-        return self._is_checked
+        if not call.is_for_store:
+            return self._is_checked
+        if self._is_beside:
+            call.command = StoreBytes(call.command)
+        return self._is_beside is not None
 
     def start_commands(self, calls: Sequence[Call]) -> int:
         """Send as many commands as the session takes at once, and return their number."""

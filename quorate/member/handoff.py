@@ -56,7 +56,7 @@ class Call:
         took_effect = not self.is_read and (error is None or isinstance(error, TookEffect))
         if error is None:
             try:
-                result = core.decode(encoded)
+                result = (core.decode_store if self.is_for_store else core.decode)(encoded)
             except Exception as problem:  # a user's `decode_result` may raise anything
                 error = problem
         if took_effect and not core.links.is_caught_up:
@@ -149,8 +149,8 @@ class Handoff:
     def _request(self, call: Call) -> Coroutine[Any, Any, Any]:
         command = bytes(call.command)  # undoes `MemberCore.route`
         if call.is_read:
-            return self.core.read(command, call.deadline, LINEARIZABLE, None)
-        return self.core.propose(command, call.deadline, True)
+            return self.core.read(command, call.deadline, LINEARIZABLE, None, call.is_for_store)
+        return self.core.propose(command, call.deadline, True, call.is_for_store)
 
 
 def _discard(call: Call) -> None:
