@@ -64,7 +64,8 @@ class LoopWatch:
 
     def interval_s(self, now_s: float) -> float:
         """Return the watchdog's current poll interval, in seconds."""
-        return LOOK_S if now_s - self._blocked_s < AGAIN_S else IDLE_POLL_S
+        # In a host program short blocks are routine, and fast polling would only compete for the GIL.
+        return LOOK_S if self._gil is None and now_s - self._blocked_s < AGAIN_S else IDLE_POLL_S
 
     def close(self) -> None:
         """Stop the watchdog. Idempotent."""

@@ -28,7 +28,7 @@ from .errors import MemberClosed, MemberFailed, MemberNotReady, MemberNotStarted
 from .listening import explain_listen_error, warn_if_only_loopback
 from .settings import in_python_terms
 
-IDLE_POLL_S = 0.25  # how often a ready member checks that it still is
+IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
 FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
 
 _IN_USE = (
@@ -81,12 +81,14 @@ class Lifecycle:
     def why_not_ready(self) -> str:
         """Return why the member is not ready, or "". Never waits for the background thread."""
         try:
-            self.running()
+            actor = self.running().actor
         except QuorateError as error:
             return str(error)
         checked_s, reason = self._readiness
         if time.monotonic() - checked_s > IDLE_POLL_S + 2 * self.settings.election_timeout_ms / 1000:
             return "its thread has not run for two election timeouts"
+        if not reason and (actor is None or actor.leader is None):  # too urgent to wait for the next check
+            return "no leader is known"
         return reason
 
     @contextmanager
