@@ -1,0 +1,177 @@
+"""An embedded member is a good guest in its host process."""
+
+import sys
+import threading
+import time
+
+import pytest
+from prometheus_client import CollectorRegistry, generate_latest
+
+from actors.debugging import gil_watch
+from actors.runtime import background
+from quorate.member.settings import settings_from
+from tests import patience
+from tests.member.members import create, running, until
+from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, free_ports
+from transport_sim.scenario import Scenario
+
+HOST = """
+import logging
+from quorate import AsyncMember, Machine, Member, command
+
+logging.getLogger("quorate").setLevel("ERROR")  # a busy machine causes warnings
+
+class Visits(Machine):
+    count: int
+
+    @command
+    def add(self) -> int:
+        self.count += 1
+        return self.count
+
+SETTINGS = dict(name="n1", peers="n1=127.0.0.1:{port}", data_dir="data", election_timeout_ms=400)
+"""
+
+
+def run_host(folder, program, before=""):
+    """Run a program that embeds a cluster of one, and return its output. It must print nothing to stderr."""
+    source = before + HOST.format(port=free_ports(1)[0]) + program
+    done = patience.run([sys.executable, "-c", source], 60, {**CALM, "PYTHONPATH": str(CHECKOUT)}, folder)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout
+
+
+@pytest.mark.contract("H2")
+def test_member_leaves_the_interpreter_alone(tmp_path):
+    before = """
+import faulthandler, gc, logging, os, resource, signal, socket, sys, threading, time
+
+def interpreter():
+    return (
+        [signal.getsignal(number) for number in signal.valid_signals()],
+        signal.pthread_sigmask(signal.SIG_BLOCK, ()),
+        resource.getrlimit(resource.RLIMIT_NOFILE),
+        (gc.get_threshold(), gc.get_freeze_count(), gc.isenabled(), faulthandler.is_enabled()),
+        (sys.getswitchinterval(), sys.excepthook, threading.excepthook, list(sys.path), dict(os.environ)),
+        (socket.socket, time.sleep, threading.Lock, list(logging.root.handlers)),
+    )
+
+sys.path.remove("")
+untouched = interpreter()
+"""
+    program = """
+member = Member(Visits, **SETTINGS)
+print("threads:", len(sys._current_frames()), "files:", os.listdir())
+with member:
+    print(member.calls.add(timeout=30), interpreter() == untouched)
+    print([name for name in ("loguru", "prometheus_client", "click", "rich", "transport_sim") if name in sys.modules])
+"""
+    assert run_host(tmp_path, program, before) == "threads: 1 files: []\n1 True\n[]\n"
+
+
+@pytest.mark.contract("H2")
+@pytest.mark.parametrize(
+    "program",
+    [
+        "member = Member(Visits, **SETTINGS)\nmember.start()\nmember.calls.add(timeout=30)",
+        "import asyncio\nmember = AsyncMember(Visits, **SETTINGS)\n"
+        "async def main():\n    await member.start()\n    await member.calls.add(timeout=30)\nasyncio.run(main())",
+    ],
+    ids=["threads", "asyncio"],
+)
+def test_exit_without_close_is_a_clean_shutdown(tmp_path, program):
+    run_host(tmp_path, program)
+
+    assert (tmp_path / "data" / "closed").exists()
+
+
+def test_member_created_before_a_fork_runs_in_a_monkey_patched_child(tmp_path):
+    program = """
+import gevent, os, sys
+member = Member(Visits, **SETTINGS)
+if os.fork():
+    sys.exit(os.waitstatus_to_exitcode(os.waitpid(-1, 0)[1]))
+with member:
+    calls = [gevent.spawn(member.calls.add, timeout=30) for _ in range(3)]
+    print(sorted(call.get() for call in calls))
+"""
+    assert run_host(tmp_path, program, "from gevent import monkey; monkey.patch_all()\n") == "[1, 2, 3]\n"
+
+
+def test_members_share_the_hosts_prometheus_registry(tmp_path):
+    registry = CollectorRegistry(auto_describe=True)
+    first, second = create(tmp_path, 2, registry=registry)
+
+    def terms():
+        return [registry.get_sample_value("quorate_raft_term", {"node": name}) for name in ("n1", "n2")]
+
+    with running([first, second]):
+        until(lambda: all(terms()))
+        assert until(lambda: generate_latest(registry)).count(b"# TYPE quorate_raft_term ") == 1
+        second.close()
+        assert until(lambda: (found := terms())[0] and found)[1] is None
+    assert list(registry.collect()) == []
+
+
+@pytest.mark.contract("H2")
+def test_default_timeouts_let_a_leader_survive_a_pause_of_one_and_a_half_seconds():
+    config = settings_from(None, {"name": "n1", "peers": "n1=127.0.0.1:1", "data_dir": "data"}).config
+    timeouts = {name: getattr(config, name) for name in ("election_timeout_ms", "heartbeat_interval_ms")}
+    with Scenario(**timeouts) as cluster:
+        cluster.elect("n1")
+        term = cluster.node("n1").term
+        for offset_ms in range(0, 2000, 130):  # at every phase of the heartbeat and of the quorum check
+            cluster.run(offset_ms)
+            cluster.pause("n1", 1500)
+            cluster.run(2000)
+            assert (cluster.leader(), cluster.node("n1").term) == ("n1", term)
+
+
+def test_host_that_holds_the_gil_is_named_in_a_warning(start, logged):
+    start(1)
+    interval_s = sys.getswitchinterval()
+
+    def hog():
+        # Like one long call into C, this keeps the GIL until it is done.
+        sys.setswitchinterval(60)
+        try:
+            time.sleep(0.3)  # threads that are already waiting for the GIL still use the old interval
+            until_s = time.thread_time() + 1.5
+            while time.thread_time() < until_s:
+                pass
+        finally:
+            sys.setswitchinterval(interval_s)
+        return until(lambda: [line for line in logged if line.startswith("WARNING another thread held the GIL")])
+
+    (warning, *_) = hog()
+    assert "election_timeout_ms" in warning
+
+
+@pytest.mark.parametrize(
+    ("late_s", "host_share", "warnings"),
+    [(0.005, 1.0, 1), (0.0001, 1.0, 0), (0.005, 0.0, 0), (5.0, 0.0, 0)],
+    ids=["busy threads", "threads that release the GIL", "busy machine", "suspended process"],
+)
+def test_busy_threads_are_reported_once_with_their_stacks(monkeypatch, logged, late_s, host_share, warnings):
+    watch = background.call(gil_watch.GilWatch)
+    cpu_s, now_s = watch._host_cpu_s, time.monotonic()
+    monkeypatch.setattr(watch, "_host_cpu", lambda: cpu_s)
+    done = threading.Event()
+
+    def compute():
+        while not done._flag:
+            time.sleep(0.01)
+
+    monkeypatch.setattr(gil_watch, "MAX_THREADS", 1000)
+    thread = threading.Thread(target=compute)
+    thread.start()
+    try:
+        until(lambda: "compute member/test_host.py" in watch._running_threads())
+        for _ in range(200):
+            now_s, cpu_s = now_s + 0.2, cpu_s + 0.2 * host_share
+            watch.look(now_s, late_s)
+    finally:
+        done.set()
+        thread.join()
+
+    assert ["compute member/test_host.py" in line for line in logged if "GIL" in line] == [True] * warnings

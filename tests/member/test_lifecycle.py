@@ -1,0 +1,219 @@
+"""Starting, using, closing and losing an embedded member."""
+
+import asyncio
+import errno
+import json
+import os
+import pickle
+import socket
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from quorate import (
+    AlreadyRunning,
+    AsyncLock,
+    AsyncMember,
+    CannotListen,
+    Counter,
+    DirectoryInUse,
+    InsecureBind,
+    InvalidConfig,
+    Lock,
+    Machine,
+    Member,
+    MemberClosed,
+    MemberFailed,
+    MemberNotReady,
+    MemberNotStarted,
+    QuorateError,
+    command,
+)
+from tests.forked import in_a_fork
+from tests.member.members import QUICK, Flags, T, async_running, create, leader_of, running, runtime_of, until
+from tests.transport_zmq.daemon.daemons import free_ports
+
+
+class Fragile(Machine, stop_on_error=True):
+    @command
+    def explode(self) -> None:
+        raise RuntimeError("boom")
+
+
+def test_member_does_nothing_until_it_is_started(tmp_path):
+    (member,) = create(tmp_path, 1, Flags)
+
+    assert list(tmp_path.iterdir()) == []
+    assert not member.ready
+    assert "has not been started" in member.why_not_ready
+    for call in (lambda: member.calls.set("dark", True), lambda: member.get("k"), member.cluster.transfer_leadership):
+        with pytest.raises(MemberNotStarted, match="with member"):
+            call()
+    with pytest.raises(TypeError, match="give other processes a Client"):
+        pickle.dumps(member)
+    member.close()
+
+
+def test_closed_member_refuses_calls_and_can_start_again(tmp_path):
+    class Local(Flags):
+        pass
+
+    (member,) = create(tmp_path, 1, Local, wait_ready=True)
+    calls = member.calls
+    with member:
+        assert (member.ready, member.why_not_ready, member.failure) == (True, None, None)
+        calls.set("dark", True, timeout=T)
+        with pytest.raises(AlreadyRunning):
+            member.start()
+        assert member.ready
+    member.close()
+
+    assert not member.ready
+    with pytest.raises(MemberClosed):
+        calls.get("dark")
+    with member:
+        assert calls.get("dark", timeout=T) is True
+
+
+def test_member_without_a_machine_has_the_store_and_the_recipes(start):
+    members = start(3)
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(lambda member: Counter(member, "visits").add(1, timeout=T), members))
+    with Lock(members[0], "report"):
+        assert not Lock(members[1], "report").acquire(timeout=0)
+
+    assert Counter(members[2], "visits").value(timeout=T) == 3
+    with pytest.raises(AttributeError, match="subclass of Machine"):
+        _ = members[0].calls
+
+
+def test_start_without_a_majority_times_out_and_names_the_missing_members(tmp_path):
+    member, *_ = create(tmp_path, 3, wait_ready=True, start_timeout=0.2)
+
+    with pytest.raises(MemberNotReady, match=r"no leader is known: n2 cannot be reached at 127.*addresses in peers"):
+        member.start()
+
+    with pytest.raises(MemberNotReady):  # the first attempt has released the port and the directory
+        member.start()
+
+
+def test_ready_follows_the_majority(tmp_path):
+    first, second, _ = create(tmp_path, 3)
+    with first:
+        assert not first.ready
+        with second:
+            until(lambda: first.ready)
+            first.put("k", "v", timeout=T)
+        until(lambda: "no leader is known" in (first.why_not_ready or ""))
+
+
+@pytest.mark.contract("H1")
+def test_closing_the_leader_hands_over(start, logged):
+    members = start(3, election_timeout_ms=2000, stop_timeout_ms=30_000)
+    leader = leader_of(members)
+    logged.clear()
+
+    leader.close()
+
+    assert [line for line in logged if "campaign begun" in line and "transfer" in line], logged
+    assert leader_of(members) is not leader
+
+
+@pytest.mark.contract("H1")
+def test_failed_member_reports_why_and_releases_everything(tmp_path, logged):
+    (member,) = create(tmp_path, 1, Fragile)
+    with running([member]):
+        with pytest.raises(QuorateError):
+            member.calls.explode(timeout=1)
+
+        assert "member n1 has failed: RuntimeError: boom" in str(until(lambda: member.failure))
+        assert isinstance(member.failure.__cause__, RuntimeError)
+        assert (member.ready, member.why_not_ready) == (False, str(member.failure))
+        for call in (member.calls.explode, member.wait_until_ready):
+            with pytest.raises(MemberFailed, match="boom"):
+                call()
+        until(lambda: any(line.startswith("ERROR member n1 has failed") for line in logged))
+        assert json.loads((tmp_path / "n1" / "crash.json").read_text(encoding="utf-8"))["status"]["id"] == "n1"
+        socket.create_server(runtime_of(member).settings.listen).close()
+
+
+@pytest.mark.contract("H1")
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_forked_child_cannot_use_or_close_the_parents_member(start):
+    (member,) = start(1)
+
+    assert in_a_fork(lambda: member.get("k")).startswith("MemberNotStarted: member n1 runs in the parent")
+    assert in_a_fork(lambda: (member.close(), member.ready)) == "(None, False)"
+    assert in_a_fork(member.start).startswith("DirectoryInUse")
+    member.put("k", "v", timeout=T)
+
+
+def test_second_worker_is_pointed_to_the_manual(start):
+    settings = runtime_of(start(1)[0]).settings
+
+    with pytest.raises(DirectoryInUse, match="Several workers as clients of one member"):
+        Member(name="n1", peers=settings.peers, data_dir=settings.data_dir).start()
+
+
+def test_address_of_another_machine_suggests_listen(tmp_path, monkeypatch):
+    def bind(transport):
+        raise CannotListen("nat.example:7101", os.strerror(errno.EADDRNOTAVAIL))
+
+    monkeypatch.setattr("transport_zmq.peers.transport.PeerTransport.listen", bind)
+    with pytest.raises(CannotListen, match=r'as behind NAT, pass listen="0.0.0.0:7101"'):
+        Member(name="n1", peers="n1=nat.example:7101", data_dir=tmp_path).start()
+
+
+def test_own_name_that_resolves_to_loopback_is_reported(tmp_path, monkeypatch, logged):
+    monkeypatch.setattr("quorate.member.listening.resolve", lambda host: ["127.0.1.1"])
+    with pytest.raises(InsecureBind, match="insecure_bind=True"):
+        Member(name="n1", peers="n1=db1.example:7101,n2=db2.example:7101", data_dir=tmp_path).start()
+
+    assert [line for line in logged if line.startswith("WARNING db1.example resolves to 127.0.1.1 here")]
+
+
+def test_unusable_machine_is_reported_at_the_start(tmp_path):
+    with pytest.raises(InvalidConfig, match=r"machine is 'dict' \(argument\); it must be a class with a method apply"):
+        create(tmp_path, 1, dict)[0].start()
+
+
+def test_async_member_outlives_its_event_loop(tmp_path):
+    (member,) = create(tmp_path, 1, kind=AsyncMember, wait_ready=True)
+    lock = AsyncLock(member, "report")
+
+    async def serve():
+        async with member.lifespan(object()), lock:
+            before = await member.get("k", timeout=T)
+            await member.put("k", "v", timeout=T)
+        with pytest.raises(MemberClosed):
+            await member.get("k")
+        return before
+
+    assert [asyncio.run(serve()), asyncio.run(serve())] == [None, b"v"]
+
+
+def test_async_members_replicate_calls(tmp_path):
+    async def main():
+        async with async_running(create(tmp_path, 3, Flags, AsyncMember)) as members:
+            await asyncio.gather(*(member.calls.set(member.name, True, timeout=T) for member in members))
+            assert await members[0].cluster.transfer_leadership(timeout=T) in ("n1", "n2", "n3")
+            return await members[1].calls.all(timeout=T)
+
+    assert asyncio.run(main()) == {"n1": True, "n2": True, "n3": True}
+
+
+@pytest.mark.parametrize("after_s", [0, 0.3], ids=["while opening", "while waiting"])
+def test_cancelled_start_releases_the_member(tmp_path, after_s):
+    peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(2), 1)}
+    member = AsyncMember(name="n1", peers=peers, data_dir=tmp_path, start_timeout=None, **QUICK)
+
+    async def main():
+        for _ in range(2):  # the second start would raise if the first had left anything open
+            task = asyncio.create_task(member.start())
+            await asyncio.sleep(after_s)
+            task.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+
+    asyncio.run(main())
+    assert "is closed" in member.why_not_ready
