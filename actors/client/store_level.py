@@ -17,7 +17,7 @@ PROBE = kv_commands.usage()
 
 _ADVICE = (
     f"the level rises to {STORE_LEVEL} once all members are up together: start every member, with version 0.2 or "
-    "later and without --feature-level; `quorate status` shows which ones the leader is waiting for"
+    "later and without --feature-level; the leader's status lists the missing ones in upgrade_waits_for"
 )
 
 

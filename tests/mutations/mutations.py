@@ -24,6 +24,7 @@ from .restored import RESTORED
 from .restoring import RESTORING
 from .saving import SAVING
 from .sessions import SESSIONS
+from .side_store import SIDE_STORE
 from .standing import STANDING
 from .storage_and_clocks import STORAGE_AND_CLOCKS
 from .storage_files import STORAGE_FILES
@@ -407,6 +408,7 @@ MUTATIONS = (
     *PROGRESS,
     *UPGRADES,
     *SESSIONS,
+    *SIDE_STORE,
     *RACES,
     *IDENTITY,
 )

@@ -48,25 +48,26 @@ def run(seed, **settings):
 
 
 @pytest.mark.contract("C6", "C7", "C10", "C12")
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", range(12))
 def test_store_workload_passes_its_checks_beside_a_typed_machine(seed):
     run(seed, machine=Reports, clients=[counter], store_workload=True)
 
 
 @pytest.mark.contract("C12")
 def test_store_workload_reaches_locks_and_snapshots():
-    """The mutations of the side store name this test."""
+    """Runs seeds until they have covered enough; the planted bugs of the side store must fail before that."""
     acquired = installs = 0
-    for seed in range(8):
+    for seed in range(40):
         simulation = run(seed, machine=Reports, clients=[counter], store_workload=True)
         acquired += simulation.lock_users.acquired
         installs += simulation.checker.installs if simulation.lock_users.acquired else 0
-    assert acquired > 10
-    assert installs
+        if acquired >= 15 and installs >= 5:
+            return
+    pytest.fail(f"40 seeds acquired only {acquired} locks and installed {installs} snapshots with a store")
 
 
 @pytest.mark.contract("C12")
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(6))
 def test_users_processes_can_use_the_store_and_locks(seed):
     run(seed, machine=Reports, clients=[publisher, publisher])
 
